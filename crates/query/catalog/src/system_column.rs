@@ -101,7 +101,10 @@ impl TableDescriptor {
     /// Views have none, those of the system catalog included.
     pub fn has_system_columns(&self) -> bool {
         match self.kind {
-            RelationKind::Table { .. } | RelationKind::MaterializedView { .. } | RelationKind::Partitioned(_) => true,
+            RelationKind::Table { .. }
+            | RelationKind::MaterializedView { .. }
+            | RelationKind::Hierarchy { .. }
+            | RelationKind::Partitioned(_) => true,
             RelationKind::Virtual => {
                 virtual_relations::by_oid(self.oid).is_some_and(|relation| relation.relkind == 'r')
             }

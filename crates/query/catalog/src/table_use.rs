@@ -39,8 +39,9 @@ pub struct TableUses {
 
 impl TableUses {
     pub fn add(&mut self, table: &Table, how: TableUse) {
+        debug_assert!(!table.is_hierarchy(), "the members of a hierarchy are listed instead");
         self.only_checked.remove(&table.oid);
-        let reads_partitions = how == TableUse::Read && table.partition_scheme().is_some();
+        let reads_partitions = how == TableUse::Read && table.may_have_children();
         let position = *self.positions.entry((table.oid, reads_partitions)).or_insert(self.own.len());
         match self.own.get_mut(position) {
             Some((_, known)) => *known = how.max(*known),

@@ -47,7 +47,7 @@ struct Used {
 impl Used {
     /// True if the check of this use makes that of the other one unnecessary.
     fn covers(&self, table: &Table, how: TableUse) -> bool {
-        let reads_partitions = how == TableUse::Read && table.partition_scheme().is_some();
+        let reads_partitions = how == TableUse::Read && table.may_have_children();
         Arc::ptr_eq(&self.table, table) && (self.how == how || self.how > how && !reads_partitions)
     }
 }

@@ -90,6 +90,11 @@ fn has_same_names(then: &TableDescriptor, now: &TableDescriptor) -> bool {
 
 /// Compares everything but the indexes.
 fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) -> bool {
+    // A check may have excluded the table from the scan of a hierarchy.
+    let is_member = then.had_children || !then.inherits.is_empty();
+    if is_member && then.checks.iter().any(|check| check.validated && now.constraint_name(check.oid).is_none()) {
+        return false;
+    }
     let (mut old, mut new) = (erase_table(then, how), erase_table(now, how));
     // It did no harm to check a foreign key that has been dropped.
     old.foreign_keys.retain(|key| now.foreign_key(key.oid).is_some());
@@ -99,6 +104,9 @@ fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) 
         && how != TableUse::Read
     {
         new.partitions.retain(|partition| old.bound_of(partition.table).is_some());
+    }
+    if how != TableUse::Read {
+        new.children.retain(|child| old.children.contains(child));
     }
     old == new
 }
@@ -156,7 +164,10 @@ fn erase_column(column: &ColumnDescriptor, how: TableUse) -> ColumnDescriptor {
     let mut column = column.clone();
     (column.name, column.statistics_target, column.dimensions, column.hints) = Default::default();
     if how < TableUse::Write {
-        (column.domain, column.not_null, column.default, column.generated, column.identity) = Default::default();
+        (column.domain, column.not_null, column.default, column.identity) = Default::default();
+        if !column.is_virtual {
+            column.generated = None;
+        }
     }
     column
 }

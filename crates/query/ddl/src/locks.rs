@@ -15,6 +15,7 @@ use txn::LockMode;
 use types::Oid;
 
 use crate::relation::foreign_keys;
+use crate::table::alter::is_inherited;
 use crate::user_type::domain;
 
 /// Readers are never blocked, so EXCLUSIVE is the strongest mode that DDL needs.
@@ -67,11 +68,30 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
             }
             None => (Some(&table), mode),
         };
-        let members = root.into_iter().flat_map(|root| catalog.partition_tree(root));
+        let recurses = reaches_children(statement, catalog, path, table.oid);
+        let members = root
+            .into_iter()
+            .flat_map(|root| if recurses { catalog.with_descendants(root) } else { catalog.partition_tree(root) });
+        let members = members.filter(|member| !member.is_temporary());
         locks.extend(members.map(|member| (member.clone(), mode)));
     }
     locks.extend(linked.into_iter().flatten().map(|table| (table, LockMode::ShareRowExclusive)));
     locks
+}
+
+/// Whether the statement also changes the tables that inherit from `table`.
+fn reaches_children(statement: &Ddl, catalog: &Catalog, path: &SearchPath, table: Oid) -> bool {
+    let recurses =
+        |name: &ObjectName, only: bool| !only && table_behind(catalog, path, name).is_some_and(|it| it.oid == table);
+    catalog.table(table).is_some_and(|it| it.had_children)
+        && match statement {
+            Ddl::AlterTable(alter) => recurses(&alter.name, alter.only) && alter.actions.iter().any(is_inherited),
+            Ddl::Truncate(truncate) => {
+                truncate.tables.iter().zip(&truncate.only).any(|(name, only)| recurses(name, *only))
+            }
+            Ddl::Rename(rename) => rename.object.member.is_some(),
+            _ => false,
+        }
 }
 
 /// The other ends of the foreign keys from and to a partitioned table. A partition that comes or goes is validated
@@ -175,6 +195,7 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
     match statement {
         Ddl::CreateTable(create) => {
             create.partition_of.iter().for_each(|clause| found(&clause.parent, ACCESS_EXCLUSIVE));
+            create.inherits.iter().for_each(|parent| found(parent, LockMode::ShareUpdateExclusive));
             for element in &create.elements {
                 match element {
                     TableElement::Column(column) => of_column(column, found),
@@ -195,6 +216,7 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
                 match action {
                     AlterTableAction::AddColumn { column, .. } => of_column(column, found),
                     AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
+                    AlterTableAction::Inherit(parent) => found(parent, LockMode::ShareUpdateExclusive),
                     AlterTableAction::AttachPartition { partition, .. }
                     | AlterTableAction::DetachPartition { partition, .. } => found(partition, ACCESS_EXCLUSIVE),
                     _ => {}

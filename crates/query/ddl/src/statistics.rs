@@ -11,6 +11,7 @@ use syntax::ast::{CreateStatistics, IndexExpr, Name, ObjectName};
 use types::{Oid, SqlType, keys};
 
 use crate::editor::lookup;
+use crate::relation::generated;
 use crate::{Editor, names, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateStatistics) -> SqlResult<()> {
@@ -42,6 +43,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateStatistics) -> SqlRe
         expressions,
         target: None,
     };
+    generated::check_stored(&table, &object.used_columns(), "statistics")?;
     object.name = create.name.as_ref().map_or_else(|| choose_name(editor, &table, &object), |it| it.name.text.clone());
     editor.save(object);
     Ok(())

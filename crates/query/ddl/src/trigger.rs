@@ -130,6 +130,10 @@ fn set_transition_tables(
                 is_partitioned && trigger.for_each_row,
                 "ROW triggers with transition tables are not supported on partitions",
             ),
+            (
+                !table.inherits.is_empty() && trigger.for_each_row,
+                "ROW triggers with transition tables are not supported on inheritance children",
+            ),
             (events.truncate, "TRUNCATE triggers with transition tables are not supported"),
             (trigger.events.len() > 1, "transition tables cannot be specified for triggers with more than one event"),
             (!events.update_columns.is_empty(), "transition tables cannot be specified for triggers with column lists"),

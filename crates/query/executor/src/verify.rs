@@ -142,7 +142,7 @@ impl Checker<'_> {
         let row = self.decode(key, value).await?.ok_or_else(|| self.bad_row(key, "cannot be decoded"))?;
         for (column, value) in plan.table.row_columns().zip(&row) {
             let name = &column.name;
-            if value.is_null() && column.not_null {
+            if value.is_null() && column.not_null && !column.is_virtual {
                 return Err(self
                     .bad_row(key, &format!("has a null value in not-null column \"{name}\""))
                     .on_column(name));

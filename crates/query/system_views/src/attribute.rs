@@ -36,10 +36,11 @@ impl Attributes<'_> {
     fn add_table(&mut self, table: &Table) {
         for system in SystemColumn::ALL.into_iter().rev().filter(|_| table.has_system_columns()) {
             let column = ColumnDescriptor::new(system.id(), system.attnum(), system.name(), system.ty());
-            self.add(table.oid, &ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column }, false);
+            self.add(table.oid, &ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column }, 0, true);
         }
         for column in table.columns.iter().filter(|column| !column.hidden) {
-            self.add(table.oid, column, table.partition_of.is_some() && !column.dropped);
+            let parents = self.catalog.parents_with_column(table, &column.name);
+            self.add(table.oid, column, parents, parents == 0 || !column.inherited && table.partition_of.is_none());
         }
     }
 
@@ -56,11 +57,11 @@ impl Attributes<'_> {
                 collation: Some(key.collation()),
                 ..ColumnDescriptor::new(part.column, attnum, &name, stored.unwrap_or(table.key_type(&part, expression)))
             };
-            self.add(index.oid, &column, false);
+            self.add(index.oid, &column, 0, true);
         }
     }
 
-    fn add(&mut self, owner: Oid, column: &ColumnDescriptor, is_inherited: bool) {
+    fn add(&mut self, owner: Oid, column: &ColumnDescriptor, parents: usize, is_local: bool) {
         let ty = column.declared_type();
         let layout = Layout::of(self.catalog, ty);
         let missing = missing_text(self.catalog, column).filter(|_| !column.dropped);
@@ -95,10 +96,10 @@ impl Attributes<'_> {
                 Some(Identity::ByDefault) => 'd',
                 None => '\0',
             },
-            attgenerated: if column.generated.is_some() { 's' } else { '\0' },
+            attgenerated: if column.is_virtual { 'v' } else if column.generated.is_some() { 's' } else { '\0' },
             attisdropped: column.dropped,
-            attislocal: !is_inherited,
-            attinhcount: i32::from(is_inherited),
+            attislocal: is_local,
+            attinhcount: parents as i32,
             attcollation: column.collation.unwrap_or_else(|| type_collation(self.catalog, ty)),
             attoptions: Some(options.collect::<Vec<_>>()).filter(|options| !options.is_empty()),
             attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),

@@ -47,7 +47,7 @@ fn one(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, oid: Oid) -> Option<
 /// `pg_class.relkind`.
 pub(super) fn relkind(table: &TableDescriptor) -> char {
     match table.kind {
-        RelationKind::Table { .. } => 'r',
+        RelationKind::Table { .. } | RelationKind::Hierarchy { .. } => 'r',
         RelationKind::View { .. } => 'v',
         RelationKind::MaterializedView { .. } => 'm',
         RelationKind::Partitioned(_) => 'p',
@@ -106,10 +106,10 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
         relpersistence: persistence(table),
         relkind: kind,
         relnatts: natts,
-        relchecks: table.checks.len() as i16,
+        relchecks: table.listed_checks().count() as i16,
         relhasrules: matches!(kind, 'v' | 'm'),
         relhastriggers: has_triggers(table),
-        relhassubclass: has_partitions(table),
+        relhassubclass: has_partitions(table) || table.had_children,
         relrowsecurity: table.row_security,
         relforcerowsecurity: table.force_row_security,
         relispopulated: is_populated(table),

@@ -24,6 +24,8 @@ struct Constraint<'a> {
     index: Oid,
     parent: Option<Oid>,
     inherited: bool,
+    /// The number of parents that have a check.
+    parents: usize,
     no_inherit: bool,
     columns: Vec<i16>,
     exclusion: Vec<Oid>,
@@ -67,7 +69,10 @@ fn tables<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a Table> {
 }
 
 fn of_table<'a>(catalog: &Catalog, table: &'a TableDescriptor) -> Vec<Constraint<'a>> {
-    let checks = table.checks.iter().map(|found| check(Some(table), found));
+    let checks = table.checks.iter().map(|found| {
+        let parents = catalog.parents_with_check(table, &found.name);
+        Constraint { parents, inherited: found.inherited && parents > 0, ..check(Some(table), found) }
+    });
     let keys = table.named_indexes().filter_map(|index| key(catalog, table, index));
     let foreign_keys = table.listed_foreign_keys().map(|key| foreign_key(catalog, table, key));
     let triggers = table.triggers.iter().filter_map(|trigger| {
@@ -87,9 +92,9 @@ fn check<'a>(table: Option<&TableDescriptor>, check: &'a CheckDescriptor) -> Con
     Constraint {
         oid: check.oid,
         name: &check.name,
-        kind: 'c',
+        // pg_dump prints the definition of a check as it is, and so keeps a NOT NULL that is NOT VALID or NO INHERIT.
+        kind: if check.is_plain_not_null() { 'n' } else { 'c' },
         not_valid: !check.validated,
-        inherited: check.inherited,
         no_inherit: check.no_inherit,
         columns: table.map(|table| attnums(table, check.columns.iter().copied())).unwrap_or_default(),
         ..Constraint::default()
@@ -101,7 +106,8 @@ fn key<'a>(catalog: &Catalog, table: &TableDescriptor, index: &'a IndexDescripto
     Some(Constraint {
         oid: index.constraint?,
         name: &index.name,
-        kind: if index.primary {
+        // pg_dump would drop WITHOUT OVERLAPS from a key, but prints the definition of an exclusion constraint as it is.
+        kind: if index.primary && !index.without_overlaps {
             'p'
         } else if index.exclusion.is_empty() {
             'u'
@@ -122,7 +128,7 @@ fn key<'a>(catalog: &Catalog, table: &TableDescriptor, index: &'a IndexDescripto
 
 fn foreign_key<'a>(catalog: &Catalog, table: &TableDescriptor, key: &'a ForeignKeyDescriptor) -> Constraint<'a> {
     let target = catalog.table(key.target);
-    let index = target.and_then(|target| target.unique_index_on(&key.target_columns));
+    let index = target.and_then(|target| target.referenced_index(key));
     Constraint {
         oid: key.oid,
         name: &key.name,
@@ -169,7 +175,7 @@ fn make(
         confdeltype: key.map_or(' ', |key| action(key.on_delete)),
         confmatchtype: key.map_or(' ', |key| if key.match_full { 'f' } else { 's' }),
         conislocal: !constraint.inherited,
-        coninhcount: i32::from(constraint.inherited),
+        coninhcount: i32::from(constraint.inherited).max(constraint.parents as i32),
         connoinherit: constraint.no_inherit,
         conkey: Some(constraint.columns).filter(|columns| !columns.is_empty()),
         confkey: sides.map(|(_, key, target)| attnums(target, key.target_columns.iter().copied())),

@@ -28,7 +28,7 @@ fn one(cx: &VirtualContext<'_>, pg_index: &VirtualRelation, table: &TableDescrip
         indrelid: table.oid,
         indnatts: (index.columns.len() + index.include.len()) as i16,
         indnkeyatts: index.columns.len() as i16,
-        indisunique: index.unique,
+        indisunique: index.unique || index.without_overlaps,
         indnullsnotdistinct: index.nulls_not_distinct,
         indisprimary: index.primary,
         indisexclusion: !index.exclusion.is_empty(),

@@ -32,20 +32,20 @@ pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
     cx.relations_with(equal.oid("partrelid")).into_iter().filter_map(make).collect()
 }
 
-/// Partitions, and their indexes that are attached to an index of the partitioned table.
+/// Inheritance children, partitions, and their indexes that are attached to an index of the partitioned table.
 pub(super) fn inherits(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let table_of = |oid: Oid| cx.catalog.table(oid).or_else(|| cx.catalog.index(oid).map(|(table, _)| table));
     let candidates = match (equal.oid("inhrelid"), equal.oid("inhparent")) {
         (Some(child), _) => table_of(child).into_iter().collect(),
-        (None, Some(parent)) => table_of(parent).map(|table| cx.catalog.partition_tree(table)).unwrap_or_default(),
+        (None, Some(parent)) => table_of(parent).map(|table| cx.catalog.child_tables(table)).unwrap_or_default(),
         (None, None) => cx.own_relations(),
     };
-    let make = |(child, parent): (Oid, Oid)| {
-        row! { equal.relation; inhrelid: child, inhparent: parent, inhseqno: 1, inhdetachpending: false }
+    let make = |(child, parent, number): (Oid, Oid, i32)| {
+        row! { equal.relation; inhrelid: child, inhparent: parent, inhseqno: number, inhdetachpending: false }
     };
     let links = candidates.into_iter().flat_map(|table| {
-        let indexes = table.named_indexes().filter_map(|index| Some((index.oid, index.parent?)));
-        table.partition_of.map(|parent| (table.oid, parent)).into_iter().chain(indexes)
+        let indexes = table.named_indexes().filter_map(|index| Some((index.oid, index.parent?, 1)));
+        table.parents().zip(1..).map(move |(parent, number)| (table.oid, parent, number)).chain(indexes)
     });
     links.map(make).collect()
 }

@@ -16,7 +16,7 @@ pub(super) fn links_to(
     let path = SearchPath::empty(root.database);
     let describe = |object: ObjectId| Deparser::new(source, &path).describe(object);
     let mut links: Vec<String> = dependents(source, own).into_iter().map(describe).collect();
-    links.extend(root.partition_of.map(|parent| format!("its place in {}", describe(ObjectId::Relation(parent)))));
+    links.extend(root.parents().map(|parent| format!("its place in {}", describe(ObjectId::Relation(parent)))));
     // A publication may also include a table through its schema or its parent.
     for publication in source.publications(root.database) {
         let mut tables = own.iter().filter_map(|oid| source.table(*oid));

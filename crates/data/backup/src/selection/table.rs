@@ -90,6 +90,11 @@ fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
         let keys: BTreeSet<Oid> = table.foreign_keys.iter().map(|key| key.oid).collect();
         table.foreign_keys.iter_mut().for_each(|key| key.parent = key.parent.filter(|parent| keys.contains(parent)));
     }
+    if !table.inherits.is_empty() {
+        table.columns.iter_mut().for_each(|column| column.inherited = false);
+        table.checks.iter_mut().for_each(|check| check.inherited = false);
+    }
+    (table.inherits, table.children, table.had_children) = Default::default();
     table.referenced_by.retain(|child| own.contains(child));
     let is_lost = |key: &&catalog::ForeignKeyDescriptor| !own.contains(&table.declared_key(key).target);
     let lost: Vec<_> = table.foreign_keys.iter().filter(is_lost).cloned().collect();

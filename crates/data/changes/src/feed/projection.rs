@@ -96,6 +96,7 @@ impl Projection {
             let stored = Expr::decode(encoded).ok().map(StoredExpr::new);
             let mut expr = stored.and_then(|stored| stored.over(|id| position(&named.column(id)?.name)).ok());
             if let Some(expr) = &mut expr {
+                table.expand_virtual_columns(expr, 0)?;
                 expr.restore_part_types(&catalog.definitions(&SearchPath::empty(table.database)));
             }
             let mut is_retyped =
@@ -107,7 +108,7 @@ impl Projection {
             })
         };
         let value = match &followed.columns[..] {
-            [] => named.visible_columns().filter_map(plain).collect(),
+            [] => named.visible_columns().filter(|column| !column.is_virtual).filter_map(plain).collect(),
             listed => listed.iter().map(|it| Ok((it.name.clone(), resolve(&it.expr)?))).collect::<SqlResult<_>>()?,
         };
         let key = table.primary().into_iter().flat_map(|index| &index.columns);

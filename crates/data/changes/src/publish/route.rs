@@ -44,7 +44,9 @@ impl Route {
         };
         let rule = |(publication, published): &(&PublicationDescriptor, Published<'_>)| {
             let filter = published.filter.map(|it| it.over(|id| Some(find(&top.table.column(id)?.name)?.0)));
-            Ok((publication.actions.clone(), filter.transpose()?))
+            let mut filter = filter.transpose()?;
+            filter.iter_mut().try_for_each(|filter| table.expand_virtual_columns(filter, 0))?;
+            Ok((publication.actions.clone(), filter))
         };
         let rules = found.iter().map(rule).collect::<SqlResult<_>>()?;
         Ok(Some(Route { target: top.table.clone(), columns: top.sent_columns().filter_map(sent).collect(), rules }))

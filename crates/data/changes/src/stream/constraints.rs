@@ -80,9 +80,15 @@ impl Constraints {
             columns.sort();
             Some(Link { parent: partition_root(catalog, parent.oid), columns, effects })
         };
-        let as_child = table.foreign_keys.iter().filter(|key| !table.is_derived_key(key)).filter_map(|key| {
-            link(catalog.table(key.target)?, &key.target_columns, &key.columns, [Effect::Releases, Effect::References])
-        });
+        let as_child =
+            table.foreign_keys.iter().filter(|key| !key.not_enforced && !table.is_derived_key(key)).filter_map(|key| {
+                link(
+                    catalog.table(key.target)?,
+                    &key.target_columns,
+                    &key.columns,
+                    [Effect::Releases, Effect::References],
+                )
+            });
         let is_referenceable = |index: &&IndexDescriptor| index.unique && !table.referenced_by.is_empty();
         let as_parent = table.named_indexes().filter(is_referenceable).filter_map(|index| {
             let columns: Vec<ColumnId> = index.columns.iter().map(|part| part.column).collect();

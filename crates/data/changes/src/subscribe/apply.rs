@@ -239,7 +239,7 @@ impl<'a> Applier<'a> {
     async fn truncate(&mut self, relations: &[u32], restart_identity: bool) -> SqlResult<()> {
         let mut names = Vec::new();
         for relation in relations {
-            names.extend(self.target(*relation).await?.map(|target| target.name().to_owned()));
+            names.extend(self.target(*relation).await?.map(|target| target.without_children()));
         }
         if names.is_empty() {
             return Ok(());

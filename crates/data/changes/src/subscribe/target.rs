@@ -75,11 +75,6 @@ impl Target {
         })
     }
 
-    /// The table as TRUNCATE takes it.
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
     pub fn check_width(&self, tuple: &Tuple) -> SqlResult<()> {
         let message = || format!("a replicated row of {} has {} columns", self.name, tuple.len());
         if tuple.len() == self.columns.len() { Ok(()) } else { Err(violation(message())) }
@@ -109,6 +104,11 @@ impl Target {
         Ok(values.map(|value| if let Value::Text(text) = value { Some(text.clone()) } else { None }).collect())
     }
 
+    /// The table as a statement names it to leave out inheritance children, whose changes come under their own names.
+    pub fn without_children(&self) -> String {
+        if self.is_partitioned { self.name.clone() } else { format!("ONLY {}", self.name) }
+    }
+
     /// With the types of its parameters.
     pub fn statement(&self, shape: &Shape) -> SqlResult<(String, Vec<Oid>)> {
         let (name, mut types) = (&self.name, self.columns.iter().map(|column| column.ty).collect::<Vec<_>>());
@@ -128,7 +128,7 @@ impl Target {
         let sql = match shape {
             Shape::Update(kept) => self.update(kept, &row),
             Shape::Replace(kept) => self.replace(kept, &row),
-            Shape::Insert | Shape::Delete => format!("DELETE FROM {name} WHERE {row}"),
+            Shape::Insert | Shape::Delete => format!("DELETE FROM {} WHERE {row}", self.without_children()),
         };
         Ok((sql, types))
     }
@@ -145,7 +145,7 @@ impl Target {
             return self.replace(kept, row);
         }
         let conditions: Vec<String> = [row.to_owned()].into_iter().chain(fixed.iter().map(equation)).collect();
-        format!("UPDATE {} SET {} WHERE {}", self.name, assignments.join(", "), conditions.join(" AND "))
+        format!("UPDATE {} SET {} WHERE {}", self.without_children(), assignments.join(", "), conditions.join(" AND "))
     }
 
     fn replace(&self, kept: &BTreeSet<usize>, row: &str) -> String {
@@ -155,8 +155,9 @@ impl Target {
         let values: Vec<String> = self.columns.iter().enumerate().map(value).chain(self.own_columns.clone()).collect();
         let (name, columns) = (&self.name, [&[self.column_list()], &self.own_columns[..]].concat().join(", "));
         format!(
-            "WITH old AS (DELETE FROM {name} WHERE {row} RETURNING *) \
+            "WITH old AS (DELETE FROM {} WHERE {row} RETURNING *) \
              INSERT INTO {name} ({columns}) OVERRIDING SYSTEM VALUE SELECT {} FROM old",
+            self.without_children(),
             values.join(", ")
         )
     }
@@ -171,7 +172,8 @@ impl Target {
         let equal = self.key_positions()?.into_iter().zip(offset + 1..).map(compare).collect::<Vec<_>>().join(" AND ");
         let equal = if equal.is_empty() { "true".to_owned() } else { equal };
         let identity = if self.is_partitioned { "tableoid, ctid" } else { "ctid" };
-        let first_match = || format!("({identity}) = (SELECT {identity} FROM {} WHERE {equal} LIMIT 1)", self.name);
+        let first_match =
+            || format!("({identity}) = (SELECT {identity} FROM {} WHERE {equal} LIMIT 1)", self.without_children());
         Ok(if is_unique { equal.clone() } else { first_match() })
     }
 

@@ -24,6 +24,18 @@ fn deferral(deferrable: bool, initially_deferred: bool) -> String {
     [clause(deferrable, " DEFERRABLE"), clause(initially_deferred, " INITIALLY DEFERRED")].concat()
 }
 
+fn validity(validated: bool, not_enforced: bool) -> &'static str {
+    if not_enforced { " NOT ENFORCED" } else { clause(!validated, " NOT VALID") }
+}
+
+/// The columns on one side of a foreign key.
+fn key_list(table: &TableDescriptor, columns: &[ColumnId], has_period: bool) -> String {
+    match columns.split_last().filter(|_| has_period) {
+        Some((period, others)) => format!("{}, PERIOD {}", column_list(table, others), column_list(table, &[*period])),
+        None => column_list(table, columns),
+    }
+}
+
 fn include_clause(table: &TableDescriptor, index: &IndexDescriptor) -> String {
     if index.include.is_empty() { String::new() } else { format!(" INCLUDE ({})", column_list(table, &index.include)) }
 }
@@ -37,18 +49,18 @@ fn with_clause(index: &IndexDescriptor) -> String {
 impl Deparser<'_> {
     /// `pg_get_constraintdef`.
     pub fn constraint_definition(self, oid: Oid) -> Option<String> {
-        let check = |condition: String, check: &CheckDescriptor| {
-            format!(
-                "CHECK ({condition}){}{}",
-                clause(check.no_inherit, " NO INHERIT"),
-                clause(!check.validated, " NOT VALID")
-            )
+        let with_attributes = |text: String, check: &CheckDescriptor| {
+            text + clause(check.no_inherit, " NO INHERIT") + validity(check.validated, check.not_enforced)
         };
+        let check = |condition: String, check: &CheckDescriptor| with_attributes(format!("CHECK ({condition})"), check);
         let Some(table) = self.catalog.constraint(oid) else {
             let (_, found) = self.catalog.domain_constraint(oid)?;
             return Some(check(self.value_expression(&found.condition), found));
         };
         if let Some(found) = table.checks.iter().find(|check| check.oid == oid) {
+            if found.not_null {
+                return Some(with_attributes(format!("NOT NULL {}", column_list(table, &found.columns)), found));
+            }
             return Some(check(self.expression(&found.condition, table), found));
         }
         if let Some(index) = table.indexes.iter().find(|index| index.constraint == Some(oid)) {
@@ -62,11 +74,12 @@ impl Deparser<'_> {
 
     fn index_constraint(self, table: &TableDescriptor, index: &IndexDescriptor) -> String {
         let include = include_clause(table, index);
-        if index.exclusion.is_empty() {
+        if index.exclusion.is_empty() || index.without_overlaps {
             let kind = if index.primary { "PRIMARY KEY" } else { "UNIQUE" };
             let columns: Vec<ColumnId> = index.columns.iter().map(|part| part.column).collect();
             let nulls = clause(index.nulls_not_distinct, " NULLS NOT DISTINCT");
-            return format!("{kind}{nulls} ({}){include}", column_list(table, &columns));
+            let overlaps = clause(index.without_overlaps, " WITHOUT OVERLAPS");
+            return format!("{kind}{nulls} ({}{overlaps}){include}", column_list(table, &columns));
         }
         let element = |(part, operator): (&IndexColumn, &Oid)| {
             format!(
@@ -88,7 +101,8 @@ impl Deparser<'_> {
 
     fn foreign_key(self, table: &TableDescriptor, key: &ForeignKeyDescriptor) -> Option<String> {
         let target = self.catalog.table(key.target)?;
-        let (own, theirs) = (column_list(table, &key.columns), column_list(target, &key.target_columns));
+        let (own, theirs) =
+            (key_list(table, &key.columns, key.period), key_list(target, &key.target_columns, key.period));
         let mut out = format!("FOREIGN KEY ({own}) REFERENCES {}({theirs})", self.relation_name(target));
         out += clause(key.match_full, " MATCH FULL");
         for (event, action) in [("UPDATE", key.on_update), ("DELETE", key.on_delete)] {
@@ -99,7 +113,7 @@ impl Deparser<'_> {
         if !key.delete_set_columns.is_empty() {
             out += &format!(" ({})", column_list(table, &key.delete_set_columns));
         }
-        Some(out + &deferral(key.deferrable, key.initially_deferred) + clause(!key.validated, " NOT VALID"))
+        Some(out + &deferral(key.deferrable, key.initially_deferred) + validity(key.validated, key.not_enforced))
     }
 
     /// The name of a table in a statement that creates one of its parts.
@@ -114,7 +128,7 @@ impl Deparser<'_> {
             index.predicate.as_ref().map(|predicate| format!(" WHERE {}", self.expression(predicate, table)));
         format!(
             "CREATE {}INDEX {} ON {}{} USING {} ({elements}){}{}{}{}",
-            clause(index.unique, "UNIQUE "),
+            clause(index.unique || index.without_overlaps, "UNIQUE "),
             quote_ident(&index.name),
             clause(table.partition_scheme().is_some(), "ONLY "),
             self.target_name(table),

@@ -18,8 +18,12 @@ pub struct ColumnDescriptor {
     pub not_null: bool,
     /// For an identity column this is the `nextval` call.
     pub default: Option<StoredExpr>,
-    /// `GENERATED ALWAYS AS (…) STORED`.
+    /// `GENERATED ALWAYS AS (…)`.
     pub generated: Option<StoredExpr>,
+    /// The generated column is computed when it is read. Stored rows, and the rows of the write pipeline, have NULL in it.
+    pub is_virtual: bool,
+    /// The table has the column only because it inherits it, and so loses it when its parents do. Unused in a partition.
+    pub inherited: bool,
     /// The value in rows that were written before the column was added, in text form. For an enum it is the label's key as a
     /// `bytea`, because the label can be renamed.
     pub missing: Option<String>,
@@ -66,6 +70,8 @@ impl ColumnDescriptor {
             not_null: false,
             default: None,
             generated: None,
+            is_virtual: false,
+            inherited: false,
             missing: None,
             was_timestamp: false,
             identity: None,

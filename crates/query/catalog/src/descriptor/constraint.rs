@@ -15,8 +15,12 @@ pub struct CheckDescriptor {
     pub columns: Vec<ColumnId>,
     pub validated: bool,
     pub no_inherit: bool,
-    /// The constraint is a partition's copy of one on the partitioned table.
+    /// The constraint is only a copy of a parent's.
     pub inherited: bool,
+    /// Rows may violate the constraint. It is never `validated`.
+    pub not_enforced: bool,
+    /// It is the not-null constraint of its one column. An unnamed one that is valid and inheritable has no descriptor.
+    pub not_null: bool,
 }
 
 impl CheckDescriptor {
@@ -24,7 +28,28 @@ impl CheckDescriptor {
     pub fn new(oid: Oid, name: &str, condition: StoredExpr) -> CheckDescriptor {
         let columns = condition.columns();
         let name = name.to_owned();
-        CheckDescriptor { oid, name, condition, columns, validated: true, no_inherit: false, inherited: false }
+        CheckDescriptor {
+            oid,
+            name,
+            condition,
+            columns,
+            validated: true,
+            no_inherit: false,
+            inherited: false,
+            not_enforced: false,
+            not_null: false,
+        }
+    }
+
+    /// The column of a not-null constraint.
+    pub fn not_null_column(&self) -> Option<ColumnId> {
+        self.columns.first().copied().filter(|_| self.not_null)
+    }
+
+    /// True if the descriptor only names the [`not_null`](super::ColumnDescriptor::not_null) of a column. One that is NOT VALID
+    /// or NO INHERIT leaves the column nullable, and works as a check.
+    pub fn is_plain_not_null(&self) -> bool {
+        self.not_null && self.validated && !self.no_inherit
     }
 }
 
@@ -46,6 +71,10 @@ pub struct ForeignKeyDescriptor {
     /// The constraint of the partitioned table of which this is a partition's copy, or the one of the same table that it
     /// is [derived](super::TableDescriptor::is_derived_key) from.
     pub parent: Option<Oid>,
+    /// Rows may violate the constraint, and it has no actions. It is never `validated`.
+    pub not_enforced: bool,
+    /// The last column is a PERIOD, which the periods of the referenced rows must cover together.
+    pub period: bool,
 }
 
 impl ForeignKeyDescriptor {
@@ -65,6 +94,8 @@ impl ForeignKeyDescriptor {
             initially_deferred: false,
             validated: true,
             parent: None,
+            not_enforced: false,
+            period: false,
         }
     }
 }

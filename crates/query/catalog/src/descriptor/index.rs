@@ -24,6 +24,8 @@ pub struct IndexDescriptor {
     pub constraint: Option<Oid>,
     /// The operators of an EXCLUDE constraint, by `pg_operator` OID, one for each key part.
     pub exclusion: Vec<Oid>,
+    /// The exclusion constraint is a PRIMARY KEY or UNIQUE … WITHOUT OVERLAPS. Its last part must not be an empty range.
+    pub without_overlaps: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
     pub state: IndexState,
@@ -89,6 +91,7 @@ impl IndexDescriptor {
             predicate: None,
             constraint: None,
             exclusion: Vec::new(),
+            without_overlaps: false,
             deferrable: false,
             initially_deferred: false,
             state: IndexState::Public,

@@ -64,6 +64,16 @@ impl TableDescriptor {
         if self.indexes.iter().any(|index| !self.range_parts(index).is_empty()) {
             return Some(V8);
         }
+        if self.had_children
+            || !self.inherits.is_empty()
+            || self.has_virtual_columns()
+            || self.indexes.iter().any(|index| index.without_overlaps)
+            || self.partition_scheme().is_some() && self.indexes.iter().any(|index| !index.exclusion.is_empty())
+            || self.checks.iter().any(|check| check.not_enforced || check.not_null)
+            || self.foreign_keys.iter().any(|key| key.not_enforced || key.period)
+        {
+            return Some(V8);
+        }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {
             return Some(V5);
         }
@@ -75,7 +85,10 @@ impl TableDescriptor {
         let of_kind = match &self.kind {
             RelationKind::MaterializedView { .. } | RelationKind::Partitioned(_) | RelationKind::Composite => true,
             RelationKind::View { query } => query.depends_on.iter().any(is_new_object) || self.check_option().is_some(),
-            RelationKind::Table { .. } | RelationKind::Sequence(_) | RelationKind::Virtual => false,
+            RelationKind::Table { .. }
+            | RelationKind::Sequence(_)
+            | RelationKind::Hierarchy { .. }
+            | RelationKind::Virtual => false,
         };
         of_kind
             || matches!(self.persistence, Persistence::Temporary(_))

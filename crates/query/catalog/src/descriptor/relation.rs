@@ -43,6 +43,13 @@ pub struct TableDescriptor {
     pub foreign_keys_disabled: bool,
     /// The partitioned table of which this is a partition. It holds the bound.
     pub partition_of: Option<Oid>,
+    /// The parents that INHERITS names, in order.
+    pub inherits: Vec<Oid>,
+    /// The permanent tables that inherit directly from this one. [`Catalog::child_tables`](crate::Catalog::child_tables) also
+    /// finds the session's temporary ones.
+    pub children: Vec<Oid>,
+    /// A table inherits from this one, or once did (`relhassubclass`).
+    pub had_children: bool,
     /// `WITH (…)`, as written. A view's CHECK OPTION is here too, as in PostgreSQL.
     pub options: Vec<(String, String)>,
     /// `None` is DEFAULT: the primary key.
@@ -83,6 +90,11 @@ pub enum RelationKind {
     },
     /// A table whose rows are stored in its partitions.
     Partitioned(PartitionScheme),
+    /// A table together with its descendants, as [`Catalog::hierarchy`](crate::Catalog::hierarchy) makes it for plans. It is
+    /// in no catalog. The table itself is the first member.
+    Hierarchy {
+        members: Vec<Oid>,
+    },
     Sequence(SequenceDescriptor),
     /// `CREATE TYPE … AS (…)`. The type is [`TableDescriptor::row_type`], and the columns are its attributes.
     Composite,
@@ -156,6 +168,9 @@ impl TableDescriptor {
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             partition_of: None,
+            inherits: Vec::new(),
+            children: Vec::new(),
+            had_children: false,
             options: Vec::new(),
             replica_identity: None,
             replica_index: None,
@@ -250,6 +265,23 @@ impl TableDescriptor {
         self.named_indexes().filter(fits).min_by_key(|index| !index.primary)
     }
 
+    /// The index of this table that a foreign key to it relies on.
+    pub fn referenced_index(&self, key: &ForeignKeyDescriptor) -> Option<&IndexDescriptor> {
+        if key.period { self.temporal_key_on(&key.target_columns) } else { self.unique_index_on(&key.target_columns) }
+    }
+
+    /// The key WITHOUT OVERLAPS on exactly these columns, of which the last is the period.
+    pub fn temporal_key_on(&self, columns: &[ColumnId]) -> Option<&IndexDescriptor> {
+        self.named_indexes().find(|index| {
+            index.without_overlaps
+                && index.state != IndexState::WriteOnly
+                && !index.deferrable
+                && index.columns.len() == columns.len()
+                && index.columns.last().map(|part| &part.column) == columns.last()
+                && index.columns.iter().all(|part| columns.contains(&part.column))
+        })
+    }
+
     /// The type of a part of an index or partition key. `expression` is the part's expression, if it has one.
     pub fn key_type(&self, part: &IndexColumn, expression: Option<&StoredExpr>) -> SqlType {
         let of_column = || self.column(part.column).map_or(SqlType::UNKNOWN, |column| column.ty);
@@ -278,6 +310,15 @@ impl TableDescriptor {
 
     pub fn constraint_name(&self, oid: Oid) -> Option<&str> {
         self.constraints().find(|(known, _)| *known == oid).map(|(_, name)| name)
+    }
+
+    pub fn check_named(&self, name: &str) -> Option<&CheckDescriptor> {
+        self.checks.iter().find(|check| check.name == name)
+    }
+
+    /// The checks that `pg_constraint` lists as such.
+    pub fn listed_checks(&self) -> impl Iterator<Item = &CheckDescriptor> {
+        self.checks.iter().filter(|check| !check.is_plain_not_null())
     }
 
     pub fn trigger_named(&self, name: &str) -> Option<&TriggerDescriptor> {
@@ -321,6 +362,7 @@ impl TableDescriptor {
             RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } => Some(*storage),
             RelationKind::Sequence(sequence) => Some(sequence.storage),
             RelationKind::View { .. }
+            | RelationKind::Hierarchy { .. }
             | RelationKind::Partitioned(_)
             | RelationKind::Composite
             | RelationKind::Virtual => None,
@@ -332,9 +374,31 @@ impl TableDescriptor {
         matches!(self.kind, RelationKind::Table { .. } | RelationKind::MaterializedView { .. })
     }
 
-    /// True for an ordinary and for a partitioned table.
+    /// True for an ordinary table, a partitioned table and a hierarchy.
     pub fn is_table(&self) -> bool {
-        matches!(self.kind, RelationKind::Table { .. } | RelationKind::Partitioned(_))
+        matches!(self.kind, RelationKind::Table { .. } | RelationKind::Partitioned(_) | RelationKind::Hierarchy { .. })
+    }
+
+    /// The tables of a [`RelationKind::Hierarchy`]; empty for any other relation.
+    pub fn members(&self) -> &[Oid] {
+        match &self.kind {
+            RelationKind::Hierarchy { members } => members,
+            _ => &[],
+        }
+    }
+
+    pub fn is_hierarchy(&self) -> bool {
+        matches!(self.kind, RelationKind::Hierarchy { .. })
+    }
+
+    /// True if a query on the table may read partitions or inheritance children.
+    pub fn may_have_children(&self) -> bool {
+        self.had_children || self.partition_scheme().is_some()
+    }
+
+    /// The partitioned table, or the parents that INHERITS names.
+    pub fn parents(&self) -> impl Iterator<Item = Oid> {
+        self.partition_of.into_iter().chain(self.inherits.iter().copied())
     }
 
     pub fn is_temporary(&self) -> bool {
@@ -365,7 +429,10 @@ impl TableDescriptor {
     /// The kind of relation as PostgreSQL's messages call it.
     pub fn kind_name(&self) -> &'static str {
         match self.kind {
-            RelationKind::Table { .. } | RelationKind::Partitioned(_) | RelationKind::Virtual => "table",
+            RelationKind::Table { .. }
+            | RelationKind::Partitioned(_)
+            | RelationKind::Hierarchy { .. }
+            | RelationKind::Virtual => "table",
             RelationKind::View { .. } => "view",
             RelationKind::MaterializedView { .. } => "materialized view",
             RelationKind::Sequence(_) => "sequence",

@@ -28,7 +28,8 @@ impl StoredExpr {
         StoredExpr::new(expr)
     }
 
-    /// The inverse of [`StoredExpr::of_row`] and [`StoredExpr::of_trigger_rows`]. `tableoid` becomes a constant.
+    /// The inverse of [`StoredExpr::of_row`] and [`StoredExpr::of_trigger_rows`]. `tableoid` becomes a constant, and a
+    /// virtual column its expression.
     pub fn over_row(&self, table: &TableDescriptor) -> SqlResult<Expr> {
         let ids: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
         let mut expr = self.to_expr()?;
@@ -37,9 +38,40 @@ impl StoredExpr {
                 *node = Expr::Const { value: Datum::Oid(table.oid.0), ty: SqlType::OID };
             }
         });
-        StoredExpr::new(expr).resolve(|reference| {
+        let mut expr = StoredExpr::new(expr).resolve(|reference| {
             let position = ids.iter().position(|id| *id == reference.column)?;
             Some(position + if reference.is_new { ids.len() } else { 0 })
-        })
+        })?;
+        table.expand_virtual_columns(&mut expr, 0)?;
+        table.expand_virtual_columns(&mut expr, ids.len())?;
+        Ok(expr)
+    }
+}
+
+impl TableDescriptor {
+    pub fn has_virtual_columns(&self) -> bool {
+        self.columns.iter().any(|column| column.is_virtual)
+    }
+
+    /// Replaces virtual columns by their expressions. `expr` is over a row in which a table row begins at `offset`.
+    pub fn expand_virtual_columns(&self, expr: &mut Expr, offset: usize) -> SqlResult<()> {
+        for (position, column) in self.visible_columns().enumerate() {
+            let mut is_column = |node: &Expr| matches!(node, Expr::Column { index, .. } if *index == offset + position);
+            let Some(stored) = column.generated.as_ref().filter(|_| column.is_virtual && expr.any(&mut is_column))
+            else {
+                continue;
+            };
+            let mut value = stored.over_row(self)?;
+            map_columns(&mut value, &mut |index| offset + index);
+            if value.ty().collation != column.ty.collation {
+                value = Expr::Collate { arg: Box::new(value), ty: column.ty };
+            }
+            expr.walk_mut(&mut |node| {
+                if is_column(node) {
+                    *node = value.clone();
+                }
+            });
+        }
+        Ok(())
     }
 }

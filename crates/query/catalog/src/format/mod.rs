@@ -122,7 +122,7 @@ record!(TableDescriptor {
     0 min_version, 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 columns, 8 next_column, 9 indexes, 10 next_index,
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index, 17 persistence,
     18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled, 22 acl, 23 column_acls, 24 row_type_acl,
-    25 row_security, 26 force_row_security, 27 policies, 28 truncations,
+    25 row_security, 26 force_row_security, 27 policies, 28 truncations, 40 inherits, 41 children, 42 had_children,
 });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
 record!(SequenceDescriptor {
@@ -131,14 +131,16 @@ record!(SequenceDescriptor {
 // The missing tags of these two are in `legacy`.
 fields!(ColumnDescriptor {
     1 id, 2 attnum, 3 name, 4 ty, 5 not_null, 9 missing, 10 identity, 11 hidden, 12 dropped, 13 collation, 14 default,
-    15 generated, 16 domain, 17 statistics_target, 18 dimensions, 19 hints, 20 was_timestamp,
+    15 generated, 16 domain, 17 statistics_target, 18 dimensions, 19 hints, 20 was_timestamp, 40 is_virtual, 41 inherited,
 });
-fields!(CheckDescriptor { 1 oid, 2 name, 4 columns, 5 validated, 6 condition, 7 no_inherit, 8 inherited });
+fields!(CheckDescriptor {
+    1 oid, 2 name, 4 columns, 5 validated, 6 condition, 7 no_inherit, 8 inherited, 40 not_enforced, 41 not_null,
+});
 codes!(Identity { 1 Always, 2 ByDefault });
 record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards, 11 method,
     12 nulls_not_distinct, 13 expressions, 14 predicate, 15 exclusion, 16 deferrable, 17 initially_deferred, 18 options,
-    19 parent, 20 clustered, 21 collation_version, 30 key_format, 31 statistics_targets,
+    19 parent, 20 clustered, 21 collation_version, 30 key_format, 31 statistics_targets, 40 without_overlaps,
 });
 codes!(KeyFormat { 1 Untyped, 2 Typed } or Untyped);
 record!(IndexColumn { 1 column, 2 descending, 3 nulls_first, 4 operator_class, 5 collation });
@@ -146,7 +148,7 @@ codes!(IndexState { 1 WriteOnly, 2 Public, 3 Newer });
 codes!(IndexMethod { 1 BTree, 2 Hash, 3 Gin, 4 Gist, 5 SpGist, 6 Brin } or BTree);
 record!(ForeignKeyDescriptor {
     1 oid, 2 name, 3 columns, 4 target, 5 target_columns, 6 on_delete, 7 on_update, 8 match_full, 9 deferrable,
-    10 initially_deferred, 11 validated, 12 delete_set_columns, 13 parent,
+    10 initially_deferred, 11 validated, 12 delete_set_columns, 13 parent, 40 not_enforced, 41 period,
 });
 codes!(ReferentialAction { 1 NoAction, 2 Restrict, 3 Cascade, 4 SetNull, 5 SetDefault });
 record!(TriggerDescriptor {
@@ -186,7 +188,7 @@ impl Value for RelationKind {
             }
             RelationKind::Partitioned(scheme) => variant(out, 5, scheme),
             RelationKind::Composite => out.push(6),
-            RelationKind::Virtual => unreachable!("virtual relations are not stored"),
+            RelationKind::Virtual | RelationKind::Hierarchy { .. } => unreachable!("such a relation is not stored"),
         }
     }
 

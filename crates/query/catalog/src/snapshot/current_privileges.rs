@@ -183,6 +183,7 @@ fn is_reassigned(then: &Descriptor, now: &Descriptor) -> bool {
 fn has_lost_data(then: &TableDescriptor, now: &TableDescriptor) -> bool {
     then.storage() != now.storage()
         || then.partition_scheme() != now.partition_scheme()
+        || then.children != now.children
         || then.visible_columns().any(|column| now.column(column.id).is_none_or(|column| column.dropped))
 }
 

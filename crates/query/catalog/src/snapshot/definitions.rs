@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use functions::{Domain, DomainCheck, ExprDefinitions, Function, FunctionKind, Operator, UserFunction};
-use types::casts::CastEntry;
+use types::casts::{CastContext, CastEntry};
 use types::{
     Attribute, BuiltIn, CastMethod, Collation, Definitions, FunctionId, Oid, SqlType, TypeShape, UserType, UserTypeId,
     UserTypeKind, operators,
@@ -278,7 +278,16 @@ impl ExprDefinitions for CatalogDefinitions<'_> {
     }
 
     fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
-        BuiltIn.cast(from, to).or_else(|| Some(self.catalog.cast(self.path.database, from, to)?.entry()))
+        // The binder converts the row of a table to that of an ancestor field by field.
+        let to_ancestor = || {
+            self.catalog.descendant_and_ancestor(from, to)?;
+            let (context, method) = (CastContext::Implicit, CastMethod::InOut);
+            Some(CastEntry { oid: Oid(0), from, to, function: None, context, method })
+        };
+        BuiltIn
+            .cast(from, to)
+            .or_else(|| Some(self.catalog.cast(self.path.database, from, to)?.entry()))
+            .or_else(to_ancestor)
     }
 
     fn bound_domain(&self, ty: SqlType) -> Option<Arc<Domain>> {

@@ -163,7 +163,7 @@ impl Catalog {
     fn edge_to_index(&self, dependent: ObjectId) -> Option<Dependency> {
         let ObjectId::Constraint { table, constraint } = dependent else { return None };
         let key = self.table(table)?.foreign_keys.iter().find(|key| key.oid == constraint)?;
-        let index = self.table(key.target)?.unique_index_on(&key.target_columns)?;
+        let index = self.table(key.target)?.referenced_index(key)?;
         let referenced = ObjectId::Index { table: key.target, index: index.oid };
         Some(Dependency { referenced, dependent, kind: DependencyKind::Normal })
     }

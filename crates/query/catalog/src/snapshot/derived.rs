@@ -68,6 +68,7 @@ impl Catalog {
     {
         match table.partition_scheme() {
             Some(_) => *self.derived(table, key, |catalog| catalog.partition_tree(table).into_iter().any(test)),
+            None if table.is_hierarchy() => self.partition_tree(table).into_iter().any(test),
             None => test(table),
         }
     }

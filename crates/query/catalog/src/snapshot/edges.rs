@@ -64,9 +64,13 @@ impl Edges {
                 self.add(this, Auto, sequence.owned_by.map(|(table, column)| ObjectId::Column { table, column }));
             }
             RelationKind::Partitioned(scheme) => self.add_expressions(this, &scheme.expressions),
-            RelationKind::Table { .. } | RelationKind::Composite | RelationKind::Virtual => {}
+            RelationKind::Table { .. }
+            | RelationKind::Composite
+            | RelationKind::Hierarchy { .. }
+            | RelationKind::Virtual => {}
         }
         self.add(this, Auto, table.partition_of.map(ObjectId::Relation));
+        self.add(this, Normal, table.inherits.iter().copied().map(ObjectId::Relation));
         table.visible_columns().for_each(|column| self.column(table, column));
         table.named_indexes().for_each(|index| self.index(table, index));
         table.foreign_keys.iter().for_each(|key| self.foreign_key(table.oid, key));

@@ -150,8 +150,11 @@ impl Catalog {
         Some((parent, parent.partition_scheme()?.bound_of(partition.oid)?))
     }
 
-    /// A table and its partitions at all levels. Parents come before their partitions.
+    /// A table and its partitions at all levels. Parents come before their partitions. For a hierarchy, its members.
     pub fn partition_tree<'a>(&'a self, root: &'a Table) -> Vec<&'a Table> {
+        if root.is_hierarchy() {
+            return root.members().iter().filter_map(|oid| self.table(*oid)).collect();
+        }
         let mut tables = vec![root];
         let mut next = 0;
         while let Some(table) = tables.get(next).copied() {

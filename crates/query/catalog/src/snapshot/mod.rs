@@ -11,6 +11,7 @@ mod definitions;
 mod dependencies;
 mod derived;
 mod edges;
+mod inheritance;
 mod key_limits;
 mod lookup;
 mod objects;

@@ -277,9 +277,9 @@ impl Check<'_, '_> {
         alter.actions.iter().try_for_each(|action| match action {
             AlterTableAction::AddColumn { column, .. } => self.column_constraints(&column.constraints),
             AlterTableAction::AddConstraint(constraint) => self.table_constraint(constraint),
-            AlterTableAction::AttachPartition { partition: name, .. } | AlterTableAction::AttachIndex(name) => {
-                self.own_relation(name).map(drop)
-            }
+            AlterTableAction::AttachPartition { partition: name, .. }
+            | AlterTableAction::AttachIndex(name)
+            | AlterTableAction::Inherit(name) => self.own_relation(name).map(drop),
             AlterTableAction::SetTriggerState { triggers: TriggerSelection::All, .. } if has_foreign_keys => {
                 let message = format!("permission denied: the foreign keys of \"{}\" are system triggers", table.name);
                 Err(SqlError::permission_denied(message))
@@ -334,9 +334,10 @@ impl Check<'_, '_> {
     fn truncate(self, truncate: &Truncate) -> SqlResult<()> {
         let editor = self.0;
         let mut tables: Vec<Table> = Vec::new();
-        for name in &truncate.tables {
+        for (name, only) in truncate.tables.iter().zip(&truncate.only) {
             let named = self.on_relation(name, Privileges::TRUNCATE)?;
-            tables.extend(named.iter().flat_map(|table| editor.catalog.partition_tree(table)).cloned());
+            let reached = named.iter().flat_map(|table| editor.catalog.with_descendants(table));
+            tables.extend(reached.take(if *only { 1 } else { usize::MAX }).cloned());
         }
         let mut known: std::collections::BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
         while let Some(table) = tables.pop() {

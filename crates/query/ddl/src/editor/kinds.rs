@@ -13,7 +13,10 @@ use crate::{Editor, command};
 /// The kind under which statements name a relation.
 pub fn kind_of(relation: &TableDescriptor) -> ObjectKind {
     match relation.kind {
-        RelationKind::Table { .. } | RelationKind::Partitioned(_) | RelationKind::Virtual => ObjectKind::Table,
+        RelationKind::Table { .. }
+        | RelationKind::Partitioned(_)
+        | RelationKind::Hierarchy { .. }
+        | RelationKind::Virtual => ObjectKind::Table,
         RelationKind::View { .. } => ObjectKind::View,
         RelationKind::MaterializedView { .. } => ObjectKind::MaterializedView,
         RelationKind::Sequence(_) => ObjectKind::Sequence,

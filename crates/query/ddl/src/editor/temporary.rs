@@ -76,7 +76,8 @@ impl Editor<'_> {
         let computed: Vec<ObjectId> = expressions_of(table).flat_map(StoredExpr::objects).collect();
         let is_affected = |(id, impact): &&(DescriptorId, Impact)| {
             let has_other_fields = id.0 == DescriptorKind::Relation && self.descriptor(*id).is_some();
-            stored.contains(id) && (*impact == Impact::Values || computes_with_user_types(table))
+            table.inherits.contains(&id.1)
+                || stored.contains(id) && (*impact == Impact::Values || computes_with_user_types(table))
                 || has_other_fields && computed.contains(&ObjectId::Relation(id.1))
                 || edges.iter().any(|edge| edge.referenced.descriptor() == *id && self.is_retyped(edge.referenced))
         };
@@ -126,6 +127,11 @@ fn impact_of_fields(old: &TableDescriptor, new: &TableDescriptor) -> Option<Impa
     if new.visible_columns().any(|new| old.column(new.id).is_some_and(|old| old.declared_type() != new.declared_type()))
     {
         return Some(Impact::Values);
+    }
+    // An inheritance child must have the same columns and checks, by name.
+    let is_renamed = old.columns.iter().zip(&new.columns).any(|(old, new)| old.name != new.name);
+    if old.had_children && (is_renamed || old.checks != new.checks) {
+        return Some(Impact::Expressions);
     }
     old.visible_columns().map(|it| it.id).ne(new.visible_columns().map(|it| it.id)).then_some(Impact::Expressions)
 }

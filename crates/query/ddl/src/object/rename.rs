@@ -11,7 +11,7 @@ use syntax::ast::{ObjectKind, Rename};
 use types::Oid;
 
 use crate::editor::lookup;
-use crate::relation::{checks, columns, partitions};
+use crate::relation::{checks, columns, inheritance};
 use crate::routine::signature;
 use crate::user_type::domain;
 use crate::{Editor, address, collation, database, publication, role, schema, statistics, trigger};
@@ -34,8 +34,10 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         (ObjectId::Schema(oid), _) => schema::rename(editor, oid, to),
         (ObjectId::Relation(oid), _) => relation(editor, oid, to),
         (ObjectId::Index { table, index: oid }, _) => index(editor, table, oid, to),
-        (ObjectId::Column { table, column: id }, _) => column(editor, &editor.table(table), id, to),
-        (ObjectId::Constraint { table, constraint: oid }, _) => constraint(editor, &editor.table(table), oid, to),
+        (ObjectId::Column { table, column: id }, _) => column(editor, &editor.table(table), id, to, object.only),
+        (ObjectId::Constraint { table, constraint: oid }, _) => {
+            constraint(editor, &editor.table(table), oid, to, object.only)
+        }
         (ObjectId::Trigger { table, trigger }, _) => trigger::rename(editor, table, trigger, to),
         (ObjectId::DomainConstraint { constraint, .. }, Some(Descriptor::Type(ty))) => {
             domain::rename_constraint(editor, &ty, constraint, to)
@@ -93,7 +95,7 @@ fn index(editor: &mut Editor<'_>, table: Oid, oid: Oid, to: &str) -> SqlResult<(
     Ok(())
 }
 
-fn constraint(editor: &mut Editor<'_>, table: &Table, oid: Oid, to: &str) -> SqlResult<()> {
+fn constraint(editor: &mut Editor<'_>, table: &Table, oid: Oid, to: &str, only: bool) -> SqlResult<()> {
     if let Some(enforcing) = table.indexes.iter().find(|index| index.constraint == Some(oid)) {
         return index(editor, table.oid, enforcing.oid, to);
     }
@@ -101,11 +103,12 @@ fn constraint(editor: &mut Editor<'_>, table: &Table, oid: Oid, to: &str) -> Sql
         return trigger::rename(editor, table.oid, trigger.oid, to);
     }
     let name = table.constraint_name(oid).unwrap_or_default();
-    if table.checks.iter().any(|check| check.oid == oid && check.inherited) {
-        let message = format!("cannot rename inherited constraint \"{name}\"");
-        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-    }
-    for member in partitions::tree(editor, table) {
+    let passes_on = |table: &TableDescriptor| table.check_named(name).is_some_and(inheritance::is_copied);
+    let members = match passes_on(table) {
+        true => tables_sharing(editor, table, only, &format!("constraint \"{name}\""), &passes_on)?,
+        false => vec![table.clone()],
+    };
+    for member in members {
         let mut renamed = TableDescriptor::clone(&member);
         let checks = renamed.checks.iter_mut().map(|check| &mut check.name);
         let keys = renamed.foreign_keys.iter_mut().filter(|key| key.oid == oid).map(|key| &mut key.name);
@@ -118,7 +121,7 @@ fn constraint(editor: &mut Editor<'_>, table: &Table, oid: Oid, to: &str) -> Sql
     Ok(())
 }
 
-fn column(editor: &mut Editor<'_>, table: &Table, id: ColumnId, to: &str) -> SqlResult<()> {
+fn column(editor: &mut Editor<'_>, table: &Table, id: ColumnId, to: &str, only: bool) -> SqlResult<()> {
     if matches!(table.kind, RelationKind::Sequence(_)) {
         return Err(lookup::wrong_relation_kind(
             format!("cannot rename columns of relation \"{}\"", table.name),
@@ -126,11 +129,8 @@ fn column(editor: &mut Editor<'_>, table: &Table, id: ColumnId, to: &str) -> Sql
         ));
     }
     let name = &table.column(id).expect("the column was just resolved").name;
-    if table.partition_of.is_some() {
-        let message = format!("cannot rename inherited column \"{name}\"");
-        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-    }
-    for member in partitions::tree(editor, table) {
+    let passes_on = |table: &TableDescriptor| table.column_named(name).is_some();
+    for member in tables_sharing(editor, table, only, &format!("column \"{name}\""), &passes_on)? {
         columns::check_not_taken(&member, to)?;
         columns::check_name(&member, to)?;
         let mut renamed = TableDescriptor::clone(&member);
@@ -139,4 +139,24 @@ fn column(editor: &mut Editor<'_>, table: &Table, id: ColumnId, to: &str) -> Sql
         editor.resave_views_on(member.oid);
     }
     Ok(())
+}
+
+/// The table and its descendants, which must rename a column or check together. No other parent may have that `part`.
+fn tables_sharing(
+    editor: &Editor<'_>,
+    table: &Table,
+    only: bool,
+    part: &str,
+    passes_on: &dyn Fn(&TableDescriptor) -> bool,
+) -> SqlResult<Vec<Table>> {
+    let tree = inheritance::tree(editor, table);
+    let message = if only && tree.len() > 1 {
+        format!("inherited {part} must be renamed in child tables too")
+    } else if inheritance::first_with_other_source(editor, &tree, passes_on).is_some() {
+        format!("cannot rename inherited {part}")
+    } else {
+        tree.iter().try_for_each(|member| inheritance::require_owner(editor, member))?;
+        return Ok(tree);
+    };
+    Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message))
 }

@@ -23,6 +23,7 @@ pub fn apply(editor: &Editor<'_>, column: &mut ColumnDescriptor, hint: &ColumnHi
     match hint {
         ColumnHint::Statistics(target) => column.statistics_target = statistics_target(*target)?,
         ColumnHint::Storage(name) => match name.as_str() {
+            "default" => set(column, STORAGE, None),
             "external" | "extended" | "main" if is_fixed_size => return refusal("can only have storage PLAIN"),
             "external" | "extended" | "main" | "plain" => set(column, STORAGE, Some(name.as_str())),
             _ => return Err(options::invalid(format!("invalid storage type \"{name}\""))),
@@ -45,6 +46,11 @@ pub fn statistics_target(target: i64) -> SqlResult<Option<i32>> {
         return Err(options::invalid(format!("statistics target {target} is too low")));
     }
     Ok((target >= 0).then(|| target.min(STATISTICS_MAX) as i32))
+}
+
+/// The hints that a child inherits with a column.
+pub fn inherited_hints(column: &ColumnDescriptor) -> Vec<(String, String)> {
+    column.hints.iter().filter(|(name, _)| name == STORAGE || name == COMPRESSION).cloned().collect()
 }
 
 /// Removes the hints that may not suit a column's new type.

@@ -12,7 +12,7 @@ use types::Oid;
 
 use crate::Editor;
 use crate::options::invalid;
-use crate::relation::columns;
+use crate::relation::{columns, inheritance};
 
 /// The objects that a statement lists.
 #[derive(Default)]
@@ -25,21 +25,29 @@ impl Members {
     pub async fn resolve(editor: &Editor<'_>, objects: &[PublicationObject]) -> SqlResult<Members> {
         let mut members = Members::default();
         for object in objects {
-            let oid = editor.oid().await?;
             match object {
-                PublicationObject::Table(written) => members.push_table(editor, oid, written)?,
-                PublicationObject::Schema(name) => members.push_schema(editor, oid, name.as_ref())?,
+                PublicationObject::Table(written) => {
+                    for table in tables_of(editor, written)? {
+                        members.push_table(editor, editor.oid().await?, &table, written)?;
+                    }
+                }
+                PublicationObject::Schema(name) => members.push_schema(editor, editor.oid().await?, name.as_ref())?,
             }
         }
         Ok(members)
     }
 
-    fn push_table(&mut self, editor: &Editor<'_>, oid: Oid, written: &PublicationTable) -> SqlResult<()> {
-        let table = editor.relation(&written.name)?;
+    fn push_table(
+        &mut self,
+        editor: &Editor<'_>,
+        oid: Oid,
+        table: &Table,
+        written: &PublicationTable,
+    ) -> SqlResult<()> {
         editor.require_owner(table.owner, || format!("{} {}", table.kind_name(), table.name))?;
-        check_publishable(&table)?;
-        let filter = written.filter.as_ref().map(|filter| row_filter(editor, &table, filter)).transpose()?;
-        let entry = PublishedTable { oid, table: table.oid, columns: column_list(&table, &written.columns)?, filter };
+        check_publishable(table)?;
+        let filter = written.filter.as_ref().map(|filter| row_filter(editor, table, filter)).transpose()?;
+        let entry = PublishedTable { oid, table: table.oid, columns: column_list(table, &written.columns)?, filter };
         let redundant = match self.tables.iter().find(|earlier| earlier.table == table.oid) {
             Some(earlier) if earlier.filter.is_some() || entry.filter.is_some() => "WHERE clauses",
             Some(earlier) if !earlier.columns.is_empty() || !entry.columns.is_empty() => "column lists",
@@ -116,9 +124,10 @@ pub fn remove(
                 return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
             }
             PublicationObject::Table(written) => {
-                let table = editor.relation(&written.name)?;
-                stored.entry(table.oid).ok_or_else(|| missing(format!("relation \"{}\" is not", table.name)))?;
-                publication.tables.retain(|entry| entry.table != table.oid);
+                for table in tables_of(editor, written)? {
+                    stored.entry(table.oid).ok_or_else(|| missing(format!("relation \"{}\" is not", table.name)))?;
+                    publication.tables.retain(|entry| entry.table != table.oid);
+                }
             }
             PublicationObject::Schema(name) => {
                 let schema = schema_of(editor, name.as_ref())?;
@@ -169,6 +178,12 @@ fn check_entry(editor: &Editor<'_>, publication: &PublicationDescriptor, entry: 
     let name = format!("{}.{}", editor.schema_name(table.schema), table.name);
     let message = format!("cannot use column list for relation \"{name}\" in publication \"{}\"", publication.name);
     Err(invalid(message).with_detail(detail))
+}
+
+/// The named table and, without ONLY, those that inherit from it now.
+fn tables_of(editor: &Editor<'_>, written: &PublicationTable) -> SqlResult<Vec<Table>> {
+    let table = editor.relation(&written.name)?;
+    Ok(if table.had_children && !written.only { inheritance::tree(editor, &table) } else { vec![table] })
 }
 
 fn schema_of(editor: &Editor<'_>, name: Option<&Name>) -> SqlResult<Oid> {

@@ -5,19 +5,37 @@ use catalog::{CheckDescriptor, StoredExpr, SystemColumn, TableDescriptor};
 use functions::Expr;
 use planner::bind::{Definition, Environment, bind_definition};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr};
+use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr, TableConstraint};
 
 use crate::relation::columns;
 use crate::{Editor, names};
 
-/// Adds a constraint to the descriptor. The caller validates existing rows.
-pub async fn add<'t>(
+/// The name and the attributes of a CHECK or NOT NULL constraint.
+#[derive(Clone, Copy)]
+pub struct CheckSpec<'a> {
+    pub name: Option<&'a Name>,
+    pub no_inherit: bool,
+    pub validated: bool,
+    pub not_enforced: bool,
+}
+
+impl<'a> CheckSpec<'a> {
+    /// NOT VALID has no effect in CREATE TABLE, which passes `is_new_table`.
+    pub fn of(constraint: &'a TableConstraint, no_inherit: bool, is_new_table: bool) -> CheckSpec<'a> {
+        let not_enforced = constraint.enforced == Some(false);
+        let validated = !not_enforced && (is_new_table || !constraint.not_valid);
+        CheckSpec { name: constraint.name.as_ref(), no_inherit, validated, not_enforced }
+    }
+}
+
+/// Adds a constraint to the descriptor, or merges it with an inherited one. The caller validates existing rows.
+pub async fn add(
     editor: &Editor<'_>,
-    table: &'t mut TableDescriptor,
-    name: Option<&Name>,
+    table: &mut TableDescriptor,
     condition: &SourceExpr,
-    no_inherit: bool,
-) -> SqlResult<&'t mut CheckDescriptor> {
+    spec: CheckSpec<'_>,
+) -> SqlResult<()> {
+    let CheckSpec { name, no_inherit, validated, not_enforced } = spec;
     check_inheritable(table, no_inherit)?;
     let condition = StoredExpr::of_row(table, bind(editor, table, condition)?);
     if condition.columns().contains(&SystemColumn::TableOid.id()) && !editor.cx.host.is_version_active(V8).await {
@@ -28,6 +46,10 @@ pub async fn add<'t>(
             if editor.catalog.table(table.oid).is_none() && names::has_constraint(table, name.as_str()) {
                 let message = format!("check constraint \"{name}\" already exists");
                 return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            let is_same = |own: &CheckDescriptor| own.inherited && own.name == name.text && own.condition == condition;
+            if let Some(position) = table.checks.iter().position(is_same).filter(|_| table.partition_of.is_none()) {
+                return merge(editor, &mut table.checks[position], &table.name, spec);
             }
             check_constraint_name(table, name.as_str())?;
             name.text.clone()
@@ -40,8 +62,29 @@ pub async fn add<'t>(
             names::choose_constraint(&editor.catalog, table, only, "check")
         }
     };
-    table.checks.push(CheckDescriptor { no_inherit, ..CheckDescriptor::new(editor.oid().await?, &name, condition) });
-    Ok(table.checks.last_mut().expect("it was just pushed"))
+    let check = CheckDescriptor::new(editor.oid().await?, &name, condition);
+    table.checks.push(CheckDescriptor { no_inherit, validated, not_enforced, ..check });
+    Ok(())
+}
+
+/// Makes an inherited check the table's own too.
+fn merge(editor: &Editor<'_>, own: &mut CheckDescriptor, table: &str, spec: CheckSpec<'_>) -> SqlResult<()> {
+    let conflicts = [
+        (spec.no_inherit, "inherited"),
+        (spec.validated && !own.validated && !own.not_enforced, "NOT VALID"),
+        (spec.not_enforced && !own.not_enforced, "NOT ENFORCED"),
+    ];
+    if let Some((_, kind)) = conflicts.into_iter().find(|(applies, _)| *applies) {
+        let message = format!("constraint \"{}\" conflicts with {kind} constraint on relation \"{table}\"", own.name);
+        return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+    }
+    notice_merge(editor, &own.name);
+    (own.inherited, own.not_enforced, own.validated) = (false, spec.not_enforced, own.validated || spec.validated);
+    Ok(())
+}
+
+pub fn notice_merge(editor: &Editor<'_>, name: &str) {
+    editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging constraint \"{name}\" with inherited definition"));
 }
 
 /// A `regclass` literal in the condition may name the table, even if that is not saved yet.
@@ -68,7 +111,14 @@ pub async fn add_of_column(
 ) -> SqlResult<()> {
     for constraint in constraints {
         if let ColumnConstraintKind::Check { condition, no_inherit } = &constraint.kind {
-            add(editor, table, constraint.name.as_ref(), condition, *no_inherit).await?;
+            let (name, not_enforced) = (constraint.name.as_ref(), constraint.enforced == Some(false));
+            add(
+                editor,
+                table,
+                condition,
+                CheckSpec { name, no_inherit: *no_inherit, validated: !not_enforced, not_enforced },
+            )
+            .await?;
         }
     }
     Ok(())
@@ -86,6 +136,9 @@ pub async fn copy(
     let condition = check.condition.with_columns(columns::by_name(source, target));
     Ok(CheckDescriptor {
         no_inherit: check.no_inherit,
+        not_enforced: check.not_enforced,
+        not_null: check.not_null,
+        validated: !check.not_enforced,
         ..CheckDescriptor::new(editor.oid().await?, &check.name, condition)
     })
 }

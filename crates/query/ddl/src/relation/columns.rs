@@ -1,4 +1,4 @@
-//! Column definitions: types, defaults, generation expressions, serial and identity columns.
+//! Column definitions: types, defaults, serial and identity columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +8,6 @@ use catalog::{
     StoredExpr, SystemColumn, TableDescriptor, TypeDefinition,
 };
 use keyspace::TableId;
-use planner::bind::Definition;
 use planner::plan::Plan;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
@@ -65,6 +64,27 @@ impl ColumnType {
         ColumnType { declared, collation: collation.map(Collation::oid), dimensions: None }
     }
 
+    /// Fails unless this is the type of the column with which a definition is merged. The error calls that `subject`.
+    pub fn check_merge(self, editor: &Editor<'_>, column: &ColumnDescriptor, subject: &str) -> SqlResult<()> {
+        let (known, name) = (column.declared_type(), &column.name);
+        if known.oid != self.declared.oid || column.domain.is_none() && known.typmod != self.declared.typmod {
+            let [first, second] =
+                [known, self.declared].map(|ty| editor.definitions().format_type(ty.oid, Some(ty.typmod)));
+            return Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                format!("{subject} \"{name}\" has a type conflict"),
+            )
+            .with_detail(format!("{first} versus {second}")));
+        }
+        if column.collation != self.collation {
+            return Err(SqlError::new(
+                sqlstate::COLLATION_MISMATCH,
+                format!("{subject} \"{name}\" has a collation conflict"),
+            ));
+        }
+        Ok(())
+    }
+
     pub fn assign_to(self, editor: &Editor<'_>, column: &mut ColumnDescriptor) {
         let base = editor.definitions().erase_domain(self.declared);
         column.ty = base.with_collation(self.collation.map_or(Collation::DEFAULT, Collation::from_oid));
@@ -98,6 +118,9 @@ pub async fn add(
         None => ColumnType::bind(editor, &definition.ty, collation, name)?,
     };
     let id = define(editor, table, name, ty)?;
+    if let Some(storage) = &definition.storage {
+        options::column::apply(editor, column_mut(table, id), &ColumnHint::Storage(storage.clone()))?;
+    }
     if let Some(method) = &definition.compression {
         options::column::apply(editor, column_mut(table, id), &ColumnHint::Compression(method.clone()))?;
     }
@@ -109,8 +132,13 @@ pub async fn add(
     Ok(id)
 }
 
-/// Appends a nullable column without a default.
+/// Appends a nullable column without a default. A new table may also define a column that it has inherited.
 pub fn define(editor: &Editor<'_>, table: &mut TableDescriptor, name: &str, ty: ColumnType) -> SqlResult<ColumnId> {
+    if let Some(column) = table.columns.iter_mut().find(|column| column.inherited && column.name == name) {
+        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging column \"{name}\" with inherited definition"));
+        column.inherited = false;
+        return ty.check_merge(editor, column, "column").map(|()| column.id);
+    }
     check_name(table, name)?;
     if table.columns.iter().filter(|column| !column.hidden).count() >= COLUMNS_MAX {
         let message = format!("tables can have at most {COLUMNS_MAX} columns");
@@ -197,8 +225,8 @@ fn check_compatible(
     let count = |matches: fn(&Kind) -> bool| constraints.iter().filter(|it| matches(&it.kind)).count();
     let defaults = count(|kind| matches!(kind, Kind::Default(_))) + usize::from(is_serial);
     let identities = count(|kind| matches!(kind, Kind::Identity { .. }));
-    let generated = count(|kind| matches!(kind, Kind::GeneratedStored(_)));
-    let not_null = count(|kind| matches!(kind, Kind::NotNull)) + identities + usize::from(is_serial);
+    let generated = count(|kind| matches!(kind, Kind::Generated { .. }));
+    let not_null = count(|kind| matches!(kind, Kind::NotNull { .. })) + identities + usize::from(is_serial);
     let conflicts = [
         (not_null > 0 && count(|kind| matches!(kind, Kind::Null)) > 0, "conflicting NULL/NOT NULL declarations"),
         (defaults > 1, "multiple default values specified"),
@@ -226,7 +254,7 @@ pub async fn apply_constraints(
 ) -> SqlResult<()> {
     for constraint in constraints {
         match &constraint.kind {
-            ColumnConstraintKind::NotNull => column_mut(table, id).not_null = true,
+            ColumnConstraintKind::NotNull { no_inherit: false } => column_mut(table, id).not_null = true,
             ColumnConstraintKind::Default(default) => {
                 let catalog = editor.catalog.clone();
                 if catalog.table(table.oid).is_none() {
@@ -263,38 +291,6 @@ pub fn set_default(editor: &Editor<'_>, column: &mut ColumnDescriptor, default: 
     let bound = editor.bind_default(default, &column.name, column.declared_type())?;
     column.default = (!is_redundant).then(|| StoredExpr::new(bound));
     Ok(())
-}
-
-/// Binds the generation expressions of new columns.
-pub fn add_generated(
-    editor: &Editor<'_>,
-    table: &mut TableDescriptor,
-    definitions: &[&ColumnDefinition],
-) -> SqlResult<()> {
-    for definition in definitions {
-        for constraint in &definition.constraints {
-            let ColumnConstraintKind::GeneratedStored(written) = &constraint.kind else { continue };
-            let column = named(table, definition.name.as_str())?;
-            let bound = editor.bind_expr(&written.expr, Definition::Generated(table))?;
-            if !editor.is_immutable(bound.clone()) {
-                return Err(SqlError::new(
-                    sqlstate::INVALID_OBJECT_DEFINITION,
-                    "generation expression is not immutable",
-                ));
-            }
-            let (id, bound) = (column.id, editor.assign_default(bound, &column.name, column.declared_type())?);
-            column_mut(table, id).generated = Some(StoredExpr::of_row(table, bound));
-        }
-    }
-    let used = table.visible_columns().filter_map(|column| column.generated.as_ref()).flat_map(StoredExpr::columns);
-    match used.filter_map(|id| table.column(id)).find(|column| column.generated.is_some()) {
-        Some(column) => Err(SqlError::new(
-            sqlstate::INVALID_OBJECT_DEFINITION,
-            format!("cannot use generated column \"{}\" in column generation expression", column.name),
-        )
-        .with_detail("A generated column cannot reference another generated column.")),
-        None => Ok(()),
-    }
 }
 
 /// Creates a sequence that the column owns, and makes `nextval` of it the column's default.

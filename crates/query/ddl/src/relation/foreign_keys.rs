@@ -13,10 +13,10 @@ use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Deferral, Name, Object
 use types::casts::CastContext;
 use types::{Oid, SqlType};
 
-use crate::relation::checks;
+use crate::relation::{checks, generated};
 use crate::{Editor, names};
 
-/// Adds a validated constraint to the descriptor. The caller checks existing rows.
+/// Adds a constraint to the descriptor. It is marked as validated if it is enforced. The caller checks existing rows.
 pub async fn add<'t>(
     editor: &mut Editor<'_>,
     table: &'t mut TableDescriptor,
@@ -24,6 +24,7 @@ pub async fn add<'t>(
     columns: &[Name],
     references: &References,
     deferral: Deferral,
+    enforced: Option<bool>,
 ) -> SqlResult<&'t mut ForeignKeyDescriptor> {
     let target = referenced_table(editor, table, &references.table)?;
     if target.partition_scheme().is_some() {
@@ -31,6 +32,7 @@ pub async fn add<'t>(
     }
     let own = find_key_columns(table, columns)?;
     let theirs = referenced_columns(&target, &references.columns)?;
+    generated::check_stored(table, &own, "foreign key constraints")?;
     check_actions(table, &own, references)?;
     if own.len() != theirs.len() {
         return Err(SqlError::new(
@@ -38,7 +40,8 @@ pub async fn add<'t>(
             "number of referencing and referenced columns for foreign key disagree",
         ));
     }
-    check_unique(&target, &theirs)?;
+    check_unique(&target, &theirs, references.period)?;
+    let not_enforced = enforced == Some(false);
     let name = match name {
         Some(name) => checks::check_constraint_name(table, name.as_str()).map(|()| name.text.clone())?,
         None => choose_name(editor, table, &own),
@@ -48,6 +51,9 @@ pub async fn add<'t>(
         delete_set_columns: delete_set_columns(table, &own, &references.delete_set_columns)?,
         on_update: references.on_update,
         match_full: references.match_full,
+        period: references.period,
+        not_enforced,
+        validated: !not_enforced,
         deferrable: deferral.deferrable,
         initially_deferred: deferral.initially_deferred,
         ..ForeignKeyDescriptor::new(editor.oid().await?, &name, own, target.oid, theirs)
@@ -65,8 +71,16 @@ pub async fn add_of_column(
 ) -> SqlResult<()> {
     for constraint in constraints {
         if let ColumnConstraintKind::References(references) = &constraint.kind {
-            add(editor, table, constraint.name.as_ref(), std::slice::from_ref(column), references, constraint.deferral)
-                .await?;
+            add(
+                editor,
+                table,
+                constraint.name.as_ref(),
+                std::slice::from_ref(column),
+                references,
+                constraint.deferral,
+                constraint.enforced,
+            )
+            .await?;
         }
     }
     Ok(())
@@ -183,7 +197,7 @@ fn delete_set_columns(table: &TableDescriptor, key: &[ColumnId], names: &[Name])
     Ok(columns)
 }
 
-fn check_unique(target: &TableDescriptor, columns: &[ColumnId]) -> SqlResult<()> {
+fn check_unique(target: &TableDescriptor, columns: &[ColumnId], has_period: bool) -> SqlResult<()> {
     let distinct: BTreeSet<ColumnId> = columns.iter().copied().collect();
     if distinct.len() != columns.len() {
         return Err(SqlError::new(
@@ -191,8 +205,14 @@ fn check_unique(target: &TableDescriptor, columns: &[ColumnId]) -> SqlResult<()>
             "foreign key referenced-columns list must not contain duplicates",
         ));
     }
-    if target.unique_index_on(columns).is_some() {
+    let is_temporal = target.temporal_key_on(columns).is_some();
+    let has_key = if has_period { is_temporal } else { target.unique_index_on(columns).is_some() };
+    if has_key {
         return Ok(());
+    }
+    if is_temporal {
+        let message = "foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS";
+        return Err(SqlError::new(sqlstate::INVALID_FOREIGN_KEY, message));
     }
     let covers =
         |index: &IndexDescriptor| index.columns.iter().map(|part| part.column).collect::<BTreeSet<_>>() == distinct;
@@ -206,9 +226,15 @@ fn check_unique(target: &TableDescriptor, columns: &[ColumnId]) -> SqlResult<()>
     ))
 }
 
-/// No action may assign to a generated column.
+/// No action may assign to a generated column, and a key with a PERIOD has none.
 fn check_actions(table: &TableDescriptor, columns: &[ColumnId], references: &References) -> SqlResult<()> {
-    use ReferentialAction::{Cascade, SetDefault, SetNull};
+    use ReferentialAction::{Cascade, NoAction, SetDefault, SetNull};
+    for (event, action) in [("ON UPDATE", references.on_update), ("ON DELETE", references.on_delete)] {
+        if references.period && action != NoAction {
+            let message = format!("unsupported {event} action for foreign key constraint using PERIOD");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
     if columns.iter().filter_map(|id| table.column(*id)).all(|column| column.generated.is_none()) {
         return Ok(());
     }

@@ -4,7 +4,10 @@
 pub mod checks;
 pub mod columns;
 pub mod foreign_keys;
+pub mod generated;
 pub mod index;
+pub mod inheritance;
+pub mod not_null;
 pub mod partitions;
 pub mod proof;
 pub mod rewrite;

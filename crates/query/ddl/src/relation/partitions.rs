@@ -7,9 +7,9 @@ use catalog::{
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
-use crate::Editor;
 use crate::relation::columns;
 use crate::relation::columns::ColumnType;
+use crate::{Editor, options};
 
 /// The columns that the key reads.
 pub fn key_columns(scheme: &PartitionScheme) -> Vec<ColumnId> {
@@ -31,14 +31,19 @@ pub fn check_not_in_key(table: &TableDescriptor, column: &ColumnDescriptor, verb
 /// Each partition enforces uniqueness on its own, which suffices only if equal keys belong to the same partition.
 pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
     let Some(scheme) = table.partition_scheme() else { return Ok(()) };
-    if !index.exclusion.is_empty() {
-        return Err(SqlError::new(
-            sqlstate::FEATURE_NOT_SUPPORTED,
-            "exclusion constraints are not supported on partitioned tables",
-        ));
-    }
-    let kind = if index.primary { "PRIMARY KEY" } else { "UNIQUE" };
-    for part in scheme.columns.iter().filter(|_| index.unique) {
+    let is_key = index.unique || index.without_overlaps;
+    let kind = if index.primary {
+        "PRIMARY KEY"
+    } else if is_key {
+        "UNIQUE"
+    } else {
+        "EXCLUDE"
+    };
+    let is_equality = |oid: &Oid| types::operators::by_oid(*oid).is_some_and(|operator| operator.name == "=");
+    let equal = || {
+        index.columns.iter().enumerate().filter(|(position, _)| index.exclusion.get(*position).is_none_or(is_equality))
+    };
+    for part in scheme.columns.iter().filter(|_| is_key || !index.exclusion.is_empty()) {
         let Some(column) = table.column(part.column) else {
             return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -46,7 +51,7 @@ pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResul
             )
             .with_detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));
         };
-        if index.columns.iter().all(|key| key.column != column.id) {
+        if equal().all(|(_, key)| key.column != column.id) {
             let (table, column) = (&table.name, &column.name);
             return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -78,7 +83,7 @@ pub fn edit_partitions(editor: &mut Editor<'_>, parent: Oid, edit: impl FnOnce(&
     editor.save_table(parent);
 }
 
-/// Copies the parent's columns that the partition lacks, and returns their ids. Identity is not inherited.
+/// Copies the parent's columns that the child lacks, and returns their ids. Identity is not inherited.
 pub fn add_missing_columns(
     editor: &Editor<'_>,
     table: &mut TableDescriptor,
@@ -89,9 +94,11 @@ pub fn add_missing_columns(
     let ids = missing.iter().map(|column| columns::define(editor, table, &column.name, ColumnType::of(column)));
     let ids = ids.collect::<SqlResult<Vec<_>>>()?;
     let map = columns::by_name(parent, table);
+    let is_inheritance_child = !table.inherits.is_empty();
     for column in missing {
         let copy = columns::column_mut(table, map(column.id));
-        copy.not_null = column.not_null;
+        (copy.not_null, copy.is_virtual, copy.inherited) = (column.not_null, column.is_virtual, is_inheritance_child);
+        copy.hints = options::column::inherited_hints(column);
         copy.default = column.default.clone().filter(|_| column.identity.is_none());
         copy.generated = column.generated.as_ref().map(|generated| generated.with_columns(&map));
     }

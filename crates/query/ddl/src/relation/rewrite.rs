@@ -61,7 +61,10 @@ pub async fn copy_rows(
             .map(|index| Expr::Column { index, ty: column.ty });
         values.get(&column.id).cloned().or(kept).unwrap_or(Expr::Const { value: Datum::Null, ty: column.ty })
     };
-    let exprs = new.visible_columns().map(value).collect();
+    let mut exprs: Vec<Expr> = new.visible_columns().map(value).collect();
+    for (expr, _) in exprs.iter_mut().zip(new.visible_columns()).filter(|(_, column)| !column.is_virtual) {
+        old.expand_virtual_columns(expr, 0)?;
+    }
     let input = Box::new(whole_scan(editor, old, old.visible_columns().collect()).await?);
     let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
     // USING and a new default belong to the statement. Only the table's stored expressions run as its owner.
@@ -150,6 +153,9 @@ pub fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError 
 
 /// Fails with 23514 if a row violates the constraint.
 pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDescriptor) -> SqlResult<()> {
+    if let Some(column) = check.not_null_column() {
+        return validate_not_null(editor, table, column).await;
+    }
     let violated = Expr::Not(Box::new(check.condition.over_row(table)?));
     let _as_owner = run_as_owner(editor, table);
     if any_row(editor, table, violated).await? { Err(check_violation(editor, table, &check.name)) } else { Ok(()) }
@@ -157,6 +163,9 @@ pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDes
 
 /// Fails with 23503 if a row of `table` lacks its parent.
 pub async fn validate_foreign_key(editor: &Editor<'_>, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
+    if key.not_enforced {
+        return Ok(());
+    }
     keep_rows(editor, table);
     let context = editor.cx.host.executor_context(&editor.snapshot())?;
     executor::verify::validate_foreign_key(&context, table, key).await
@@ -186,6 +195,7 @@ pub fn is_null(value: Expr) -> Expr {
 
 /// True if a row satisfies a condition over [`TableDescriptor::row_columns`].
 pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) -> SqlResult<bool> {
+    table.expand_virtual_columns(&mut condition, 0)?;
     condition.refresh(&editor.definitions());
     editor.catalog.guard_builtin_calls(table.database, &mut condition);
     let rows = scan(table, table.row_columns()).filter(condition);

@@ -11,7 +11,7 @@ use types::Oid;
 
 use crate::Editor;
 use crate::editor::comments;
-use crate::relation::{columns, foreign_keys, partitions};
+use crate::relation::{columns, foreign_keys, inheritance, partitions};
 
 /// Removes a set of objects that includes all of their dependents.
 pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
@@ -76,6 +76,9 @@ fn part_oids(table: &TableDescriptor) -> BTreeSet<Oid> {
 fn unlink(editor: &mut Editor<'_>, table: &TableDescriptor, remains: impl Fn(Oid) -> bool) {
     for target in table.foreign_keys.iter().map(|key| key.target).filter(|target| remains(*target)) {
         foreign_keys::forget_reference(editor, target, table.oid);
+    }
+    for parent in table.inherits.iter().filter(|parent| remains(**parent)) {
+        inheritance::remove_child(editor, *parent, table.oid);
     }
     if let Some(parent) = table.partition_of.filter(|parent| remains(*parent)) {
         partitions::edit_partitions(editor, parent, |partitions| {

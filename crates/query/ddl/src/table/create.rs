@@ -8,18 +8,16 @@ use syntax::ast::{
 };
 
 use crate::editor::lookup::Destination;
+use crate::relation::checks::CheckSpec;
 use crate::relation::index::spec::IndexSpec;
 use crate::relation::index::{define, spec};
-use crate::relation::{checks, columns, foreign_keys};
-use crate::table::derived_keys;
+use crate::relation::{checks, columns, foreign_keys, generated, inheritance, not_null};
 use crate::table::like::LikeSource;
 use crate::table::partition::{attach, scheme};
+use crate::table::{alter, derived_keys, parents};
 use crate::{Editor, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
-    if !create.inherits.is_empty() {
-        return Err(SqlError::not_supported("table inheritance"));
-    }
     let destination = editor.destination(&create.name, create.persistence).await?;
     if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
@@ -33,7 +31,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
     if let Some((parent, clause)) = parent.as_ref().zip(create.partition_of.as_ref()) {
         attach::copy_columns(editor, &mut table, parent, &clause.columns).await?;
     }
+    let ambiguous = parents::copy_columns(editor, &mut table, &create.inherits)?;
     let sources = add_columns(editor, &mut table, &create.elements).await?;
+    parents::check_resolved(&table, create, &ambiguous)?;
     if let Some(clause) = &create.partition_by {
         scheme::set_key(editor, &mut table, clause)?;
     }
@@ -44,6 +44,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
         source.copy_statistics(editor, &table).await?;
     }
     derived_keys::update(editor, table.oid).await?;
+    if !table.inherits.is_empty() {
+        table.inherits.iter().for_each(|parent| inheritance::add_child(editor, *parent, &table));
+        Box::pin(alter::adopt(editor, table.oid)).await?;
+    }
     match parent.zip(create.partition_of.as_ref()) {
         Some((parent, clause)) => attach::link(editor, parent.oid, table.oid, &clause.bound).await,
         None => Ok(()),
@@ -106,11 +110,12 @@ async fn add_columns<'a>(
             TableElement::Constraint(_) => {}
         }
     }
-    columns::add_generated(editor, table, &definitions)?;
+    definitions.iter().try_for_each(|column| generated::add(editor, table, &column.name, &column.constraints))?;
     Ok(sources)
 }
 
 /// The constraints of a column or of the table, in the order in which they were written.
+#[derive(Clone, Copy)]
 enum Constraints<'a> {
     Column(&'a Name, &'a [ColumnConstraint]),
     Table(&'a TableConstraint),
@@ -143,7 +148,7 @@ async fn add_constraints(
             }
             Constraints::Table(constraint) => match &constraint.kind {
                 TableConstraintKind::Check { condition, no_inherit } => {
-                    checks::add(editor, table, constraint.name.as_ref(), condition, *no_inherit).await?;
+                    checks::add(editor, table, condition, CheckSpec::of(constraint, *no_inherit, true)).await?;
                 }
                 TableConstraintKind::UsingIndex { .. } => {
                     return Err(SqlError::new(
@@ -161,7 +166,7 @@ async fn add_constraints(
     for source in sources {
         source.copy_constraints(editor, table).await?;
     }
-    for constraints in all {
+    for constraints in all.iter().copied() {
         match constraints {
             Constraints::Column(name, constraints) => {
                 foreign_keys::add_of_column(editor, table, name, constraints).await?
@@ -170,12 +175,32 @@ async fn add_constraints(
                 name,
                 kind: TableConstraintKind::ForeignKey { columns, references },
                 deferral,
+                enforced,
                 ..
             }) => {
-                foreign_keys::add(editor, table, name.as_ref(), columns, references, *deferral).await?;
+                foreign_keys::add(editor, table, name.as_ref(), columns, references, *deferral, *enforced).await?;
             }
             Constraints::Table(_) => {}
         }
     }
+    add_not_null_constraints(editor, table, &all).await
+}
+
+async fn add_not_null_constraints(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    all: &[Constraints<'_>],
+) -> SqlResult<()> {
+    for constraints in all {
+        match *constraints {
+            Constraints::Column(name, constraints) => not_null::add_of_column(editor, table, name, constraints).await?,
+            Constraints::Table(constraint) => {
+                if let TableConstraintKind::NotNull { column, no_inherit } = &constraint.kind {
+                    not_null::add(editor, table, column.as_str(), CheckSpec::of(constraint, *no_inherit, true)).await?;
+                }
+            }
+        }
+    }
+    not_null::reconcile(table);
     Ok(())
 }

@@ -64,7 +64,7 @@ pub async fn follow_detach(editor: &mut Editor<'_>, parent: &TableDescriptor, de
 
 /// Validates the keys to partitioned tables that have a retyped column of `table`, or of one of its partitions, on either side.
 pub async fn follow_retype(editor: &Editor<'_>, table: &Table, column: &str) -> SqlResult<()> {
-    for member in partitions::tree(editor, table) {
+    for member in editor.catalog.with_descendants(table) {
         let Some(column) = member.column_named(column) else { continue };
         for (child, key) in foreign_keys::on_column(&editor.catalog, member.oid, column.id) {
             let is_due = key.validated && child.stores_rows() && !child.is_derived_key(key);

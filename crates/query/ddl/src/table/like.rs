@@ -9,7 +9,7 @@ use crate::editor::{comments, lookup};
 use crate::relation::columns::ColumnType;
 use crate::relation::index::define;
 use crate::relation::{checks, columns};
-use crate::{Editor, statistics};
+use crate::{Editor, options, statistics};
 
 pub struct LikeSource<'a> {
     source: Table,
@@ -41,12 +41,20 @@ impl<'a> LikeSource<'a> {
         let map = columns::by_name(&self.source, table);
         for column in self.source.visible_columns() {
             let copy = columns::column_mut(table, map(column.id));
-            copy.not_null = column.not_null;
+            copy.not_null |= column.not_null;
             let is_copied = |name: &str| matches!(name, "storage" | "compression") && self.includes(name);
-            copy.hints = column.hints.iter().filter(|(name, _)| is_copied(name)).cloned().collect();
-            copy.default = column.default.clone().filter(|_| column.identity.is_none() && self.includes("defaults"));
-            copy.generated =
-                column.generated.as_ref().filter(|_| self.includes("generated")).map(|it| it.with_columns(&map));
+            options::merge(&mut copy.hints, column.hints.iter().filter(|(name, _)| is_copied(name)).cloned().collect());
+            if column.default.is_some()
+                && column.identity.is_none()
+                && copy.generated.is_none()
+                && self.includes("defaults")
+            {
+                copy.default.clone_from(&column.default);
+            }
+            if let Some(generated) = column.generated.as_ref().filter(|_| self.includes("generated")) {
+                (copy.generated, copy.is_virtual, copy.default) =
+                    (Some(generated.with_columns(&map)), column.is_virtual, None);
+            }
             if let Some(sequence) = column.identity_sequence().filter(|_| self.includes("identity")) {
                 let options = sequence_options(&editor.table(sequence));
                 columns::own_sequence(editor, table, map(column.id), &options, column.identity).await?;
@@ -57,7 +65,7 @@ impl<'a> LikeSource<'a> {
 
     /// Copies CHECK constraints and indexes, with their comments.
     pub async fn copy_constraints(&self, editor: &mut Editor<'_>, table: &mut TableDescriptor) -> SqlResult<()> {
-        for check in self.source.checks.iter().filter(|_| self.includes("constraints")) {
+        for check in self.source.listed_checks().filter(|check| check.not_null || self.includes("constraints")) {
             let copy = checks::copy(editor, check, &self.source, table).await?;
             self.copy_comment(editor, (check.oid, 0), (copy.oid, 0));
             table.checks.push(copy);

@@ -8,7 +8,7 @@ use syntax::ast::{DropBehavior, ObjectKind, SequenceOption, Truncate};
 use types::Oid;
 
 use crate::editor::kinds;
-use crate::relation::partitions;
+use crate::relation::inheritance;
 use crate::{Editor, sequence};
 
 pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult<()> {
@@ -49,7 +49,7 @@ pub async fn empty(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
     Ok(())
 }
 
-/// The named tables and their partitions. With CASCADE, also the tables that reference them, recursively.
+/// The named tables and their descendants. With CASCADE, also the tables that reference them, recursively.
 fn targets(editor: &Editor<'_>, truncate: &Truncate) -> SqlResult<Vec<Table>> {
     let mut tables: Vec<Table> = Vec::new();
     let mut known = BTreeSet::new();
@@ -59,7 +59,8 @@ fn targets(editor: &Editor<'_>, truncate: &Truncate) -> SqlResult<Vec<Table>> {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table")
                 .with_hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
         }
-        tables.extend(partitions::tree(editor, &table).into_iter().filter(|table| known.insert(table.oid)));
+        let reached = if *only { vec![table] } else { inheritance::tree(editor, &table) };
+        tables.extend(reached.into_iter().filter(|table| known.insert(table.oid)));
     }
     let mut next = 0;
     while let Some(table) = tables.get(next).cloned() {

@@ -30,8 +30,13 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDomain) -> SqlResult
     let mut nullability = None;
     for constraint in &create.constraints {
         match &constraint.kind {
-            ColumnConstraintKind::NotNull | ColumnConstraintKind::Null => {
-                domain.not_null = matches!(constraint.kind, ColumnConstraintKind::NotNull);
+            _ if constraint.enforced.is_some() => return Err(no_enforceability()),
+            ColumnConstraintKind::NotNull { no_inherit: true } => {
+                let message = "not-null constraints for domains cannot be marked NO INHERIT";
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+            }
+            ColumnConstraintKind::NotNull { .. } | ColumnConstraintKind::Null => {
+                domain.not_null = matches!(constraint.kind, ColumnConstraintKind::NotNull { .. });
                 if nullability.replace(domain.not_null) == Some(!domain.not_null) {
                     return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting NULL/NOT NULL constraints"));
                 }
@@ -49,7 +54,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDomain) -> SqlResult
             ColumnConstraintKind::PrimaryKey { .. } => return Err(not_possible("primary key")),
             ColumnConstraintKind::Unique { .. } => return Err(not_possible("unique")),
             ColumnConstraintKind::References(_) => return Err(not_possible("foreign key")),
-            ColumnConstraintKind::Identity { .. } | ColumnConstraintKind::GeneratedStored(_) => {
+            ColumnConstraintKind::Identity { .. } | ColumnConstraintKind::Generated { .. } => {
                 return Err(not_possible("GENERATED"));
             }
         }
@@ -105,6 +110,7 @@ pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainCh
             enforce(editor, &ty, Rule::NotNull).await?;
             domain.not_null = true;
         }
+        DomainChange::AddConstraint(constraint) if constraint.enforced.is_some() => return Err(no_enforceability()),
         DomainChange::AddConstraint(constraint) => {
             let TableConstraintKind::Check { condition, .. } = &constraint.kind else {
                 return Err(not_possible("key"));
@@ -206,4 +212,8 @@ async fn enforce(editor: &mut Editor<'_>, ty: &TypeDescriptor, rule: Rule<'_>) -
         }
     }
     Ok(())
+}
+
+fn no_enforceability() -> SqlError {
+    SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "specifying constraint enforceability not supported for domains")
 }

@@ -46,18 +46,24 @@ impl WritePlan {
             return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).on_column(column));
         }
         if let Some(position) = self.forbidden_null(row) {
-            let column = &self.column(position).name;
-            let message =
-                format!("null value in column \"{column}\" of relation \"{table}\" violates not-null constraint");
-            return Err(self.row_error(ctx, sqlstate::NOT_NULL_VIOLATION, message, row).on_column(column));
+            return Err(self.null_violation(ctx, row, position));
         }
         for check in self.checks.iter().filter(|check| check.is_validated || !only_validated) {
             if let Datum::Bool(false) = ctx.value(&check.condition, row).await? {
+                if let Some(position) = check.not_null {
+                    return Err(self.null_violation(ctx, row, position));
+                }
                 let message = format!("new row for relation \"{table}\" violates check constraint \"{}\"", check.name);
                 return Err(self.row_error(ctx, sqlstate::CHECK_VIOLATION, message, row).on_constraint(&check.name));
             }
         }
         Ok(())
+    }
+
+    fn null_violation(&self, ctx: &Context, row: &Row, position: usize) -> SqlError {
+        let (table, column) = (&self.table.name, &self.column(position).name);
+        let message = format!("null value in column \"{column}\" of relation \"{table}\" violates not-null constraint");
+        self.row_error(ctx, sqlstate::NOT_NULL_VIOLATION, message, row).on_column(column)
     }
 
     /// An error about the table that shows the offending row.
@@ -68,7 +74,9 @@ impl WritePlan {
 
     fn failing_row(&self, ctx: &Context, row: &Row) -> String {
         let columns = self.table.visible_columns().zip(row);
-        let values: Vec<String> = columns.map(|(column, value)| shown(ctx, value, column.ty)).collect();
+        let values: Vec<String> = columns
+            .map(|(column, value)| if column.is_virtual { "virtual".to_owned() } else { shown(ctx, value, column.ty) })
+            .collect();
         format!("Failing row contains ({}).", values.join(", "))
     }
 }

@@ -15,10 +15,11 @@ use keyspace::Key;
 use sqlstate::{SqlError, SqlResult};
 use txn::LockMode;
 use types::Row;
+use types::modules::range::Ranges;
 
 use self::search::{Conflict, Probe, Search};
 use super::latest::{self, CLAIM, row_lock};
-use super::plan::{Exclusion, ExclusionScope, IndexPlan, missing};
+use super::plan::{Exclusion, ExclusionScope, IndexPlan, missing, position_of};
 use crate::row_format::IndexFormat;
 use crate::{BATCH_ROWS, Context};
 
@@ -110,6 +111,7 @@ pub(super) async fn find_conflict<'r>(
     for rows in rows.chunks(CHECKED_ROWS) {
         let mut probes = Vec::with_capacity(rows.len());
         for (number, row) in rows.iter().enumerate() {
+            check_period(ctx, index, row)?;
             probes.extend(Probe::of(ctx, index, exclusion, number, row).await?);
         }
         probes.sort_by(|a, b| a.prefix.cmp(&b.prefix));
@@ -124,6 +126,18 @@ pub(super) async fn find_conflict<'r>(
         }
     }
     Ok(None)
+}
+
+/// An empty range overlaps nothing, so a key WITHOUT OVERLAPS would not be unique with it.
+fn check_period(ctx: &Context, index: &IndexPlan, row: &Row) -> SqlResult<()> {
+    let (descriptor, table) = (index.descriptor(), &index.table().table);
+    let Some(part) = descriptor.columns.last().filter(|_| descriptor.without_overlaps) else { return Ok(()) };
+    if row[position_of(table, part.column)?].downcast::<Ranges>().is_none_or(|period| !period.spans.is_empty()) {
+        return Ok(());
+    }
+    let (column, name) = (table.column_name(part.column), &table.name);
+    let message = format!("empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{name}\"");
+    Err(SqlError::new(sqlstate::CHECK_VIOLATION, message).on_table(ctx.schema_of(table), name))
 }
 
 async fn search_under_guards(search: &Search<'_>) -> SqlResult<Option<Conflict>> {

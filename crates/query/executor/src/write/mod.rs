@@ -17,6 +17,7 @@ mod direct;
 mod encoded;
 mod exclusion;
 mod foreign_key;
+mod hierarchy;
 mod index;
 mod latest;
 mod modify;

@@ -80,8 +80,11 @@ impl WritePlan {
         Ok((plan, row))
     }
 
-    /// The leaf partition that stores an existing row of this table, and the row in its layout.
+    /// The leaf partition or member that stores an existing row of this table, and the row in its layout.
     pub(super) async fn locate(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
+        if self.table.is_hierarchy() {
+            return self.member_row(ctx, &row);
+        }
         if self.routes_by_routine { Box::pin(self.search(ctx, row)).await } else { self.route(ctx, row).await }
     }
 
@@ -125,10 +128,11 @@ impl WritePlan {
         partition.row_key(&row)
     }
 
-    /// Converts a row to the layout of `ancestor`, which is this table or one that it is a partition of.
+    /// Converts a row to the layout of `ancestor`, which is this table or one that it is a partition or member of.
     pub(super) fn to_ancestor(&self, ancestor: &WritePlan, row: Row) -> Row {
         match &self.parent {
             Some(link) if self.table.oid != ancestor.table.oid => link.plan.to_ancestor(ancestor, link.to_parent(row)),
+            None if ancestor.table.is_hierarchy() && self.stores_rows() => ancestor.row_of_member(self.table.oid, row),
             _ => row,
         }
     }

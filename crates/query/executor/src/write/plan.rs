@@ -38,6 +38,8 @@ pub(crate) struct WritePlan {
     /// The partition key of the table, or of one below it, calls a user function.
     pub(super) routes_by_routine: bool,
     pub(super) parent: Option<ParentLink>,
+    /// For each member of a hierarchy, the positions that the visible columns have in its row.
+    pub(super) members: BTreeMap<Oid, Vec<usize>>,
     pub(super) stages: Stages,
     /// Whether publications allow updates, and deletes.
     pub(super) replica_identity: [SqlResult<()>; 2],
@@ -52,6 +54,8 @@ pub(crate) struct Check {
     /// Violated if false; NULL passes.
     pub condition: Expr,
     pub is_validated: bool,
+    /// The position of the column, if this is its not-null constraint.
+    pub not_null: Option<usize>,
 }
 
 /// The write plans that a statement has needed. It is cached with the statement's plan.
@@ -62,14 +66,15 @@ pub struct WritePlans(Mutex<Cached>);
 struct Cached {
     /// A write plan depends on other tables and on types, so it is valid for one catalog snapshot.
     catalog: Weak<Catalog>,
-    plans: BTreeMap<Oid, Arc<WritePlan>>,
+    /// By OID, and by whether the table is a hierarchy.
+    plans: BTreeMap<(Oid, bool), Arc<WritePlan>>,
 }
 
 impl WritePlans {
     pub(super) fn with<T>(
         &self,
         catalog: &Arc<Catalog>,
-        access: impl FnOnce(&mut BTreeMap<Oid, Arc<WritePlan>>) -> T,
+        access: impl FnOnce(&mut BTreeMap<(Oid, bool), Arc<WritePlan>>) -> T,
     ) -> T {
         let mut cached = self.0.lock();
         if !std::ptr::eq(cached.catalog.as_ptr(), Arc::as_ptr(catalog)) {
@@ -92,6 +97,11 @@ impl WritePlan {
 
     pub(super) fn stores_rows(&self) -> bool {
         self.format.is_some()
+    }
+
+    /// Whether the rows are stored in partitions, or in the members of a hierarchy.
+    pub(super) fn routes_rows(&self) -> bool {
+        self.partitioning.is_some() || !self.members.is_empty()
     }
 
     /// A trigger or function may run statements before a row is stored, and they must see the rows stored before it.

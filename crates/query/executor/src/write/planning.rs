@@ -5,12 +5,13 @@ use std::sync::{Arc, OnceLock};
 use catalog::{Catalog, PublishedAction, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::Oid;
+use types::{Datum, Oid};
 
+use super::hierarchy::positions_in_members;
 use super::plan::ForeignKey;
 use super::plan::IndexPlan;
 use super::plan::Triggers;
-use super::plan::{Check, WritePlan, missing};
+use super::plan::{Check, WritePlan, missing, position_of};
 use super::plan::{ParentLink, Partitioning};
 use super::stages::{Stage, Stages, may_run_statements};
 use crate::Context;
@@ -25,12 +26,13 @@ enum TreeProperty {
 impl WritePlan {
     pub fn of(ctx: &Context, table: &Table) -> SqlResult<Arc<WritePlan>> {
         let (cache, catalog) = (&ctx.shared.write_plans, &ctx.shared.catalog);
-        let cached = cache.with(catalog, |plans| plans.get(&table.oid).cloned());
+        let key = (table.oid, table.is_hierarchy());
+        let cached = cache.with(catalog, |plans| plans.get(&key).cloned());
         if let Some(plan) = cached.filter(|plan| Arc::ptr_eq(&plan.table, table)) {
             return Ok(plan);
         }
         let plan = Arc::new(WritePlan::build(ctx, table)?);
-        cache.with(catalog, |plans| plans.insert(table.oid, plan.clone()));
+        cache.with(catalog, |plans| plans.insert(key, plan.clone()));
         Ok(plan)
     }
 
@@ -51,7 +53,7 @@ impl WritePlan {
             ctx.shared.catalog.any_partition(table, TreeProperty::BeforeTriggers, has_before_triggers)
                 || triggers.0.iter().flatten().any(may_run_statements)
                 || checks.iter().any(|check| may_run_statements(&check.condition));
-        let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
+        let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null && !column.is_virtual);
         let types = table.visible_columns().map(|column| column.ty).enumerate();
         Ok(WritePlan {
             table: table.clone(),
@@ -70,6 +72,7 @@ impl WritePlan {
                     catalog.partition_tree(table).into_iter().any(|it| may_route_differently(catalog, it))
                 }),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
+            members: positions_in_members(&ctx.shared.catalog, table)?,
             stages: Stages::of_table(&ctx.shared.catalog, table, |_| true)
                 | Stage::NestedStatements.when(is_row_at_a_time),
             replica_identity: [PublishedAction::Update, PublishedAction::Delete]
@@ -90,7 +93,8 @@ impl WritePlan {
     /// The table's own foreign keys, without the copies that it has for each partition of a referenced table.
     pub(super) fn declared_keys(&self, ctx: &Context) -> SqlResult<&[Arc<ForeignKey>]> {
         resolve_once(&self.declared_keys, || {
-            let declared = self.table.foreign_keys.iter().filter(|key| !self.table.is_derived_key(key));
+            let declared =
+                self.table.foreign_keys.iter().filter(|key| !key.not_enforced && !self.table.is_derived_key(key));
             declared.map(|key| ForeignKey::new(ctx, &self.table, key)).collect()
         })
     }
@@ -102,7 +106,7 @@ impl WritePlan {
             // The partitions of a partitioned table have copies of its foreign keys.
             let children = children.filter(|child| child.stores_rows());
             let keys = children.flat_map(|child| child.foreign_keys.iter().map(move |key| (child, key)));
-            let mut keys: Vec<_> = keys.filter(|(_, key)| key.target == self.table.oid).collect();
+            let mut keys: Vec<_> = keys.filter(|(_, key)| key.target == self.table.oid && !key.not_enforced).collect();
             keys.sort_by_key(|(_, key)| key.oid);
             keys.into_iter().map(|(child, key)| ForeignKey::new(ctx, child, key)).collect()
         })
@@ -132,18 +136,32 @@ fn resolve_once(
 
 fn checks_of(ctx: &Context, table: &Table) -> SqlResult<Vec<Check>> {
     let mut checks = Vec::with_capacity(table.checks.len());
-    for check in &table.checks {
-        let condition = evaluable(ctx, table, &check.condition)?;
-        checks.push(Check { name: check.name.clone(), condition, is_validated: check.validated });
+    for (position, column) in table.visible_columns().enumerate().filter(|(_, it)| it.is_virtual && it.not_null) {
+        let value = StoredExpr::of_row(table, Expr::Column { index: position, ty: column.ty });
+        let condition = Expr::IsNull { arg: Box::new(evaluable(ctx, table, &value)?), negated: true };
+        let name = format!("{}_{}_not_null", table.name, column.name);
+        checks.push(Check { name, condition, is_validated: true, not_null: Some(position) });
     }
-    checks.sort_by(|a, b| a.name.cmp(&b.name));
+    for check in table.listed_checks().filter(|check| !check.not_enforced) {
+        let condition = evaluable(ctx, table, &check.condition)?;
+        let not_null = check.not_null_column().map(|column| position_of(table, column)).transpose()?;
+        checks.push(Check { name: check.name.clone(), condition, is_validated: check.validated, not_null });
+    }
+    checks
+        .sort_by(|a, b| (a.not_null.is_none(), a.not_null, &a.name).cmp(&(b.not_null.is_none(), b.not_null, &b.name)));
     Ok(checks)
 }
 
 fn generated_columns(ctx: &Context, table: &Table) -> SqlResult<Vec<(usize, Expr)>> {
-    let columns = table.visible_columns().enumerate();
-    let generated = columns.filter_map(|(position, column)| Some((position, column.generated.as_ref()?)));
-    generated.map(|(position, stored)| Ok((position, evaluable(ctx, table, stored)?))).collect()
+    let mut generated = Vec::new();
+    for (position, column) in table.visible_columns().enumerate() {
+        if column.is_virtual {
+            generated.push((position, Expr::Const { value: Datum::Null, ty: column.ty }));
+        } else if let Some(stored) = &column.generated {
+            generated.push((position, evaluable(ctx, table, stored)?));
+        }
+    }
+    Ok(generated)
 }
 
 /// A stored expression over a table row, with the current definitions of the domains and functions that it uses.

@@ -134,6 +134,9 @@ impl Stages {
             constraint_epoch: _,
             truncations: _,
             row_type_acl: _,
+            inherits: _,
+            children: _,
+            had_children: _,
         } = &**table;
         let of_kind = match kind {
             RelationKind::Table { storage: _ }
@@ -142,6 +145,7 @@ impl Stages {
             | RelationKind::View { query: _ }
             | RelationKind::Sequence(_)
             | RelationKind::Composite
+            | RelationKind::Hierarchy { .. }
             | RelationKind::Virtual => Stage::Routing.into(),
         };
         let is_published = catalog.publications(table.database).iter().any(|it| catalog.published(it, table).is_some());
@@ -185,6 +189,9 @@ impl Stages {
             dimensions: _,
             hints: _,
             was_timestamp: _,
+            inherited: _,
+            // The stage of generated columns keeps it NULL.
+            is_virtual: _,
         } = column;
         let is_visible = !hidden && !dropped;
         Stage::NotNull.when(is_visible && *not_null) | Stage::Generated.when(is_visible && generated.is_some())
@@ -204,6 +211,7 @@ impl Stages {
             // An index is maintained in every state. The stages of unique entries and exclusion look at these themselves.
             state: _,
             initially_deferred: _,
+            without_overlaps: _,
             // These shape the index's format, which all paths share.
             nulls_not_distinct: _,
             include: _,

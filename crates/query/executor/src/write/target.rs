@@ -79,9 +79,9 @@ impl Input {
         let mut rows: Vec<InputRow> = batch.into_iter().map(InputRow::from).collect();
         if !self.is_final() {
             for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {
-                row.key = Some(match root.partitioning {
-                    None => root.row_key(&row.values)?,
-                    Some(_) => Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec())).await?,
+                row.key = Some(match root.routes_rows() {
+                    false => root.row_key(&row.values)?,
+                    true => Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec())).await?,
                 });
             }
         }
@@ -122,7 +122,7 @@ fn has_existing_row(operation: &Operation, input: &Row) -> bool {
 fn lock_mode(node: &plan::Modify) -> Option<LockMode> {
     let table = &node.table;
     let may_delete = match &node.operation {
-        _ if !table.stores_rows() && table.partition_scheme().is_none() => return None,
+        _ if !table.stores_rows() && !table.is_table() => return None,
         Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return None,
         Operation::Update(_) => false,
         Operation::Delete => true,

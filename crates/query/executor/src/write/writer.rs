@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 
 use catalog::{TriggerEvent, TriggerTiming};
 use env::FastPath;
-use functions::Expr;
 use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
 use sqlstate::{SqlError, SqlResult};
@@ -46,12 +45,14 @@ impl Writer {
     /// `assigned` are the positions of the columns that the command's updates assign.
     pub fn new(root: Arc<WritePlan>, snapshot: Snapshot, assigned: &[usize]) -> Writer {
         let mut names = Vec::new();
-        if !root.triggers.is_empty() || root.partitioning.is_some() {
-            let reads_assigned =
-                |expr: &Expr| expr.any(&mut |it| matches!(it, Expr::Column { index, .. } if assigned.contains(index)));
-            let recomputed =
-                root.generated.iter().filter(|(_, expr)| reads_assigned(expr)).map(|(position, _)| position);
-            names.extend(assigned.iter().chain(recomputed).map(|position| root.column(*position).name.clone()));
+        if !root.triggers.is_empty() || root.routes_rows() {
+            let ids: Vec<_> = assigned.iter().map(|position| root.column(*position).id).collect();
+            for column in root.table.visible_columns() {
+                let sources = column.generated.iter().flat_map(|generated| generated.columns());
+                if sources.chain([column.id]).any(|id| ids.contains(&id)) {
+                    names.push(column.name.clone());
+                }
+            }
         }
         Writer { root, snapshot, assigned: names, is_load: false, policies: None }
     }
@@ -63,6 +64,8 @@ impl Writer {
         // The rare stages are boxed, to keep the futures of ordinary writes small.
         if change.plan.partitioning.is_some() {
             Box::pin(self.route(ctx, &mut change)).await?;
+        } else if change.plan.table.is_hierarchy() {
+            self.root.route_to_member(ctx, &mut change)?;
         }
         if !self.is_load && !change.plan.triggers.is_empty() && !Box::pin(self.fire_before(ctx, &mut change)).await? {
             return Ok(());

@@ -70,6 +70,17 @@ impl Binder<'_> {
         Ok(match Resolver::new(&self.definitions()).coercion(from.oid, to.oid, context) {
             // The elements keep their composite type, which output needs.
             Some(_) if to.oid == SqlType::RECORD_ARRAY.oid && from.element().is_some_and(SqlType::is_row) => Ok(expr),
+            Some(Coercion::Cast(_)) if self.fields_of_ancestor(from, to).is_some() => {
+                Ok(self.coerce_row(expr, to, context, at)?)
+            }
+            Some(Coercion::Cast(_))
+                if from
+                    .element()
+                    .zip(to.element())
+                    .is_some_and(|(from, to)| self.fields_of_ancestor(from, to).is_some()) =>
+            {
+                Err(expr)
+            }
             Some(Coercion::Cast(method)) => Ok(self.fold_object_name(cast(expr, method, to, context))),
             Some(Coercion::Call(function)) => Ok(self.user_cast(function, expr, to, context, at)?),
             None => Err(expr),
@@ -107,7 +118,13 @@ impl Binder<'_> {
         Ok(converted.map(collated).map(checked))
     }
 
-    /// Converts between `record` and other row types, field by field.
+    /// If `to` is the row type of an ancestor of the table of `from`, the position of each of its fields in `from`.
+    fn fields_of_ancestor(&self, from: SqlType, to: SqlType) -> Option<Vec<usize>> {
+        let (table, ancestor) = self.catalog().descendant_and_ancestor(from.oid, to.oid)?;
+        ancestor.visible_columns().map(|wanted| table.visible_columns().position(|it| it.name == wanted.name)).collect()
+    }
+
+    /// Converts between `record` and other row types, or to the row type of an ancestor, field by field.
     fn coerce_row(&mut self, row: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
         let from = row.ty();
         let wanted: Vec<SqlType> = match (self.definitions().user_type(to.oid), to.record_columns()) {
@@ -116,14 +133,15 @@ impl Binder<'_> {
             (None, None) => return Ok(row),
         };
         let Some(given) = self.row_columns_of(from) else { return Ok(cast(row, CastMethod::InOut, to, context)) };
-        if given.len() != wanted.len() {
+        let sources = self.fields_of_ancestor(from, to).unwrap_or_else(|| (0..given.len()).collect());
+        if sources.len() != wanted.len() {
             let amount = if given.len() < wanted.len() { "few" } else { "many" };
             return Err(self.cannot_cast(from, to, at).with_detail(format!("Input has too {amount} columns.")));
         }
         let build = |binder: &mut Self, row: &Expr| -> SqlResult<Expr> {
             let mut fields = Vec::with_capacity(wanted.len());
-            for (index, ((_, given), wanted)) in given.iter().zip(&wanted).enumerate() {
-                fields.push(binder.try_coerce(field_of(row, index, *given), *wanted, context, at)?.map_err(
+            for (&index, wanted) in sources.iter().zip(&wanted) {
+                fields.push(binder.try_coerce(field_of(row, index, given[index].1), *wanted, context, at)?.map_err(
                     |field| {
                         let (given, wanted) = (binder.type_text(field.ty()), binder.type_text(*wanted));
                         let detail = format!("Cannot cast type {given} to {wanted} in column {}.", index + 1);

@@ -20,7 +20,7 @@ const REFCURSOR: Oid = Oid(1790);
 /// Where the rows of a cursor have the key of a table.
 #[derive(Clone, Debug)]
 pub struct CursorKey {
-    pub table: Oid,
+    pub table: Table,
     /// Positions in a row. The columns of all keys follow the result columns, in order.
     pub columns: Range<usize>,
 }
@@ -37,7 +37,7 @@ pub struct CurrentOf {
 
 /// A table, and the ids of its key columns.
 pub(super) struct TableKey {
-    pub table: Oid,
+    pub table: Table,
     pub columns: Vec<usize>,
 }
 
@@ -47,7 +47,7 @@ impl TableKey {
             true => target.key.clone(),
             false => key_positions(&target.table).into_iter().map(|position| target.key[position]).collect(),
         };
-        TableKey { table: target.table.oid, columns }
+        TableKey { table: target.table.clone(), columns }
     }
 }
 
@@ -68,13 +68,15 @@ impl Binder<'_> {
 
     /// The key of the only item of FROM, if that is a table.
     pub(super) fn key_of_only_table(&self, from: &[ast::TableRef]) -> Option<TableKey> {
-        let ([ast::TableRef::Relation { .. }], [relation]) = (from, &self.scopes.levels.last()?.scope.relations[..])
+        let ([ast::TableRef::Relation { only, .. }], [relation]) =
+            (from, &self.scopes.levels.last()?.scope.relations[..])
         else {
             return None;
         };
         let table = self.catalog().table(relation.table?).filter(|table| table.is_table())?;
-        let columns = key_positions(table).into_iter().map(|position| relation.columns[position].id).collect();
-        Some(TableKey { table: table.oid, columns })
+        let table = if *only { table.clone() } else { self.catalog().hierarchy(table) };
+        let columns = key_positions(&table).into_iter().map(|position| relation.columns[position].id).collect();
+        Some(TableKey { table, columns })
     }
 
     /// Keeps the first `width` columns of a query, followed by `keys`.

@@ -153,6 +153,7 @@ impl Binder<'_> {
             false => (Privileges::SELECT, &[PolicyCommand::Select]),
         };
         let mention = self.findings.needs.mention(&table, self.expansion.role, privileges);
+        let table = if only { table } else { self.catalog().hierarchy(&table) };
         let mut plan = match table.kind {
             RelationKind::View { .. } => self.view(&table, is_locked)?,
             _ if only => without_partitions(self.rows_of(&table, name.at())?),

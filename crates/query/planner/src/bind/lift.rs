@@ -176,10 +176,26 @@ impl Binder<'_> {
                 Some((table, table.columns.iter().find(|column| column.attnum == attnum)?.id))
             });
             match base {
-                Some((table, column)) => columns_matched_by_value(table).contains(&column),
-                None => self.findings.tables.own().iter().any(|(table, _)| !columns_matched_by_value(table).is_empty()),
+                Some((table, column)) => {
+                    columns_matched_by_value(table).contains(&column) || self.excludes_by(table, column)
+                }
+                None => self
+                    .findings
+                    .tables
+                    .own()
+                    .iter()
+                    .any(|(table, _)| table.had_children || !columns_matched_by_value(table).is_empty()),
             }
         })
+    }
+
+    /// Whether a check on the column may exclude a descendant of the table from a scan.
+    fn excludes_by(&self, table: &Table, column: ColumnId) -> bool {
+        let is_checked = |member: &Table| {
+            let mut checked = member.checks.iter().flat_map(|check| &check.columns);
+            checked.any(|id| member.column_name(*id) == table.column_name(column))
+        };
+        table.had_children && self.catalog().with_descendants(table).into_iter().any(is_checked)
     }
 }
 

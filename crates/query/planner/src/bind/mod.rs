@@ -252,7 +252,13 @@ impl<'a> Binder<'a> {
     }
 
     fn uses(&mut self, table: &Table, how: TableUse) {
-        self.findings.tables.add(table, how);
+        if table.is_hierarchy() {
+            for member in self.catalog().partition_tree(table) {
+                self.findings.tables.add(member, how);
+            }
+        } else {
+            self.findings.tables.add(table, how);
+        }
     }
 
     /// Allocates the id of a CTE or of a working table.

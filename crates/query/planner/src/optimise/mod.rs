@@ -49,6 +49,7 @@ pub struct Planning<'a> {
 /// The bound plan as it is, in the form that the executor runs.
 pub fn unoptimised(mut plan: Plan, planning: &Planning<'_>) -> SqlResult<Plan> {
     let cx = &mut PassContext::new(&plan, planning.slots, Hints::default(), planning.partitions, planning.cancellation);
+    rewrites::compute_virtual_columns(&mut plan, cx)?;
     partitions::expand(&mut plan, cx)?;
     logical::lower(&mut plan, cx)?;
     Ok(plan)

@@ -9,6 +9,7 @@
 //! | parameters, `now()`, settings | when the statement starts | the caller, which keeps a plan for each [`PartitionChoice`] |
 //! | outer rows, subqueries, user functions | when the scan starts | the `Append` |
 
+mod hierarchy;
 mod scan;
 mod source;
 
@@ -26,6 +27,7 @@ use crate::plan::{Append, KeyRanges, Node, Partitioning, Plan, Scan};
 pub fn expand(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     match &plan.node {
         Node::Scan(scan) if scan.table.partition_scheme().is_some() => expand_scan(plan, false, cx),
+        Node::Scan(scan) if scan.table.is_hierarchy() => hierarchy::expand_scan(plan, cx),
         _ => cx.each_input(plan, expand),
     }
 }
@@ -93,12 +95,7 @@ fn partition_rows(
     let mut filter = scan.filter.clone();
     let definitions = Definitions::new(&parent.ids, &exprs);
     filter.iter_mut().for_each(|filter| definitions.substitute(filter));
-    let own = Scan {
-        filter,
-        statistics: (cx.partitions.statistics_of)(partition).filter(|statistics| statistics.rows > 0.0),
-        is_protected: scan.is_protected,
-        ..Scan::with_key_limits(cx.partitions.catalog, partition, columns)
-    };
+    let own = cx.partitions.scan_for(scan, partition, columns, filter);
     let mut input = Box::new(Plan { ids: read_ids, ..Plan::new(Node::Scan(own), fields) });
     expand_scan(&mut input, is_recorded, cx)?;
     Ok(Plan { ids, ..Plan::new(Node::Project { input, exprs }, parent.fields.clone()) })

@@ -121,7 +121,7 @@ impl Script {
                     let descriptor = table.add_column(&name, ty);
                     for constraint in &column.constraints {
                         match &constraint.kind {
-                            ColumnConstraintKind::NotNull => descriptor.not_null = true,
+                            ColumnConstraintKind::NotNull { .. } => descriptor.not_null = true,
                             ColumnConstraintKind::PrimaryKey { options } => {
                                 primary = vec![name.clone()];
                                 primary_shards = shards(options);

@@ -404,7 +404,7 @@ pub struct Cte {
 #[derive(Clone, Debug)]
 pub struct LockTarget {
     pub table: Table,
-    /// The input columns that hold the primary key; for a partitioned table, the whole row.
+    /// The input columns that hold the primary key; for a partitioned table or a hierarchy, the whole row.
     pub key: Vec<usize>,
     pub mode: LockMode,
     pub wait: LockWait,

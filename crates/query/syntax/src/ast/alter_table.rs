@@ -37,14 +37,17 @@ pub enum AlterTableAction {
     },
     AlterConstraint {
         name: Name,
-        deferral: Deferral,
+        change: ConstraintChange,
     },
+    Inherit(ObjectName),
+    NoInherit(ObjectName),
     SetOptions(Vec<Setting>),
     ResetOptions(Vec<Setting>),
     OwnerTo(RoleName),
     SetTablespace(Name),
     SetLogged(bool),
-    SetAccessMethod(Name),
+    /// `None` is DEFAULT.
+    SetAccessMethod(Option<Name>),
     ClusterOn(Name),
     /// `SET WITHOUT CLUSTER` and `SET WITHOUT OIDS`, which hold for every table.
     SetWithout,
@@ -95,6 +98,7 @@ pub enum ColumnChange {
     DropIdentity {
         if_exists: bool,
     },
+    SetExpression(SourceExpr),
     DropExpression {
         if_exists: bool,
     },
@@ -117,4 +121,12 @@ pub enum ReplicaIdentityClause {
     Full,
     Nothing,
     Index(Name),
+}
+
+/// The attributes that ALTER CONSTRAINT sets.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ConstraintChange {
+    pub deferral: Option<Deferral>,
+    pub enforced: Option<bool>,
+    pub inherit: Option<bool>,
 }

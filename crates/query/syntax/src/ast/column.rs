@@ -6,6 +6,7 @@ use super::{At, Name, ObjectName, Setting, SourceExpr, TypeName};
 pub struct ColumnDefinition {
     pub name: Name,
     pub ty: TypeName,
+    pub storage: Option<Name>,
     pub compression: Option<Name>,
     pub collation: Option<Vec<Name>>,
     pub constraints: Vec<ColumnConstraint>,
@@ -18,6 +19,8 @@ pub struct ColumnConstraint {
     /// `USING INDEX TABLESPACE`
     pub tablespace: Option<Name>,
     pub deferral: Deferral,
+    /// `[NOT] ENFORCED`, if it is written.
+    pub enforced: Option<bool>,
     pub at: At,
 }
 
@@ -29,10 +32,10 @@ pub struct Deferral {
 
 #[derive(Clone, Debug)]
 pub enum ColumnConstraintKind {
-    NotNull,
+    NotNull { no_inherit: bool },
     Null,
     Default(SourceExpr),
-    GeneratedStored(SourceExpr),
+    Generated { expression: SourceExpr, is_virtual: bool },
     Identity { always: bool, options: Vec<SequenceOption> },
     Check { condition: SourceExpr, no_inherit: bool },
     PrimaryKey { options: Vec<Setting> },
@@ -44,6 +47,8 @@ pub enum ColumnConstraintKind {
 pub struct References {
     pub table: ObjectName,
     pub columns: Vec<Name>,
+    /// The last column on both sides is marked PERIOD.
+    pub period: bool,
     pub match_full: bool,
     pub on_delete: ReferentialAction,
     /// The column list of `ON DELETE SET NULL (…)` or `SET DEFAULT (…)`.

@@ -52,6 +52,8 @@ pub enum ObjectKind {
 
 #[derive(Clone, Debug)]
 pub struct ObjectReference {
+    /// The name of the table follows ONLY.
+    pub only: bool,
     pub kind: ObjectKind,
     /// For a column, attribute, constraint, trigger, rule or policy, the table or type that has `member`.
     /// For an operator, its symbol. Empty for a cast.
@@ -83,7 +85,7 @@ pub struct DropObjects {
 
 impl ObjectReference {
     pub fn new(kind: ObjectKind, name: ObjectName) -> ObjectReference {
-        ObjectReference { kind, name, member: None, signature: None }
+        ObjectReference { kind, name, member: None, only: false, signature: None }
     }
 }
 

@@ -21,6 +21,7 @@ pub enum PublicationObject {
 #[derive(Clone, Debug)]
 pub struct PublicationTable {
     pub name: ObjectName,
+    pub only: bool,
     pub columns: Vec<Name>,
     pub filter: Option<Expr>,
 }

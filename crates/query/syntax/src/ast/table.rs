@@ -53,6 +53,10 @@ pub struct TableConstraint {
     pub tablespace: Option<Name>,
     pub deferral: Deferral,
     pub not_valid: bool,
+    /// `[NOT] ENFORCED`, if it is written.
+    pub enforced: Option<bool>,
+    /// The last column of a key is marked WITHOUT OVERLAPS.
+    pub without_overlaps: bool,
     pub at: At,
 }
 
@@ -61,6 +65,7 @@ pub enum TableConstraintKind {
     Check { condition: SourceExpr, no_inherit: bool },
     PrimaryKey { columns: Vec<Name>, include: Vec<Name>, options: Vec<Setting> },
     Unique { columns: Vec<Name>, include: Vec<Name>, nulls_not_distinct: bool, options: Vec<Setting> },
+    NotNull { column: Name, no_inherit: bool },
     UsingIndex { primary: bool, index: Name },
     ForeignKey { columns: Vec<Name>, references: References },
     Exclude(Box<Exclusion>),

@@ -87,7 +87,8 @@ pub enum Utility {
         payload: Option<String>,
     },
     LockTable {
-        tables: Vec<ObjectName>,
+        /// Each with whether it follows ONLY.
+        tables: Vec<(ObjectName, bool)>,
         mode: TableLockMode,
         nowait: bool,
     },

@@ -119,7 +119,7 @@ impl Parser<'_> {
     fn lock_table(&mut self) -> SyntaxResult<Utility> {
         self.expect_kw(Kw::Lock)?;
         self.take_kw(Kw::Table);
-        let tables = self.list(|parser| parser.relation_name().map(|(name, _)| name))?;
+        let tables = self.list(Self::relation_name)?;
         let mut mode = TableLockMode::AccessExclusive;
         if self.take_kw(Kw::In) {
             mode = self.table_lock_mode()?;

@@ -13,7 +13,15 @@ use crate::row::{Equal, row};
 
 /// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
 fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
-    format!("{}_{}_{}_not_null", table.schema, table.oid, column.attnum)
+    match table.checks.iter().find(|check| check.is_plain_not_null() && check.columns == [column.id]) {
+        Some(check) => check.name.clone(),
+        None => format!("{}_{}_{}_not_null", table.schema, table.oid, column.attnum),
+    }
+}
+
+fn is_enforced(table: &TableDescriptor, name: &str) -> bool {
+    table.check_named(name).is_none_or(|check| !check.not_enforced)
+        && !table.foreign_keys.iter().any(|key| key.not_enforced && key.name == name)
 }
 
 fn not_null_columns(table: &TableDescriptor) -> impl Iterator<Item = &ColumnDescriptor> {
@@ -23,7 +31,7 @@ fn not_null_columns(table: &TableDescriptor) -> impl Iterator<Item = &ColumnDesc
 
 /// The indexes of PRIMARY KEY and UNIQUE constraints. The standard has no exclusion constraints.
 fn key_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor> {
-    table.named_indexes().filter(|index| index.constraint.is_some() && index.unique)
+    table.named_indexes().filter(|index| index.constraint.is_some() && (index.unique || index.without_overlaps))
 }
 
 pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -38,13 +46,13 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
             constraint_type: kind,
             is_deferrable: yes_or_no(deferrable),
             initially_deferred: yes_or_no(deferred),
-            enforced: "YES",
+            enforced: yes_or_no(is_enforced(table, name)),
             nulls_distinct: (kind == "UNIQUE").then(|| yes_or_no(key_indexes(table).any(|index| index.name == name && !index.nulls_not_distinct))),
         }
     };
     let of = |table: &Table| {
         let mut rows = Vec::new();
-        for check in &table.checks {
+        for check in table.listed_checks() {
             rows.push(make(table, &check.name, "CHECK", false, false));
         }
         for index in key_indexes(table) {
@@ -80,7 +88,7 @@ fn keys(cx: &VirtualContext<'_>, table: &Table) -> Vec<(String, Vec<ColumnId>, O
 
 fn positions_in_target(cx: &VirtualContext<'_>, key: &ForeignKeyDescriptor) -> Option<Vec<i32>> {
     let target = cx.catalog.table(key.target)?;
-    let index = target.unique_index_on(&key.target_columns)?;
+    let index = target.referenced_index(key)?;
     let position = |id: &ColumnId| index.columns.iter().position(|key| key.column == *id).map(|at| at as i32 + 1);
     key.target_columns.iter().map(position).collect()
 }
@@ -111,7 +119,7 @@ pub(super) fn key_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
 fn uses<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, &'a str, &'a Table, Vec<ColumnId>)> {
     let mut uses = Vec::new();
     for table in cx.own_relations() {
-        for check in &table.checks {
+        for check in table.listed_checks() {
             uses.push((table, check.name.as_str(), table, check.columns.clone()));
         }
         for index in key_indexes(table) {
@@ -161,7 +169,7 @@ pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
 pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let of = |table: &Table, key: &ForeignKeyDescriptor| {
         let target = cx.catalog.table(key.target)?;
-        let index = target.unique_index_on(&key.target_columns).filter(|index| index.constraint.is_some());
+        let index = target.referenced_index(key).filter(|index| index.constraint.is_some());
         Some(row! { equal.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(table.schema),
@@ -189,7 +197,7 @@ pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     };
     let mut rows = Vec::new();
     for table in cx.own_relations() {
-        for check in &table.checks {
+        for check in table.listed_checks() {
             let clause = cx.deparser().expression(&check.condition, table);
             rows.push(make(table.schema, &check.name, format!("({clause})")));
         }

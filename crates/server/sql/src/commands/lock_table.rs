@@ -15,7 +15,7 @@ use crate::statement::{Execution, StatementContext, locks, snapshot, transaction
 /// Locks the tables one after the other, in the order written, as PostgreSQL does.
 pub async fn run(
     cx: &StatementContext,
-    names: &[ObjectName],
+    names: &[(ObjectName, bool)],
     mode: TableLockMode,
     nowait: bool,
 ) -> SqlResult<Execution> {
@@ -26,11 +26,11 @@ pub async fn run(
         return Err(read_only_error("LOCK TABLE"));
     }
     let mut snapshot = snapshot::begin_statement(cx).await?;
-    for name in names {
+    for (name, only) in names {
         // After a wait the name may denote another table, which is then locked too.
         let mut locked = BTreeSet::new();
         while let Some(table) =
-            tables_named(cx, name, mode, &snapshot.catalog)?.into_iter().find(|it| locked.insert(it.oid))
+            tables_named(cx, name, *only, mode, &snapshot.catalog)?.into_iter().find(|it| locked.insert(it.oid))
         {
             if locks::lock_table(cx, &snapshot.open, &table, mode, nowait).await? {
                 locks::after_wait(cx, &mut snapshot).await?;
@@ -40,14 +40,21 @@ pub async fn run(
     Ok(Execution::done("LOCK TABLE"))
 }
 
-/// The named table, or the tables that a view or a partitioned table reads.
-fn tables_named(cx: &StatementContext, name: &ObjectName, mode: LockMode, catalog: &Catalog) -> SqlResult<Vec<Table>> {
+/// The named table with its descendants, or the tables that a view or a partitioned table reads.
+fn tables_named(
+    cx: &StatementContext,
+    name: &ObjectName,
+    only: bool,
+    mode: LockMode,
+    catalog: &Catalog,
+) -> SqlResult<Vec<Table>> {
     let relation = cx.find_table(catalog, name)?;
     if relation.is_table() || matches!(relation.kind, RelationKind::View { .. }) {
         cx.principal(catalog).require(&Securable::Relation(relation.oid), privileges_for(mode))?;
     }
     match &relation.kind {
-        RelationKind::Table { .. } => Ok(vec![relation]),
+        RelationKind::Table { .. } if only => Ok(vec![relation]),
+        RelationKind::Table { .. } => Ok(catalog.with_descendants(&relation).into_iter().cloned().collect()),
         RelationKind::View { .. } | RelationKind::Partitioned(_) => {
             let statement = Statement::Query(Box::new(copy::select(name, &[], false)));
             let path = cx.search_path(catalog);

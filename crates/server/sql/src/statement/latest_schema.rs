@@ -57,6 +57,7 @@ pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest:
     let is_outdated = |(old, how): &(Table, TableUse)| {
         let differs = |new: &Table| {
             old.partition_scheme() != new.partition_scheme()
+                || old.children != new.children
                 || old.indexes != new.indexes && !is_unchanged(old, new, *how)
         };
         latest.supersedes(catalog, (DescriptorKind::Relation, old.oid)) && latest.table(old.oid).is_some_and(differs)

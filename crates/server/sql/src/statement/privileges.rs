@@ -117,12 +117,13 @@ fn shown_columns(table: &TableDescriptor, constraint: &str) -> Vec<ColumnId> {
     }
 }
 
-/// Like [`Principal::may_see_values`], for a table that may have been reached through a partitioned table above it.
+/// Like [`Principal::may_see_values`], for a table that may have been reached through one of its ancestors.
 pub(super) fn may_see(principal: &Principal<'_>, table: &TableDescriptor, columns: &[ColumnId]) -> bool {
-    let parent_of = |table: &TableDescriptor| principal.catalog.table(table.partition_of?);
-    let ancestors = || std::iter::successors(parent_of(table), |table| parent_of(table));
+    let ancestors = || principal.catalog.ancestors(table).into_iter();
+    let has_columns = |it: &TableDescriptor| columns.iter().all(|id| it.column_named(table.column_name(*id)).is_some());
     let all_columns = |table: &TableDescriptor| table.visible_columns().map(|column| column.id).collect::<Vec<_>>();
     !ancestors().any(|ancestor| principal.is_subject_to_policies(ancestor))
         && (principal.may_see_values(table, columns)
-            || ancestors().any(|ancestor| principal.may_see_values(ancestor, &all_columns(ancestor))))
+            || ancestors()
+                .any(|ancestor| has_columns(ancestor) && principal.may_see_values(ancestor, &all_columns(ancestor))))
 }

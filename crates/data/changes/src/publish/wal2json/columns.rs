@@ -60,10 +60,12 @@ impl Columns<'_> {
 
     fn members<'r>(&'r self, list: List, row: &'r Row) -> impl Iterator<Item = (&'r ColumnDescriptor, &'r Datum)> {
         let key = self.table.named_indexes().find(|index| index.primary);
-        self.table.visible_columns().zip(row).filter(move |(column, value)| match list {
-            List::New => true,
-            List::Identity => self.table.identifies_by(column.id) && (self.options.is_format_2 || !value.is_null()),
-            List::PrimaryKey => key.is_some_and(|key| key.columns.iter().any(|part| part.column == column.id)),
+        self.table.visible_columns().zip(row).filter(|(column, _)| !column.is_virtual).filter(move |(column, value)| {
+            match list {
+                List::New => true,
+                List::Identity => self.table.identifies_by(column.id) && (self.options.is_format_2 || !value.is_null()),
+                List::PrimaryKey => key.is_some_and(|key| key.columns.iter().any(|part| part.column == column.id)),
+            }
         })
     }
 

@@ -94,7 +94,10 @@ impl Remap for RelationKind {
             RelationKind::View { query } | RelationKind::MaterializedView { query, .. } => query.remap(map),
             RelationKind::Sequence(sequence) => sequence.remap(map),
             RelationKind::Partitioned(scheme) => scheme.remap(map),
-            RelationKind::Table { .. } | RelationKind::Composite | RelationKind::Virtual => {}
+            RelationKind::Table { .. }
+            | RelationKind::Composite
+            | RelationKind::Hierarchy { .. }
+            | RelationKind::Virtual => {}
         }
     }
 }

@@ -7,6 +7,7 @@ use catalog::{
     SystemColumn, TableDescriptor,
 };
 use functions::Expr;
+use functions::resolve::Resolver;
 use keyspace::IndexId;
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
@@ -16,7 +17,7 @@ use types::{Collation, Oid};
 use crate::relation::index::method;
 use crate::relation::index::method::key_type;
 use crate::relation::index::spec::{IndexSpec, Purpose};
-use crate::relation::{checks, columns, partitions};
+use crate::relation::{checks, columns, generated, partitions};
 use crate::{Editor, names, options};
 
 /// PostgreSQL's limit on the columns of an index.
@@ -82,8 +83,43 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, spec: &IndexSpec<'_>) -> S
     if let Purpose::Exclusion(operators) = &spec.purpose {
         index.exclusion = method::exclusion_operators(editor, table, &index, operators)?;
     }
+    if spec.without_overlaps {
+        exclude_overlaps(editor, table, &mut index)?;
+    }
     check_keys(editor, table, &index)?;
     Ok(index)
+}
+
+/// Turns a key into the exclusion constraint that WITHOUT OVERLAPS stands for.
+fn exclude_overlaps(editor: &Editor<'_>, table: &TableDescriptor, index: &mut IndexDescriptor) -> SqlResult<()> {
+    (index.unique, index.without_overlaps) = (false, true);
+    check_period(table, index)?;
+    if index.columns.len() < 2 {
+        return Err(SqlError::new(
+            sqlstate::SYNTAX_ERROR,
+            "constraint using WITHOUT OVERLAPS needs at least two columns",
+        ));
+    }
+    let definitions = editor.definitions();
+    for (position, part) in index.columns.iter().enumerate() {
+        let (symbol, ty) =
+            (if position + 1 < index.columns.len() { "=" } else { "&&" }, table.key_type(part, None).oid);
+        index
+            .exclusion
+            .push(Resolver::new(&definitions).operator(Some("pg_catalog"), symbol, Some(ty), ty)?.operator.oid);
+    }
+    Ok(())
+}
+
+fn check_period(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
+    match index.columns.last().filter(|_| index.without_overlaps) {
+        Some(part) if !types::range_keys::is_range(table.key_type(part, None)) => {
+            let name = table.column_name(part.column);
+            let message = format!("column \"{name}\" in WITHOUT OVERLAPS is not a range or multirange type");
+            Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// One part of an index key or partition key. An expression is appended to `expressions`.
@@ -128,6 +164,7 @@ pub fn bind_key(
 
 /// Checks that the expressions are immutable and that the access method can index each key.
 pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
+    check_period(table, index)?;
     let keys = index.expressions.iter().map(|key| ("expression", key));
     for (what, expr) in index.predicate.iter().map(|predicate| ("predicate", predicate)).chain(keys) {
         if !editor.is_immutable(expr.to_expr()?) {
@@ -183,6 +220,7 @@ pub fn mapped(index: &IndexDescriptor, source: &TableDescriptor, target: &TableD
 pub fn serves_as(own: &IndexDescriptor, wanted: &IndexDescriptor) -> bool {
     let definition = |it: &IndexDescriptor| (it.method, it.unique, it.nulls_not_distinct, it.deferrable);
     definition(own) == definition(wanted)
+        && (&own.exclusion, own.without_overlaps) == (&wanted.exclusion, wanted.without_overlaps)
         && (&own.columns, &own.expressions, &own.include, &own.predicate)
             == (&wanted.columns, &wanted.expressions, &wanted.include, &wanted.predicate)
         && (own.constraint.is_some() || wanted.constraint.is_none())
@@ -199,6 +237,14 @@ pub async fn install<'t>(
 ) -> SqlResult<&'t mut IndexDescriptor> {
     check_one_primary_key(table, &index)?;
     partitions::check_index(table, &index)?;
+    let kind = if index.primary {
+        "primary keys"
+    } else if index.constraint.is_some() {
+        "unique constraints"
+    } else {
+        "indexes"
+    };
+    generated::check_stored(table, &index.used_columns(), kind)?;
     if index.shards.is_some() {
         if index.deferrable || !index.exclusion.is_empty() {
             return Err(SqlError::not_supported("hash_shards on a deferrable or exclusion constraint"));
@@ -236,9 +282,10 @@ pub fn place(table: &mut TableDescriptor, index: IndexDescriptor) -> SqlResult<&
     Ok(&mut table.indexes[0])
 }
 
-/// A deferrable primary key can hold duplicates for a while, so it cannot identify the rows.
+/// A deferrable primary key can hold duplicates for a while, so it cannot identify the rows. Neither can the
+/// entries of an exclusion constraint.
 fn stores_rows(index: &IndexDescriptor) -> bool {
-    index.primary && !index.deferrable
+    index.primary && !index.deferrable && !index.without_overlaps
 }
 
 fn check_one_primary_key(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
@@ -277,7 +324,7 @@ fn choose_name(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDescri
     let label = match index.constraint {
         None => "idx",
         Some(_) if index.primary => "pkey",
-        Some(_) if index.unique => "key",
+        Some(_) if index.unique || index.without_overlaps => "key",
         Some(_) => "excl",
     };
     let part_name = |id: ColumnId| match id.expression_position() {

@@ -13,7 +13,7 @@ use crate::{Editor, options};
 /// The access method of an index, after checking that it supports what the index uses.
 pub fn of(spec: &IndexSpec<'_>) -> SqlResult<IndexMethod> {
     use IndexMethod::{BTree, Brin, Gin, Gist, Hash, SpGist};
-    let name = spec.method.map_or("btree", Name::as_str);
+    let name = spec.method.map_or(if spec.without_overlaps { "gist" } else { "btree" }, Name::as_str);
     if matches!(name, "hnsw" | "ivfflat") {
         return Err(SqlError::not_supported(format!("access method \"{name}\""))
             .with_hint("Nearest-neighbour search is exact, and works without an index."));

@@ -13,6 +13,7 @@ pub struct IndexSpec<'a> {
     pub include: &'a [Name],
     pub predicate: Option<&'a SourceExpr>,
     pub nulls_not_distinct: bool,
+    pub without_overlaps: bool,
     pub options: &'a [Setting],
     pub tablespace: Option<&'a Name>,
     pub deferral: Deferral,
@@ -42,6 +43,7 @@ impl<'a> IndexSpec<'a> {
             options: &create.options,
             tablespace: create.tablespace.as_ref(),
             deferral: Deferral::default(),
+            without_overlaps: false,
         }
     }
 
@@ -84,7 +86,7 @@ impl<'a> IndexSpec<'a> {
         };
         let (name, tablespace, deferral) =
             (constraint.name.as_ref(), constraint.tablespace.as_ref(), constraint.deferral);
-        Some(IndexSpec { name, tablespace, deferral, ..spec })
+        Some(IndexSpec { name, tablespace, deferral, without_overlaps: constraint.without_overlaps, ..spec })
     }
 
     fn key(purpose: Purpose<'a>, columns: &[Name], include: &'a [Name], options: &'a [Setting]) -> IndexSpec<'a> {
@@ -108,6 +110,7 @@ impl<'a> IndexSpec<'a> {
             options,
             tablespace: None,
             deferral: Deferral::default(),
+            without_overlaps: false,
         }
     }
 
@@ -132,6 +135,7 @@ pub fn distinct(mut specs: Vec<IndexSpec<'_>>) -> Vec<IndexSpec<'_>> {
         let repeated = kept.iter_mut().find(|key| {
             spec.purpose == Purpose::UniqueConstraint
                 && key.is_key_constraint()
+                && key.without_overlaps == spec.without_overlaps
                 && key.key_columns().eq(spec.key_columns())
                 && (key.include, key.nulls_not_distinct, key.deferral)
                     == (spec.include, spec.nulls_not_distinct, spec.deferral)

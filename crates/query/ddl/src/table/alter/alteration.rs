@@ -17,8 +17,8 @@ pub(super) type AddedColumns = BTreeMap<String, Option<StoredExpr>>;
 pub(super) enum Scope {
     /// The statement names the table.
     Named { only: bool },
-    /// The table is a partition of one that has changed.
-    Partition,
+    /// The table is a partition or an inheritance child of one that has changed.
+    Child,
 }
 
 /// The changes to one relation, and the work on its rows that they require.

@@ -11,7 +11,7 @@ use types::{Datum, Oid, Row, SqlType};
 
 use crate::editor::lookup;
 use crate::relation::columns::ColumnType;
-use crate::relation::{columns, partitions, row_type, whole_row};
+use crate::relation::{columns, generated, inheritance, not_null, partitions, row_type, whole_row};
 use crate::removal::cascade;
 use crate::table::alter::alteration::Alteration;
 use crate::user_type::composite;
@@ -26,9 +26,9 @@ impl Alteration {
     ) -> SqlResult<Option<StoredExpr>> {
         let mut table = self.table(editor);
         let id = columns::add(editor, &mut table, definition).await?;
-        columns::add_generated(editor, &mut table, &[definition])?;
+        generated::add(editor, &mut table, &definition.name, &definition.constraints)?;
         let column = columns::column_mut(&mut table, id);
-        if column.identity.is_some() && partitions::has_partitions(&self.original) {
+        if column.identity.is_some() && inheritance::has_children(editor, &self.original) {
             return Err(SqlError::new(
                 sqlstate::INVALID_TABLE_DEFINITION,
                 "cannot recursively add identity column to table that has child tables",
@@ -54,7 +54,7 @@ impl Alteration {
         column: &mut ColumnDescriptor,
     ) -> SqlResult<()> {
         if column.generated.is_some() {
-            self.must_rewrite = true;
+            self.must_rewrite |= !column.is_virtual;
             return Ok(());
         }
         let default = bind::column_default(&editor.catalog, &editor.path, column)?;
@@ -85,6 +85,15 @@ impl Alteration {
             self.values.insert(column.id, Expr::Const { value, ty: column.ty });
         }
         Ok(())
+    }
+
+    /// Has the rows rewritten for a new generation expression. A virtual column needs that only to check its constraints.
+    fn recompute(&mut self, table: &TableDescriptor, column: &ColumnDescriptor) {
+        if !column.is_virtual || column.not_null || table.checks.iter().any(|check| check.columns.contains(&column.id))
+        {
+            self.retyped.insert(column.id);
+            self.rewrite_column(column.id, Expr::Const { value: Datum::Null, ty: column.ty });
+        }
     }
 
     pub(super) fn rewrite_column(&mut self, column: ColumnId, value: Expr) {
@@ -121,7 +130,24 @@ impl Alteration {
             }
             ColumnChange::DropDefault => columns::column_mut(&mut table, id).default = None,
             ColumnChange::SetNotNull => columns::column_mut(&mut table, id).not_null = true,
-            ColumnChange::DropNotNull => drop_not_null(editor, &mut table, &column)?,
+            ColumnChange::DropNotNull => {
+                drop_not_null(editor, &mut table, &column)?;
+                let table = editor.save_table(table);
+                let named = not_null::on_column(&table, id)
+                    .map(|it| ObjectId::Constraint { table: table.oid, constraint: it.oid });
+                return cascade::drop_silently(editor, named.as_slice());
+            }
+            ColumnChange::SetExpression(_) if column.generated.is_none() => {
+                return Err(wrong_state("is not a generated column"));
+            }
+            ColumnChange::SetExpression(expression) => {
+                generated::set_expression(editor, &mut table, id, expression)?;
+                self.recompute(&table, &column);
+            }
+            ColumnChange::DropExpression { .. } if column.is_virtual => {
+                let message = "ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns";
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
             ColumnChange::SetType { ty, collation, using } => {
                 let to = ColumnType::bind(editor, ty, collation.as_deref(), name.as_str())?;
                 if let Some(sequence) = column.identity_sequence() {
@@ -203,7 +229,11 @@ fn user_column<'t>(table: &'t TableDescriptor, name: &Name, verb: &str) -> SqlRe
     columns::named(table, name.as_str())
 }
 
-fn drop_not_null(editor: &Editor<'_>, table: &mut TableDescriptor, column: &ColumnDescriptor) -> SqlResult<()> {
+pub(super) fn drop_not_null(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    column: &ColumnDescriptor,
+) -> SqlResult<()> {
     let name = &column.name;
     for index in table.indexes.iter().filter(|index| index.columns.iter().any(|part| part.column == column.id)) {
         if index.primary {

@@ -12,7 +12,7 @@ use types::{Definitions, SqlType, numeric_precision_and_scale};
 
 use crate::relation::columns::{ColumnType, check_unused};
 use crate::relation::index::define;
-use crate::relation::{columns, partitions, row_type, whole_row};
+use crate::relation::{columns, generated, partitions, row_type, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::user_type::composite;
 use crate::{Editor, options, statistics};
@@ -72,6 +72,7 @@ impl Alteration {
             (changed.missing, changed.was_timestamp) = (None, false);
             self.rewrite_column(id, value);
         }
+        generated::check(table)?;
         whole_row::retype_column(&editor.catalog, table, id);
         statistics::retype(editor, &before, table, id)?;
         self.rebind(editor, &before, table, id)

@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 
 use catalog::{IndexColumn, IndexDescriptor, IndexState, ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{ColumnDefinition, Deferral, DropBehavior, Name, TableConstraint, TableConstraintKind};
+use syntax::ast::{
+    ColumnDefinition, ConstraintChange, Deferral, DropBehavior, Name, TableConstraint, TableConstraintKind,
+};
 
+use crate::relation::checks::CheckSpec;
 use crate::relation::index::spec::IndexSpec;
 use crate::relation::index::{define, spec};
-use crate::relation::{checks, foreign_keys, partitions};
+use crate::relation::{checks, foreign_keys, inheritance, not_null, partitions, rewrite};
 use crate::removal::cascade;
 use crate::table::alter::alteration::{Alteration, Scope};
+use crate::table::alter::column::drop_not_null;
 use crate::{Editor, names};
 
 impl Alteration {
@@ -20,19 +24,27 @@ impl Alteration {
         constraint: &TableConstraint,
     ) -> SqlResult<()> {
         let mut table = self.table(editor);
-        let (name, validated) = (constraint.name.as_ref(), !constraint.not_valid);
+        let name = constraint.name.as_ref();
         match &constraint.kind {
             TableConstraintKind::Check { condition, no_inherit } => {
-                checks::add(editor, &mut table, name, condition, *no_inherit).await?.validated = validated;
+                checks::add(editor, &mut table, condition, CheckSpec::of(constraint, *no_inherit, false)).await?;
             }
-            TableConstraintKind::ForeignKey { .. } if !validated && table.partition_scheme().is_some() => {
-                let message = format!("cannot add NOT VALID foreign key on partitioned table \"{}\"", table.name);
-                return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+            TableConstraintKind::NotNull { column, no_inherit } => {
+                not_null::add(editor, &mut table, column.as_str(), CheckSpec::of(constraint, *no_inherit, false))
+                    .await?;
             }
             TableConstraintKind::ForeignKey { columns, references } => {
-                foreign_keys::add(editor, &mut table, name, columns, references, constraint.deferral)
-                    .await?
-                    .validated = validated;
+                foreign_keys::add(
+                    editor,
+                    &mut table,
+                    name,
+                    columns,
+                    references,
+                    constraint.deferral,
+                    constraint.enforced,
+                )
+                .await?
+                .validated &= !constraint.not_valid;
             }
             TableConstraintKind::UsingIndex { primary, index } => {
                 self.use_index(editor, &mut table, constraint, *primary, index).await?;
@@ -66,6 +78,7 @@ impl Alteration {
         let mut table = self.table(editor);
         checks::add_of_column(editor, &mut table, &column.constraints).await?;
         foreign_keys::add_of_column(editor, &mut table, &column.name, &column.constraints).await?;
+        not_null::add_of_column(editor, &mut table, &column.name, &column.constraints).await?;
         editor.save_table(table);
         Ok(())
     }
@@ -123,7 +136,7 @@ impl Alteration {
 fn check_references_keep_index(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
     for child in table.referenced_by.iter().chain([&table.oid]).map(|oid| editor.table(*oid)) {
         for key in &child.foreign_keys {
-            if key.target == table.oid && table.unique_index_on(&key.target_columns).is_none() {
+            if key.target == table.oid && table.referenced_index(key).is_none() {
                 let message =
                     format!("cannot use a deferrable unique constraint for referenced table \"{}\"", table.name);
                 let detail = format!("Constraint \"{}\" on table \"{}\" uses the index.", key.name, child.name);
@@ -169,6 +182,7 @@ pub(super) fn drop(
     name: &Name,
     if_exists: bool,
     behavior: DropBehavior,
+    only: bool,
 ) -> SqlResult<()> {
     let Some((constraint, _)) = table.constraints().find(|(_, known)| *known == name.as_str()) else {
         return editor.skip_or_fail(if_exists, no_constraint(table, name.as_str()));
@@ -176,9 +190,13 @@ pub(super) fn drop(
     // A partition's copies are found by the link to their parent, which is gone after the drop.
     let mut roots = vec![ObjectId::Constraint { table: table.oid, constraint }];
     let mut dropped = BTreeSet::from([constraint]);
-    for partition in partitions::tree(editor, table).iter().skip(1) {
-        let is_check = table.checks.iter().any(|check| check.oid == constraint);
-        let check = partition.checks.iter().find(|check| is_check && check.name == name.text).map(|check| check.oid);
+    let is_check = !only && table.check_named(name.as_str()).is_some_and(inheritance::is_copied);
+    for partition in inheritance::tree(editor, table).iter().skip(1) {
+        let parents = editor.catalog.parent_tables(partition);
+        let mut sources = parents.iter().filter_map(|parent| parent.check_named(name.as_str()));
+        let is_orphan = is_check && sources.all(|source| source.no_inherit || dropped.contains(&source.oid));
+        let check =
+            partition.check_named(name.as_str()).filter(|check| is_orphan && check.inherited).map(|check| check.oid);
         let key = partition.foreign_keys.iter().find(|key| key.parent.is_some_and(|parent| dropped.contains(&parent)));
         if let Some(constraint) = check.or(key.map(|key| key.oid)) {
             dropped.insert(constraint);
@@ -190,18 +208,53 @@ pub(super) fn drop(
 
 pub(super) fn validate(editor: &mut Editor<'_>, table: &Table, name: &Name) -> SqlResult<()> {
     let mut changed = TableDescriptor::clone(table);
-    let checks = changed.checks.iter_mut().map(|check| (&check.name, &mut check.validated));
-    let keys = changed.foreign_keys.iter_mut().map(|key| (&key.name, &mut key.validated));
-    let Some((_, validated)) = checks.chain(keys).find(|(known, _)| **known == name.text) else {
+    let checks = changed.checks.iter_mut().map(|check| (&check.name, check.not_enforced, &mut check.validated));
+    let keys = changed.foreign_keys.iter_mut().map(|key| (&key.name, key.not_enforced, &mut key.validated));
+    let Some((_, not_enforced, validated)) = checks.chain(keys).find(|(known, ..)| **known == name.text) else {
         return Err(wrong_constraint(table, name, "a foreign key or check constraint"));
     };
+    if not_enforced {
+        return Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "cannot validate NOT ENFORCED constraint",
+        ));
+    }
     if !std::mem::replace(validated, true) {
         editor.save_table(changed);
     }
     Ok(())
 }
 
-pub(super) fn set_deferral(editor: &mut Editor<'_>, table: &Table, name: &Name, deferral: Deferral) -> SqlResult<()> {
+/// `ALTER CONSTRAINT … [NO] INHERIT`, which applies to not-null constraints. Children keep the NOT NULL that they have.
+pub(super) async fn set_inherit(editor: &mut Editor<'_>, table: &Table, name: &Name, inherit: bool) -> SqlResult<()> {
+    let mut changed = TableDescriptor::clone(table);
+    if !inherit && table.partition_scheme().is_some() {
+        let message =
+            format!("not-null constraint \"{name}\" on partitioned table \"{}\" cannot be NO INHERIT", table.name);
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    if let Some(column) = not_null::column_flagged_by(table, name.as_str()) {
+        if inherit {
+            return Ok(());
+        }
+        let spec = CheckSpec { name: Some(name), no_inherit: false, validated: true, not_enforced: false };
+        not_null::add(editor, &mut changed, &column.name, spec).await?;
+        drop_not_null(editor, &mut changed, column)?;
+    }
+    let Some(check) = changed.checks.iter_mut().find(|check| check.not_null && check.name == name.text) else {
+        return Err(wrong_constraint(table, name, "a not-null constraint"));
+    };
+    check.no_inherit = !inherit;
+    editor.save_table(changed);
+    Ok(())
+}
+
+pub(super) fn alter_foreign_key(
+    editor: &mut Editor<'_>,
+    table: &Table,
+    name: &Name,
+    change: ConstraintChange,
+) -> SqlResult<()> {
     let mut changed = TableDescriptor::clone(table);
     let Some(key) = changed.foreign_keys.iter_mut().find(|key| key.name == name.text) else {
         return Err(wrong_constraint(table, name, "a foreign key constraint"));
@@ -211,8 +264,20 @@ pub(super) fn set_deferral(editor: &mut Editor<'_>, table: &Table, name: &Name, 
         return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .with_hint("You may alter the constraint it derives from, instead."));
     }
-    (key.deferrable, key.initially_deferred) = (deferral.deferrable, deferral.initially_deferred);
+    if let Some(deferral) = change.deferral {
+        (key.deferrable, key.initially_deferred) = (deferral.deferrable, deferral.initially_deferred);
+    }
+    let (target, toggled) = (key.target, change.enforced.filter(|enforced| *enforced == key.not_enforced));
+    if let Some(enforced) = toggled {
+        (key.not_enforced, key.validated) = (!enforced, enforced);
+    }
     editor.save_table(changed);
+    if toggled == Some(true) {
+        // Open writers of the referenced table have not looked for children.
+        for referenced in partitions::tree(editor, &editor.table(target)) {
+            rewrite::abort_stale_writers(editor, referenced.oid);
+        }
+    }
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use sqlstate::SqlResult;
 use types::Oid;
 
 use crate::Editor;
-use crate::relation::{foreign_keys, proof, rewrite, whole_row};
+use crate::relation::{foreign_keys, not_null, proof, rewrite, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::table::derived_keys;
 
@@ -19,6 +19,7 @@ impl Alteration {
         if !table.is_table() && !table.stores_rows() {
             return Ok(());
         }
+        not_null::reconcile(&mut table);
         editor.lost_primary_key.retain(|lost| lost.oid != table.oid);
         if table.primary().is_some_and(|index| index.constraint.is_none()) && table.row_id().is_none() {
             // The primary key was dropped.
@@ -69,7 +70,7 @@ impl Alteration {
                 rewrite::validate_not_null(editor, table, column.id).await?;
             }
         }
-        for check in table.checks.iter().filter(|check| check.validated) {
+        for check in table.listed_checks().filter(|check| check.validated) {
             if !original
                 .checks
                 .iter()

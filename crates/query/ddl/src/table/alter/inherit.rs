@@ -1,72 +1,18 @@
-//! Keeps partitions in step with their partitioned table.
+//! Keeps partitions and inheritance children in step with their parents, which the statement has changed already.
 
-use catalog::{CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, IndexState, TableDescriptor};
+use catalog::{CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, IndexState, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{AlterTableAction, ColumnChange, TableConstraint, TableConstraintKind, TriggerSelection};
+use syntax::ast::{AlterTableAction, ColumnChange, ColumnHint, TriggerSelection};
 
 use crate::relation::index::define;
-use crate::relation::{checks, columns, foreign_keys, partitions, row_type, triggers, whole_row};
+use crate::relation::{
+    checks, columns, foreign_keys, generated, inheritance, not_null, partitions, row_type, triggers, whole_row,
+};
 use crate::table::alter::alteration::{AddedColumns, Alteration};
 use crate::{Editor, names};
 
-/// Rejects a subcommand that would make a partition differ from its partitioned table.
-pub(super) fn check_action(table: &TableDescriptor, action: &AlterTableAction, only: bool) -> SqlResult<()> {
-    let is_partition = table.partition_of.is_some();
-    let skips_partitions = only && partitions::has_partitions(table);
-    match action {
-        AlterTableAction::AddColumn { .. } if is_partition => {
-            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot add column to a partition"))
-        }
-        AlterTableAction::DropColumn { name, .. } if is_partition && table.column_named(name.as_str()).is_some() => {
-            Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, format!("cannot drop inherited column \"{name}\"")))
-        }
-        AlterTableAction::AlterColumn {
-            name,
-            change: ColumnChange::SetType { .. } | ColumnChange::DropExpression { .. },
-        } if is_partition => {
-            Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, format!("cannot alter inherited column \"{name}\"")))
-        }
-        AlterTableAction::DropConstraint { name, .. } if is_inherited(table, name.as_str()) => Err(SqlError::new(
-            sqlstate::INVALID_TABLE_DEFINITION,
-            format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", table.name),
-        )),
-        AlterTableAction::DropConstraint { name, .. }
-            if skips_partitions && table.checks.iter().any(|it| it.name == name.text) =>
-        {
-            Err(needs_recursion())
-        }
-        AlterTableAction::AddColumn { .. }
-        | AlterTableAction::DropColumn { .. }
-        | AlterTableAction::AlterColumn {
-            change:
-                ColumnChange::SetType { .. }
-                | ColumnChange::SetNotNull
-                | ColumnChange::DropNotNull
-                | ColumnChange::DropExpression { .. },
-            ..
-        }
-        | AlterTableAction::ValidateConstraint { .. }
-        | AlterTableAction::AddConstraint(TableConstraint {
-            kind: TableConstraintKind::Check { .. } | TableConstraintKind::ForeignKey { .. },
-            ..
-        }) if skips_partitions => Err(needs_recursion()),
-        _ => Ok(()),
-    }
-}
-
-fn needs_recursion() -> SqlError {
-    SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, "cannot alter only the partitioned table when partitions exist")
-        .with_hint("Do not specify the ONLY keyword.")
-}
-
-fn is_inherited(table: &TableDescriptor, constraint: &str) -> bool {
-    table.checks.iter().any(|check| check.inherited && check.name == constraint)
-        || table.foreign_keys.iter().any(|key| key.parent.is_some() && key.name == constraint)
-        || table.indexes.iter().any(|index| index.parent.is_some() && index.name == constraint)
-}
-
 impl Alteration {
-    /// Repeats a subcommand of the partitioned table on a partition. Additions are left to [`Alteration::inherit`].
+    /// Repeats a subcommand of an ancestor. Additions are left to [`Alteration::inherit`].
     pub(super) async fn apply_inherited(
         &mut self,
         editor: &mut Editor<'_>,
@@ -79,10 +25,13 @@ impl Alteration {
                     ColumnChange::AddIdentity { .. } | ColumnChange::SetIdentity { .. } | ColumnChange::DropIdentity { .. },
                 ..
             } => false,
-            AlterTableAction::DropColumn { name, .. } | AlterTableAction::AlterColumn { name, .. } => {
-                table.column_named(name.as_str()).is_some()
-            }
-            AlterTableAction::ValidateConstraint { name } => is_inherited(&table, name.as_str()),
+            AlterTableAction::AlterColumn {
+                change: ColumnChange::Hint(ColumnHint::Options(_) | ColumnHint::ResetOptions(_)),
+                ..
+            } if table.partition_of.is_none() => false,
+            AlterTableAction::DropColumn { name, .. } => loses_column(editor, &table, name.as_str()),
+            AlterTableAction::AlterColumn { name, .. } => table.column_named(name.as_str()).is_some(),
+            _ if table.partition_of.is_none() => false,
             AlterTableAction::SetTriggerState { triggers: TriggerSelection::Named(name), .. } => {
                 table.trigger_named(name.as_str()).is_some_and(|trigger| trigger.parent.is_some())
             }
@@ -91,25 +40,55 @@ impl Alteration {
         if applies { self.apply(editor, action).await } else { Ok(()) }
     }
 
-    /// Gives a partition what its partitioned table has and it lacks.
+    /// Gives a child what its parents have and it lacks.
     pub(super) async fn inherit(&mut self, editor: &mut Editor<'_>, added: &AddedColumns) -> SqlResult<()> {
         let mut table = self.table(editor);
-        let parent = editor.table(table.partition_of.expect("only a partition inherits"));
-        let missing = partitions::add_missing_columns(editor, &mut table, &parent)?;
-        for &id in &missing {
-            let column = columns::column_mut(&mut table, id);
+        let width = table.columns.len();
+        inheritance::keep_orphans(editor, &mut table);
+        for parent in editor.catalog.parent_tables(&table) {
+            self.inherit_columns(editor, parent, &mut table, added).await?;
+            inherit_checks(editor, parent, &mut table).await?;
+        }
+        let has_new_columns = table.columns.len() > width;
+        if let Some(parent) = table.partition_of.map(|parent| editor.table(parent)) {
+            self.inherit_indexes(editor, &parent, &mut table).await?;
+            inherit_foreign_keys(editor, &parent, &mut table).await?;
+            triggers::inherit(editor, &parent, &mut table).await?;
+        }
+        editor.save_table(table);
+        if has_new_columns { row_type::follow_added_fields(editor, self.original.oid) } else { Ok(()) }
+    }
+
+    async fn inherit_columns(
+        &mut self,
+        editor: &Editor<'_>,
+        parent: &TableDescriptor,
+        table: &mut TableDescriptor,
+        added: &AddedColumns,
+    ) -> SqlResult<()> {
+        let before = parent_before(editor, parent, table);
+        for wanted in parent.visible_columns() {
+            let Some(own) = table.column_named(&wanted.name) else { continue };
+            let (id, old) = (own.id, before.and_then(|before| before.column(wanted.id)));
+            if old.is_none() {
+                inheritance::check_column(table, own, wanted)?;
+            }
+            if old.is_none() && before.is_some() {
+                let message = format!("merging definition of column \"{}\" for child \"{}\"", own.name, table.name);
+                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
+            }
+            // An inheritance child may have dropped a NOT NULL, so only a new one is passed on.
+            columns::column_mut(table, id).not_null |= wanted.not_null && old.is_some_and(|old| !old.not_null);
+        }
+        for id in partitions::add_missing_columns(editor, table, parent)? {
+            let column = columns::column_mut(table, id);
             let current = column.default.clone();
             column.default = added.get(&column.name).unwrap_or(&current).clone();
             self.fill_new_column(editor, column).await?;
             column.default = current;
-            whole_row::add_column(&editor.catalog, &mut table, id);
+            whole_row::add_column(&editor.catalog, table, id);
         }
-        inherit_checks(editor, &parent, &mut table).await?;
-        self.inherit_indexes(editor, &parent, &mut table).await?;
-        inherit_foreign_keys(editor, &parent, &mut table).await?;
-        triggers::inherit(editor, &parent, &mut table).await?;
-        editor.save_table(table);
-        if missing.is_empty() { Ok(()) } else { row_type::follow_added_fields(editor, self.original.oid) }
+        generated::check(table)
     }
 
     /// An equivalent index that the partition has already is attached instead of building another.
@@ -140,19 +119,61 @@ impl Alteration {
     }
 }
 
+/// The parent as it was before the statement; `None` if the table was not its child then.
+fn parent_before<'a>(editor: &Editor<'a>, parent: &TableDescriptor, table: &TableDescriptor) -> Option<&'a Table> {
+    let before = editor.cx.catalog;
+    let was_child = before.table(table.oid)?.parents().any(|oid| oid == parent.oid);
+    before.table(parent.oid).filter(|_| was_child)
+}
+
+/// Whether the table has a column only from parents that have dropped it. They may have added another of that name.
+fn loses_column(editor: &Editor<'_>, table: &TableDescriptor, name: &str) -> bool {
+    let keeps = |parent: &Table| {
+        let old = parent_before(editor, parent, table).and_then(|before| before.column_named(name));
+        old.and_then(|old| parent.column(old.id)).is_some_and(|column| !column.dropped)
+    };
+    table.column_named(name).is_some_and(|column| column.inherited || table.partition_of.is_some())
+        && !editor.catalog.parent_tables(table).into_iter().any(keeps)
+}
+
 async fn inherit_checks(editor: &Editor<'_>, parent: &TableDescriptor, table: &mut TableDescriptor) -> SqlResult<()> {
-    let map = columns::by_name(parent, table);
-    for check in &parent.checks {
-        let is_same = |own: &&mut CheckDescriptor| {
-            own.name == check.name && (own.inherited || own.condition == check.condition.with_columns(&map))
+    let (map, before) = (columns::by_name(parent, table), parent_before(editor, parent, table));
+    let is_created = editor.cx.catalog.table(table.oid).is_none();
+    for check in parent.checks.iter().filter(|check| inheritance::is_copied(check)) {
+        let is_not_null =
+            |id| not_null::on_column(table, id).is_some() || table.column(id).is_some_and(|it| it.not_null);
+        if check.not_null_column().map(&map).is_some_and(is_not_null) {
+            continue;
+        }
+        let validated = check.validated || is_created && !check.not_enforced;
+        let Some(position) = table.checks.iter().position(|own| own.name == check.name) else {
+            let copy = checks::copy(editor, check, parent, table).await?;
+            table.checks.push(CheckDescriptor { inherited: true, validated, ..copy });
+            continue;
         };
-        match table.checks.iter_mut().find(is_same) {
-            Some(own) => (own.inherited, own.validated) = (true, own.validated || check.validated),
-            None => {
-                let copy = checks::copy(editor, check, parent, table).await?;
-                table.checks.push(CheckDescriptor { inherited: true, validated: check.validated, ..copy });
+        let own = &table.checks[position];
+        if before.is_none_or(|before| before.constraint_name(check.oid).is_none()) {
+            let is_of_other_parent = is_created && own.inherited;
+            if own.condition != check.condition.with_columns(&map) {
+                let message = match is_of_other_parent {
+                    true => format!(
+                        "check constraint name \"{}\" appears multiple times but with different expressions",
+                        own.name
+                    ),
+                    false => format!("constraint \"{}\" for relation \"{}\" already exists", own.name, table.name),
+                };
+                return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            // ATTACH PARTITION has made these checks, and gives no notice.
+            if !is_of_other_parent && (is_created || before.is_some()) {
+                inheritance::check_as_strict(own, check, &format!("relation \"{}\"", table.name))?;
+                checks::notice_merge(editor, &own.name);
             }
         }
+        let own = &mut table.checks[position];
+        own.inherited |= table.partition_of.is_some();
+        own.validated |= validated;
+        own.not_enforced &= check.not_enforced;
     }
     Ok(())
 }
@@ -167,13 +188,20 @@ async fn inherit_foreign_keys(
         if let Some(own) = table.foreign_keys.iter_mut().find(|own| own.parent == Some(key.oid)) {
             // ALTER CONSTRAINT reaches the copy here, because the copy may have another name.
             (own.deferrable, own.initially_deferred) = (key.deferrable, key.initially_deferred);
+            (own.not_enforced, own.validated) = (key.not_enforced, key.validated || own.validated && !key.not_enforced);
             continue;
         }
         let [columns, delete_set_columns] =
             [&key.columns, &key.delete_set_columns].map(|ids| ids.iter().copied().map(&map).collect());
         let wanted = ForeignKeyDescriptor { columns, delete_set_columns, parent: None, ..key.clone() };
         let is_same = |own: &&mut ForeignKeyDescriptor| {
-            **own == ForeignKeyDescriptor { oid: own.oid, name: own.name.clone(), ..wanted.clone() }
+            **own
+                == ForeignKeyDescriptor {
+                    oid: own.oid,
+                    name: own.name.clone(),
+                    validated: own.validated || key.validated,
+                    ..wanted.clone()
+                }
         };
         if let Some(own) = table.foreign_keys.iter_mut().find(is_same) {
             own.parent = Some(key.oid);

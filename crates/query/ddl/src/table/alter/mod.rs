@@ -8,22 +8,24 @@ mod existing_rows;
 pub mod index;
 mod inherit;
 mod order;
+mod recursion;
 mod settings;
 
 use std::collections::BTreeSet;
 
 use catalog::{ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, ObjectKind, ObjectReference};
+use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, Name, ObjectKind, ObjectReference};
 use types::Oid;
 
 use self::alteration::{AddedColumns, Alteration, Scope};
 use self::order::Step;
+pub use self::recursion::is_inherited;
 use crate::access::ownership;
 use crate::editor::{kinds, lookup, roles};
-use crate::relation::{columns, partitions, triggers};
+use crate::relation::{columns, inheritance, not_null, triggers};
 use crate::table::partition::attach;
-use crate::table::{derived_keys, split};
+use crate::table::{derived_keys, parents, split};
 use crate::{AfterCommit, Editor, address};
 
 pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
@@ -34,11 +36,17 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
         Some(_) if alter.kind == ObjectKind::Index => Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Index)),
         Some(found) => {
             let table = editor.table(found.oid());
-            alter.actions.iter().try_for_each(|action| check_applies(&table, action, alter.only))?;
+            for action in &alter.actions {
+                check_applies(&table, action)?;
+                recursion::check_action(editor, &table, action, alter.only)?;
+            }
+            let actions: Vec<_> = alter.actions.iter().map(|action| by_column(&table, action)).collect();
             let mut added = AddedColumns::new();
-            alter_one(editor, table.oid, &alter.actions, Scope::Named { only: alter.only }, &mut added).await?;
-            if !alter.only {
-                alter_partitions(editor, table.oid, &alter.actions, added).await?;
+            alter_one(editor, table.oid, &actions, Scope::Named { only: alter.only }, &mut added).await?;
+            if alter.only {
+                recursion::leave_to_children(editor, &table, &actions);
+            } else {
+                alter_descendants(editor, table.oid, &actions, added).await?;
             }
             for action in &alter.actions {
                 if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {
@@ -50,14 +58,27 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
     }
 }
 
-/// Gives the partitions of a table, at all levels, the columns, constraints, indexes and triggers that they lack.
-pub async fn propagate(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
-    alter_partitions(editor, table, &[], AddedColumns::new()).await
+/// Turns the drop of a plain not-null constraint into DROP NOT NULL.
+fn by_column(table: &TableDescriptor, action: &AlterTableAction) -> AlterTableAction {
+    if let AlterTableAction::DropConstraint { name, .. } = action
+        && let Some(column) = not_null::column_flagged_by(table, name.as_str())
+    {
+        return AlterTableAction::AlterColumn {
+            name: Name::new(column.name.clone(), name.at),
+            change: ColumnChange::DropNotNull,
+        };
+    }
+    action.clone()
 }
 
-/// [`propagate`] for a table that has just become a partition.
+/// Gives the partitions of a table, at all levels, the columns, constraints, indexes and triggers that they lack.
+pub async fn propagate(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
+    alter_descendants(editor, table, &[], AddedColumns::new()).await
+}
+
+/// [`propagate`] for a table that has just become a partition, or was created as an inheritance child.
 pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
-    alter_one(editor, partition, &[], Scope::Partition, &mut AddedColumns::new()).await?;
+    alter_one(editor, partition, &[], Scope::Child, &mut AddedColumns::new()).await?;
     propagate(editor, partition).await
 }
 
@@ -71,7 +92,7 @@ pub async fn restore_primary_indexes(editor: &mut Editor<'_>) -> SqlResult<()> {
     Ok(())
 }
 
-async fn alter_partitions(
+async fn alter_descendants(
     editor: &mut Editor<'_>,
     table: Oid,
     actions: &[AlterTableAction],
@@ -80,11 +101,13 @@ async fn alter_partitions(
     let is_local = |action| {
         matches!(action, &AlterTableAction::AttachPartition { .. } | &AlterTableAction::DetachPartition { .. })
     };
-    if actions.iter().any(is_local) {
+    let table = editor.table(table);
+    if actions.iter().any(is_local) || table.stores_rows() && !actions.iter().any(is_inherited) {
         return Ok(());
     }
-    for partition in partitions::tree(editor, &editor.table(table)).iter().skip(1) {
-        alter_one(editor, partition.oid, actions, Scope::Partition, &mut added).await?;
+    for child in inheritance::tree(editor, &table).iter().skip(1) {
+        inheritance::require_owner(editor, child)?;
+        alter_one(editor, child.oid, actions, Scope::Child, &mut added).await?;
     }
     Ok(())
 }
@@ -124,8 +147,8 @@ async fn run_steps(
     for (position, step) in order::steps(actions) {
         match step {
             _ if skipped.contains(&position) => {}
-            Step::Action(action) if scope == Scope::Partition => alteration.apply_inherited(editor, action).await?,
-            _ if scope == Scope::Partition => {}
+            Step::Action(action) if scope == Scope::Child => alteration.apply_inherited(editor, action).await?,
+            _ if scope == Scope::Child => {}
             Step::Action(AlterTableAction::AddColumn { if_not_exists, column }) => {
                 if let Err(error) = columns::check_not_taken(&editor.table(table), column.name.as_str()) {
                     editor.skip_or_fail(*if_not_exists, error)?;
@@ -140,7 +163,7 @@ async fn run_steps(
             Step::ColumnConstraints(column) => alteration.add_column_constraints(editor, column).await?,
         }
     }
-    if scope == Scope::Partition {
+    if scope == Scope::Child {
         alteration.inherit(editor, added).await?;
     }
     alteration.finish(editor).await
@@ -169,7 +192,7 @@ async fn allows_writers(editor: &Editor<'_>, table: &TableDescriptor, actions: &
 }
 
 /// Fails unless the subcommand applies to this kind of relation.
-fn check_applies(table: &TableDescriptor, action: &AlterTableAction, only: bool) -> SqlResult<()> {
+fn check_applies(table: &TableDescriptor, action: &AlterTableAction) -> SqlResult<()> {
     use AlterTableAction as Action;
     use ObjectKind::{MaterializedView, Sequence, View};
     let (name, also): (&str, &[ObjectKind]) = match action {
@@ -189,6 +212,8 @@ fn check_applies(table: &TableDescriptor, action: &AlterTableAction, only: bool)
         Action::DropConstraint { .. } => ("DROP CONSTRAINT", &[]),
         Action::ValidateConstraint { .. } => ("VALIDATE CONSTRAINT", &[]),
         Action::AlterConstraint { .. } => ("ALTER CONSTRAINT", &[]),
+        Action::Inherit(_) => ("INHERIT", &[]),
+        Action::NoInherit(_) => ("NO INHERIT", &[]),
         Action::SetOptions(_) => ("SET", &[View, MaterializedView]),
         Action::ResetOptions(_) => ("RESET", &[View, MaterializedView]),
         Action::SetLogged(_) => ("SET LOGGED", &[Sequence]),
@@ -206,7 +231,7 @@ fn check_applies(table: &TableDescriptor, action: &AlterTableAction, only: bool)
         let message = format!("ALTER action {name} cannot be performed on relation \"{}\"", table.name);
         return Err(lookup::wrong_relation_kind(message, table));
     }
-    inherit::check_action(table, action, only)
+    Ok(())
 }
 
 impl Alteration {
@@ -219,12 +244,18 @@ impl Alteration {
             AlterTableAction::AlterColumn { name, change } => self.alter_column(editor, name, change).await,
             AlterTableAction::AddConstraint(constraint) => self.add_constraint(editor, constraint).await,
             AlterTableAction::DropConstraint { name, if_exists, behavior } => {
-                constraint::drop(editor, &table, name, *if_exists, *behavior)
+                constraint::drop(editor, &table, name, *if_exists, *behavior, self.scope == Scope::Named { only: true })
             }
             AlterTableAction::ValidateConstraint { name } => constraint::validate(editor, &table, name),
-            AlterTableAction::AlterConstraint { name, deferral } => {
-                constraint::set_deferral(editor, &table, name, *deferral)
+            AlterTableAction::AlterConstraint { name, change } => {
+                if change.deferral.is_some() || change.enforced.is_some() {
+                    constraint::alter_foreign_key(editor, &table, name, *change)?;
+                }
+                let Some(inherit) = change.inherit else { return Ok(()) };
+                constraint::set_inherit(editor, &table, name, inherit).await
             }
+            AlterTableAction::Inherit(parent) => parents::add(editor, &table, parent),
+            AlterTableAction::NoInherit(parent) => parents::remove(editor, &table, parent),
             AlterTableAction::OwnerTo(role) => ownership::of_relation(editor, &table, roles::find(editor, role)?.oid),
             AlterTableAction::SetTriggerState { triggers, state } => {
                 triggers::set_state(editor, &table, triggers, *state)

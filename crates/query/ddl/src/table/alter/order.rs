@@ -10,6 +10,7 @@ enum Pass {
     Drop,
     AlterType,
     AddColumn,
+    SetExpression,
     SetNotNull,
     UseIndex,
     AddKey,
@@ -50,11 +51,13 @@ fn pass_of(action: &AlterTableAction) -> Pass {
             | ColumnChange::DropIdentity { .. }
             | ColumnChange::DropExpression { .. } => Pass::Drop,
             ColumnChange::SetType { .. } => Pass::AlterType,
+            ColumnChange::SetExpression(_) => Pass::SetExpression,
             ColumnChange::SetNotNull => Pass::SetNotNull,
             ColumnChange::SetDefault(_) | ColumnChange::AddIdentity { .. } => Pass::AddOtherConstraint,
             ColumnChange::SetIdentity { .. } | ColumnChange::Hint(_) => Pass::Other,
         },
         AlterTableAction::AddConstraint(constraint) => match constraint.kind {
+            TableConstraintKind::NotNull { .. } => Pass::SetNotNull,
             TableConstraintKind::UsingIndex { .. } => Pass::UseIndex,
             TableConstraintKind::PrimaryKey { .. } | TableConstraintKind::Unique { .. } => Pass::AddKey,
             _ => Pass::AddOtherConstraint,

@@ -28,7 +28,7 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
         AlterTableAction::ForceRowSecurity(is_forced) => table.force_row_security = *is_forced,
         AlterTableAction::ReplicaIdentity(clause) => replica_identity::set(&mut table, clause)?,
         AlterTableAction::SetTablespace(name) => options::check_tablespace(Some(name))?,
-        AlterTableAction::SetAccessMethod(name) => options::check_table_access_method(Some(name))?,
+        AlterTableAction::SetAccessMethod(name) => options::check_table_access_method(name.as_ref())?,
         AlterTableAction::ClusterOn(name) => {
             let chosen = define::named(&table, name)?.oid;
             table.indexes.iter_mut().for_each(|index| index.clustered = index.oid == chosen);

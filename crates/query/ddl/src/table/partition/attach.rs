@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{CheckDescriptor, ObjectId, Partition, PartitionScheme, RelationKind, Table, TableDescriptor};
+use catalog::{ObjectId, Partition, PartitionScheme, RelationKind, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ColumnConstraint, ColumnConstraintKind, ObjectKind, ObjectName, PartitionColumn};
 use types::Oid;
 
 use crate::editor::kinds;
 use crate::relation::partitions::add_missing_columns;
-use crate::relation::{columns, partitions, proof, rewrite};
+use crate::relation::{columns, generated, inheritance, partitions, proof, rewrite};
 use crate::removal::cascade;
 use crate::table::derived_keys;
 use crate::table::partition::bound;
@@ -49,7 +49,8 @@ pub async fn copy_columns(
             return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
         };
         let is_computed = |it: &ColumnConstraint| {
-            matches!(it.kind, ColumnConstraintKind::Identity { .. } | ColumnConstraintKind::GeneratedStored(_))
+            matches!(it.kind, ColumnConstraintKind::Identity { .. })
+                || matches!(it.kind, ColumnConstraintKind::Generated { .. }) && column.generated.is_none()
         };
         if addition.constraints.iter().any(is_computed) {
             return Err(SqlError::new(
@@ -58,6 +59,7 @@ pub async fn copy_columns(
             ));
         }
         columns::apply_constraints(editor, table, column.id, &addition.constraints).await?;
+        generated::add(editor, table, &addition.name, &addition.constraints)?;
     }
     Ok(())
 }
@@ -74,13 +76,16 @@ pub async fn attach(
         let message = format!("\"{}\" is already a partition", table.name);
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
-    if partitions::tree(editor, &table).iter().any(|member| member.oid == parent.oid) {
-        return Err(SqlError::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
-            .with_detail(format!("\"{}\" is already a child of \"{}\".", parent.name, table.name)));
+    if !table.inherits.is_empty() || table.stores_rows() && inheritance::has_children(editor, &table) {
+        let role = if table.inherits.is_empty() { "parent" } else { "child" };
+        return Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("cannot attach inheritance {role} as partition"),
+        ));
     }
     check_persistence(parent, &table, "attach")?;
     check_columns(parent, &table)?;
-    check_constraints(parent, &table)?;
+    inheritance::check_child(editor, parent, &table)?;
     link(editor, parent.oid, table.oid, bound).await
 }
 
@@ -183,45 +188,6 @@ fn check_columns(parent: &TableDescriptor, table: &TableDescriptor) -> SqlResult
             format!("table \"{child}\" contains column \"{}\" not found in parent \"{}\"", extra.name, parent.name),
         )
         .with_detail("The new partition may contain only the columns present in parent."));
-    }
-    let map = columns::by_name(parent, table);
-    for wanted in parent.visible_columns() {
-        let name = &wanted.name;
-        let column = table.column_named(name).ok_or_else(|| {
-            SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("child table is missing column \"{name}\""))
-        })?;
-        if (column.domain, column.ty.oid, column.ty.typmod) != (wanted.domain, wanted.ty.oid, wanted.ty.typmod) {
-            let message = format!("child table \"{child}\" has different type for column \"{name}\"");
-            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-        }
-        if column.collation != wanted.collation {
-            let message = format!("child table \"{child}\" has different collation for column \"{name}\"");
-            return Err(SqlError::new(sqlstate::COLLATION_MISMATCH, message));
-        }
-        if wanted.not_null && !column.not_null {
-            let message = format!("column \"{name}\" in child table must be marked NOT NULL");
-            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-        }
-        if column.generated != wanted.generated.as_ref().map(|generated| generated.with_columns(&map)) {
-            let message = format!("column \"{name}\" in child table has a conflicting generation expression");
-            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-        }
-    }
-    Ok(())
-}
-
-fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> SqlResult<()> {
-    let map = columns::by_name(parent, table);
-    for CheckDescriptor { name, condition, .. } in &parent.checks {
-        let Some(own) = table.checks.iter().find(|check| check.name == *name) else {
-            let message = format!("child table is missing constraint \"{name}\"");
-            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-        };
-        if own.condition != condition.with_columns(&map) {
-            let message =
-                format!("child table \"{}\" has different definition for check constraint \"{name}\"", table.name);
-            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-        }
     }
     Ok(())
 }

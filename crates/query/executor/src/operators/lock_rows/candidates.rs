@@ -21,8 +21,7 @@ impl Candidates {
     /// `input` runs `plan`.
     pub fn new(ctx: &Context, input: BoxOperator, plan: &Plan, targets: &[LockTarget]) -> Candidates {
         let is_skipping = |table: &Table| {
-            let mut ancestors =
-                std::iter::successors(Some(table), |table| ctx.shared.catalog.table(table.partition_of?));
+            let mut ancestors = [table].into_iter().chain(ctx.shared.catalog.ancestors(table));
             ancestors.any(|table| targets.iter().any(|it| it.wait == LockWait::SkipLocked && it.table.oid == table.oid))
         };
         let tables = plan.nodes().filter_map(Node::scan).map(|scan| &scan.table).filter(|table| is_skipping(table));

@@ -149,6 +149,9 @@ impl<'k> Children<'k> {
 impl ForeignKey {
     /// 23503 if a child row references one of these former parent keys and no parent has that key now.
     pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
+        if self.descriptor.period {
+            return Box::pin(self.check_lost_periods(ctx, parent_keys)).await;
+        }
         let (mut children, mut positions) = (Children::find(ctx, self, parent_keys).await?, BTreeSet::new());
         while let Some(batch) = children.next_batch(ctx, None).await? {
             positions.extend(batch.iter().map(|child| child.parent));

@@ -166,7 +166,10 @@ impl ForeignKey {
         for batch in all.chunks(BATCH_ROWS) {
             ctx.yield_if_due().await?;
             let keys: Vec<Option<Row>> = batch.iter().map(&parent_key).collect();
-            let exist = self.parent.exist(ctx, keys, read).await?;
+            let exist = match self.descriptor.period {
+                true => Box::pin(self.are_covered(ctx, &keys, read)).await?,
+                false => self.parent.exist(ctx, keys, read).await?,
+            };
             absent.extend(batch.iter().zip(exist).filter(|(_, exists)| !exists).map(|(values, _)| values.clone()));
         }
         Ok(absent)

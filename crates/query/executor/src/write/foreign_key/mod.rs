@@ -6,6 +6,7 @@ mod children;
 mod key;
 mod parent_keys;
 mod parents;
+mod period;
 mod queue;
 
 pub(crate) use key::cast;

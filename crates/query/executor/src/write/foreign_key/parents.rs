@@ -96,7 +96,7 @@ impl Parents {
         Ok(entries)
     }
 
-    fn ids_in(&self, partition: &Table) -> Vec<ColumnId> {
+    pub(super) fn ids_in(&self, partition: &Table) -> Vec<ColumnId> {
         let columns = self.ids.iter().filter_map(|id| partition.column_named(&self.table.column(*id)?.name));
         columns.map(|column| column.id).collect()
     }

@@ -187,7 +187,7 @@ impl Binder<'_> {
 
 /// The positions of a [`LockTarget::key`] in the output of a scan.
 fn key_of_scan(scan: &Scan) -> SqlResult<Vec<usize>> {
-    if scan.table.partition_scheme().is_some() {
+    if !scan.table.stores_rows() {
         return Ok((0..scan.table.row_columns().count()).collect());
     }
     let parts = scan.table.primary().into_iter().flat_map(|primary| &primary.columns);

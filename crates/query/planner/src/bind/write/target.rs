@@ -127,6 +127,9 @@ impl Binder<'_> {
     ) -> SqlResult<Item> {
         let WrittenTarget { name, alias, only } = written;
         let only = if target.views.is_empty() { only } else { self.selects_only(target)? };
+        if !only {
+            target.table = self.catalog().hierarchy(&target.table);
+        }
         let rows = self.rows_of(&target.table, target.at)?;
         target.old_row = rows.row_ids();
         let rows = if only { without_partitions(rows) } else { rows };

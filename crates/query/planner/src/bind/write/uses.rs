@@ -30,7 +30,7 @@ struct Change {
 impl Binder<'_> {
     pub(super) fn use_affected_tables(&mut self, node: &Modify) {
         let (table, events) = (&node.table, node.operation.events());
-        let is_in_tree = table.partition_scheme().is_some() || table.partition_of.is_some();
+        let is_in_tree = table.may_have_children() || table.partition_of.is_some();
         if !is_in_tree && table.foreign_keys.is_empty() && table.referenced_by.is_empty() {
             return;
         }
@@ -71,7 +71,7 @@ impl Affected<'_> {
             if !assigned.is_empty() {
                 let columns = table.visible_columns().filter(|column| assigned.contains(&&column.name));
                 effects.push((table.clone(), Effect::Update(columns.map(|column| column.id).collect())));
-                effects.extend((table.oid != root.oid).then(|| (table.clone(), Effect::Move)));
+                effects.extend((table.oid != root.oid && !root.is_hierarchy()).then(|| (table.clone(), Effect::Move)));
             }
         }
         self.use_foreign_keys(effects);
@@ -91,7 +91,7 @@ impl Affected<'_> {
     /// The tables in which the effect makes foreign key checks look for parent rows, and lock them.
     fn use_referenced_tables(&mut self, table: &Table, effect: &Effect, visited: &mut BTreeSet<Oid>) {
         let catalog = self.catalog;
-        for key in table.foreign_keys.iter().filter(|key| !table.is_derived_key(key)) {
+        for key in table.foreign_keys.iter().filter(|key| !key.not_enforced && !table.is_derived_key(key)) {
             let is_checked = match effect {
                 Effect::Insert | Effect::Move => true,
                 Effect::Update(columns) => may_change(table, columns, &key.columns),
@@ -112,7 +112,7 @@ impl Affected<'_> {
             self.use_referenced_tables(&parent, &effect, &mut referenced);
             let catalog = self.catalog;
             for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
-                for key in child.foreign_keys.iter().filter(|key| key.target == parent.oid) {
+                for key in child.foreign_keys.iter().filter(|key| key.target == parent.oid && !key.not_enforced) {
                     let (action, is_delete) = match &effect {
                         Effect::Delete => (key.on_delete, true),
                         Effect::Update(columns) if may_change(&parent, columns, &key.target_columns) => {

@@ -3,12 +3,13 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use catalog::{Catalog, Table, TableUse, TableUses};
+use catalog::{Catalog, ColumnId, Table, TableUse, TableUses};
 use functions::Expr;
 use sqlstate::SqlResult;
 use types::{Oid, SqlType, Volatility};
 
 use super::scan::{DependentScans, FindPartitions};
+use crate::plan::Scan;
 use crate::plan::expression::is_row_free;
 use crate::statistics::TableStatistics;
 
@@ -42,6 +43,20 @@ impl<'a> Partitions<'a> {
     /// The partitions that the plan reads, and the scans that need other partitions for other values.
     pub fn finish(self) -> (TableUses, DependentScans) {
         (self.read.into_inner(), self.dependent.into_inner())
+    }
+
+    pub(crate) fn catalog(&self) -> &'a Catalog {
+        self.catalog
+    }
+
+    /// The scan of one of the tables that `parent` stands for.
+    pub(super) fn scan_for(&self, parent: &Scan, table: &Table, columns: Vec<ColumnId>, filter: Option<Expr>) -> Scan {
+        Scan {
+            filter,
+            statistics: (self.statistics_of)(table).filter(|statistics| statistics.rows > 0.0),
+            is_protected: parent.is_protected,
+            ..Scan::with_key_limits(self.catalog, table, columns)
+        }
     }
 
     /// Looks up a partition for the plan.

@@ -24,6 +24,7 @@ mod pull_up;
 mod push_filters;
 mod simplify;
 mod substitution;
+mod virtual_columns;
 mod window_limits;
 
 use sqlstate::SqlResult;
@@ -33,6 +34,7 @@ pub use self::invariant_subqueries::share_invariant_subqueries;
 pub use self::order_filters::order_filters;
 pub use self::prune::{drop_scan_columns, prune};
 pub use self::push_filters::{push_filters, restrict_partitions};
+pub use self::virtual_columns::compute_virtual_columns;
 use super::logical::PassContext;
 use crate::plan::Plan;
 
@@ -40,6 +42,7 @@ pub type Pass = fn(&mut Plan, &mut PassContext<'_>) -> SqlResult<()>;
 
 /// The rewrites in the order in which they run. Conditions must have stopped moving before barriers are removed.
 pub const REWRITES: &[(&str, Pass)] = &[
+    ("virtual columns", compute_virtual_columns),
     ("simplify", simplify::simplify),
     ("inline ctes", inline_ctes::inline_ctes),
     ("push filters", push_filters),

@@ -16,7 +16,7 @@ impl Parser<'_> {
         let if_exists = self.if_exists();
         let (name, only) = self.relation_name()?;
         if self.take_kw(Kw::Rename) {
-            return self.rename_relation(kind, name, if_exists);
+            return self.rename_relation(ObjectReference { only, ..ObjectReference::new(kind, name) }, if_exists);
         }
         if self.take_kws(&[Kw::Set, Kw::Schema]) {
             let object = ObjectReference::new(kind, name);
@@ -26,16 +26,18 @@ impl Parser<'_> {
         Ok(ddl(Ddl::AlterTable(AlterTable { kind, name, if_exists, only, actions })))
     }
 
-    fn rename_relation(&mut self, kind: ObjectKind, name: ObjectName, if_exists: bool) -> SyntaxResult<Statement> {
-        if self.take_kw(Kw::To) {
-            let object = ObjectReference::new(kind, name);
-            return Ok(ddl(Ddl::Rename(Rename { object, if_exists, to: self.name()? })));
+    fn rename_relation(&mut self, mut object: ObjectReference, if_exists: bool) -> SyntaxResult<Statement> {
+        if !self.is(Kw::To) {
+            object.kind = if self.take_kw(Kw::Constraint) {
+                ObjectKind::Constraint
+            } else {
+                self.take_kw(Kw::Column);
+                ObjectKind::Column
+            };
+            object.member = Some(self.name()?);
         }
-        if self.take_kw(Kw::Constraint) {
-            return self.rename_member(ObjectKind::Constraint, name, if_exists);
-        }
-        self.take_kw(Kw::Column);
-        self.rename_member(ObjectKind::Column, name, if_exists)
+        self.expect_kw(Kw::To)?;
+        Ok(ddl(Ddl::Rename(Rename { object, if_exists, to: self.name()? })))
     }
 
     fn alter_table_action(&mut self, kind: ObjectKind) -> SyntaxResult<AlterTableAction> {
@@ -51,6 +53,12 @@ impl Parser<'_> {
         if let Some(action) = self.choice(row_security) {
             self.expect_kws(&[Kw::Level, Kw::Security])?;
             return Ok(action);
+        }
+        if self.take_kw(Kw::Inherit) {
+            return self.object_name().map(AlterTableAction::Inherit);
+        }
+        if self.take_kws(&[Kw::No, Kw::Inherit]) {
+            return self.object_name().map(AlterTableAction::NoInherit);
         }
         let TokenKind::Keyword(keyword) = self.peek() else {
             if self.is_word("split") {
@@ -111,11 +119,10 @@ impl Parser<'_> {
 
     fn alter_table_unsupported(&mut self, keyword: Kw) -> SyntaxResult<AlterTableAction> {
         let what = match keyword {
-            Kw::Inherit | Kw::No => "table inheritance",
             Kw::Enable | Kw::Disable => "a rule",
             Kw::Of | Kw::Not => "a typed table",
             Kw::Options => "a foreign table",
-            Kw::Depends => "DEPENDS ON EXTENSION",
+            Kw::No | Kw::Depends => "DEPENDS ON EXTENSION",
             _ => return Err(self.unexpected()),
         };
         let mut open = 0;
@@ -163,7 +170,7 @@ impl Parser<'_> {
         self.expect_kw(Kw::Alter)?;
         if self.take_kw(Kw::Constraint) {
             let name = self.name()?;
-            return Ok(AlterTableAction::AlterConstraint { name, deferral: self.deferral()? });
+            return Ok(AlterTableAction::AlterConstraint { name, change: self.constraint_change()? });
         }
         self.take_kw(Kw::Column);
         if self.peek() == TokenKind::Integer {
@@ -227,8 +234,11 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::Not, Kw::Null]) {
             return Ok(ColumnChange::SetNotNull);
         }
+        if self.take_kws(&[Kw::Expression, Kw::As]) {
+            return self.parenthesized_source_expression().map(ColumnChange::SetExpression);
+        }
         Ok(ColumnChange::Hint(if self.take_kw(Kw::Statistics) {
-            ColumnHint::Statistics(self.signed_integer()?)
+            ColumnHint::Statistics(if self.take_kw(Kw::Default) { -1 } else { self.signed_integer()? })
         } else if self.take_kw(Kw::Storage) {
             ColumnHint::Storage(self.label()?)
         } else if self.take_kw(Kw::Compression) {
@@ -285,7 +295,8 @@ impl Parser<'_> {
             return Ok(AlterTableAction::SetLogged(false));
         }
         if self.take_kws(&[Kw::Access, Kw::Method]) {
-            return Ok(AlterTableAction::SetAccessMethod(self.name()?));
+            let method = if self.take_kw(Kw::Default) { None } else { Some(self.name()?) };
+            return Ok(AlterTableAction::SetAccessMethod(method));
         }
         self.expect_kw(Kw::Without)?;
         if !self.take_kw(Kw::Cluster) {

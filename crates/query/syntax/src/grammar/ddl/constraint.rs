@@ -8,7 +8,7 @@ use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
     pub(crate) fn begins_table_constraint(&self) -> bool {
-        self.is_one_of(&[Kw::Constraint, Kw::Check, Kw::Unique, Kw::Primary, Kw::Foreign])
+        self.is_one_of(&[Kw::Constraint, Kw::Check, Kw::Unique, Kw::Primary, Kw::Foreign, Kw::Not])
             || self.is(Kw::Exclude) && (self.peek_at(1) == TokenKind::LeftParen || self.is_at(1, Kw::Using))
     }
 
@@ -29,6 +29,20 @@ impl Parser<'_> {
     /// DEFERRABLE and the like after the constraint that they belong to.
     fn constraint_attribute(&mut self, constraints: &mut [ColumnConstraint]) -> SyntaxResult<bool> {
         let at = self.at();
+        if let Some(enforced) = self.enforcement() {
+            use ColumnConstraintKind::{Check, References};
+            let Some(last) = constraints.last_mut().filter(|last| matches!(last.kind, Check { .. } | References(_)))
+            else {
+                return Err(self.error_at(
+                    if enforced { "misplaced ENFORCED clause" } else { "misplaced NOT ENFORCED clause" },
+                    at,
+                ));
+            };
+            return match last.enforced.replace(enforced) {
+                Some(_) => Err(self.error_at("multiple ENFORCED/NOT ENFORCED clauses not allowed", at)),
+                None => Ok(true),
+            };
+        }
         let mut deferral = constraints.last().map_or(Deferral::default(), |last| last.deferral);
         if !self.deferral_word(&mut deferral)? {
             return Ok(false);
@@ -42,6 +56,53 @@ impl Parser<'_> {
             None => return Err(self.error_at("misplaced DEFERRABLE clause", at)),
         }
         Ok(true)
+    }
+
+    /// `[NOT] ENFORCED`
+    fn enforcement(&mut self) -> Option<bool> {
+        let start = self.mark();
+        let is_enforced = !self.take_kw(Kw::Not);
+        if !self.is_word("enforced") {
+            self.back_to(start);
+            return None;
+        }
+        self.advance();
+        Some(is_enforced)
+    }
+
+    /// `[NOT] ENFORCED` among the attributes of a table constraint.
+    fn enforcement_word(&mut self, enforced: &mut Option<bool>) -> SyntaxResult<bool> {
+        let at = self.at();
+        let Some(written) = self.enforcement() else { return Ok(false) };
+        if enforced.replace(written) == Some(!written) {
+            return Err(self.error_at("conflicting constraint properties", at));
+        }
+        Ok(true)
+    }
+
+    /// The attributes after ALTER CONSTRAINT. Without any, the constraint becomes NOT DEFERRABLE.
+    pub(crate) fn constraint_change(&mut self) -> SyntaxResult<ConstraintChange> {
+        let (mut change, mut deferral) = (ConstraintChange::default(), Deferral::default());
+        loop {
+            if self.deferral_word(&mut deferral)? {
+                change.deferral = Some(deferral);
+            } else if self.take_kw(Kw::Inherit) {
+                change.inherit = Some(true);
+            } else if self.take_kws(&[Kw::No, Kw::Inherit]) {
+                change.inherit = Some(false);
+            } else if self.take_kws(&[Kw::Not, Kw::Valid]) {
+                return Err(SyntaxError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "constraints cannot be altered to be NOT VALID",
+                ));
+            } else if !self.enforcement_word(&mut change.enforced)? {
+                break;
+            }
+        }
+        if change.enforced.is_none() && change.inherit.is_none() {
+            change.deferral = Some(deferral);
+        }
+        Ok(change)
     }
 
     fn deferral_word(&mut self, deferral: &mut Deferral) -> SyntaxResult<bool> {
@@ -78,7 +139,7 @@ impl Parser<'_> {
         let kind = match self.peek() {
             TokenKind::Keyword(Kw::Not) if self.is_at(1, Kw::Null) => {
                 self.expect_kws(&[Kw::Not, Kw::Null])?;
-                ColumnConstraintKind::NotNull
+                ColumnConstraintKind::NotNull { no_inherit: self.take_kws(&[Kw::No, Kw::Inherit]) }
             }
             TokenKind::Keyword(Kw::Null) => {
                 self.advance();
@@ -103,13 +164,13 @@ impl Parser<'_> {
                 let nulls_not_distinct = self.nulls_not_distinct()?;
                 ColumnConstraintKind::Unique { nulls_not_distinct, options: self.with_options()? }
             }
-            TokenKind::Keyword(Kw::References) => ColumnConstraintKind::References(self.references()?),
+            TokenKind::Keyword(Kw::References) => ColumnConstraintKind::References(self.references(false)?),
             _ if name.is_some() => return Err(self.unexpected()),
             _ => return Ok(None),
         };
         let is_key = matches!(kind, ColumnConstraintKind::PrimaryKey { .. } | ColumnConstraintKind::Unique { .. });
         let tablespace = if is_key { self.index_tablespace()? } else { None };
-        Ok(Some(ColumnConstraint { name, kind, tablespace, deferral: Deferral::default(), at }))
+        Ok(Some(ColumnConstraint { name, kind, tablespace, deferral: Deferral::default(), enforced: None, at }))
     }
 
     fn generated(&mut self) -> SyntaxResult<ColumnConstraintKind> {
@@ -123,9 +184,12 @@ impl Parser<'_> {
         if !always {
             return Err(self.error_at("for a generated column, GENERATED ALWAYS must be specified", self.at()));
         }
-        let source = self.parenthesized_source_expression()?;
-        self.expect_kw(Kw::Stored)?;
-        Ok(ColumnConstraintKind::GeneratedStored(source))
+        let expression = self.parenthesized_source_expression()?;
+        let is_virtual = !self.take_kw(Kw::Stored);
+        if is_virtual && self.is_word("virtual") {
+            self.advance();
+        }
+        Ok(ColumnConstraintKind::Generated { expression, is_virtual })
     }
 
     /// `ALWAYS` (true) or `BY DEFAULT`.
@@ -150,10 +214,32 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::Using, Kw::Index, Kw::Tablespace]) { self.name().map(Some) } else { Ok(None) }
     }
 
-    fn references(&mut self) -> SyntaxResult<References> {
+    /// The columns on one side of a foreign key, and whether the last is marked PERIOD.
+    fn foreign_key_columns(&mut self) -> SyntaxResult<(Vec<Name>, bool)> {
+        self.expect(TokenKind::LeftParen)?;
+        let (mut columns, mut period) = (vec![self.name()?], false);
+        while !period && self.take(TokenKind::Comma) {
+            period = self.is_word("period") && self.could_be_name_at(1);
+            if period {
+                self.advance();
+            }
+            columns.push(self.name()?);
+        }
+        self.expect(TokenKind::RightParen)?;
+        Ok((columns, period))
+    }
+
+    /// `period`: the referencing columns end with a PERIOD.
+    fn references(&mut self, period: bool) -> SyntaxResult<References> {
         self.expect_kw(Kw::References)?;
         let table = self.object_name()?;
-        let columns = self.optional_names()?;
+        let (columns, has_period) =
+            if self.peek() == TokenKind::LeftParen { self.foreign_key_columns()? } else { (Vec::new(), period) };
+        if has_period != period {
+            let [with, without] = if period { ["referencing", "referenced"] } else { ["referenced", "referencing"] };
+            let message = format!("foreign key uses PERIOD on the {with} table but not the {without} table");
+            return Err(SyntaxError::new(sqlstate::INVALID_FOREIGN_KEY, message));
+        }
         let mut match_full = false;
         if self.take_kw(Kw::Match) {
             match_full = self.take_kw(Kw::Full);
@@ -178,7 +264,7 @@ impl Parser<'_> {
             }
         }
         let [on_delete, on_update] = [on_delete, on_update].map(|action| action.unwrap_or(ReferentialAction::NoAction));
-        Ok(References { table, columns, match_full, on_delete, delete_set_columns, on_update })
+        Ok(References { table, columns, period, match_full, on_delete, delete_set_columns, on_update })
     }
 
     fn update_action(&mut self) -> SyntaxResult<ReferentialAction> {
@@ -211,16 +297,20 @@ impl Parser<'_> {
         let at = self.at();
         let name = if self.take_kw(Kw::Constraint) { Some(self.name()?) } else { None };
         let TokenKind::Keyword(keyword) = self.advance().kind else { return Err(self.unexpected()) };
-        let mut tablespace = None;
+        let (mut tablespace, mut without_overlaps) = (None, false);
         let kind = match keyword {
             Kw::Check => {
                 TableConstraintKind::Check { condition: self.parenthesized_source_expression()?, no_inherit: false }
             }
-            Kw::Primary | Kw::Unique => self.key_constraint(keyword == Kw::Primary)?,
+            Kw::Not => {
+                self.expect_kw(Kw::Null)?;
+                TableConstraintKind::NotNull { column: self.name()?, no_inherit: false }
+            }
+            Kw::Primary | Kw::Unique => self.key_constraint(keyword == Kw::Primary, &mut without_overlaps)?,
             Kw::Foreign => {
                 self.expect_kw(Kw::Key)?;
-                let columns = self.parenthesized_names()?;
-                TableConstraintKind::ForeignKey { columns, references: self.references()? }
+                let (columns, period) = self.foreign_key_columns()?;
+                TableConstraintKind::ForeignKey { columns, references: self.references(period)? }
             }
             Kw::Exclude => {
                 let exclusion;
@@ -235,30 +325,60 @@ impl Parser<'_> {
         if matches!(keyword, Kw::Primary | Kw::Unique) {
             tablespace = self.index_tablespace()?;
         }
-        let mut constraint =
-            TableConstraint { name, kind, tablespace, deferral: Deferral::default(), not_valid: false, at };
+        let (deferral, not_valid, enforced) = (Deferral::default(), false, None);
+        self.with_attributes(TableConstraint {
+            name,
+            kind,
+            tablespace,
+            deferral,
+            not_valid,
+            enforced,
+            without_overlaps,
+            at,
+        })
+    }
+
+    /// Adds the attributes that follow a table constraint.
+    fn with_attributes(&mut self, mut constraint: TableConstraint) -> SyntaxResult<TableConstraint> {
+        use TableConstraintKind as Kind;
+        let mut has_no_inherit = false;
         loop {
             if self.take_kws(&[Kw::Not, Kw::Valid]) {
                 constraint.not_valid = true;
             } else if self.take_kws(&[Kw::No, Kw::Inherit]) {
-                if let TableConstraintKind::Check { no_inherit, .. } = &mut constraint.kind {
-                    *no_inherit = true;
-                }
-            } else if !self.deferral_word(&mut constraint.deferral)? {
+                has_no_inherit = true;
+            } else if !self.deferral_word(&mut constraint.deferral)?
+                && !self.enforcement_word(&mut constraint.enforced)?
+            {
                 break;
             }
         }
-        let misfit = match keyword {
-            Kw::Check if constraint.deferral.deferrable => "CHECK constraints cannot be marked DEFERRABLE",
-            Kw::Primary if constraint.not_valid => "PRIMARY KEY constraints cannot be marked NOT VALID",
-            Kw::Unique if constraint.not_valid => "UNIQUE constraints cannot be marked NOT VALID",
-            Kw::Exclude if constraint.not_valid => "EXCLUDE constraints cannot be marked NOT VALID",
-            _ => return Ok(constraint),
+        let (kind, allowed): (&str, &[&str]) = match &constraint.kind {
+            Kind::Check { .. } => ("CHECK", &["NOT VALID", "NO INHERIT", "ENFORCED", "NOT ENFORCED"]),
+            Kind::NotNull { .. } => ("NOT NULL", &["NOT VALID", "NO INHERIT"]),
+            Kind::ForeignKey { .. } => ("FOREIGN KEY", &["DEFERRABLE", "NOT VALID", "ENFORCED", "NOT ENFORCED"]),
+            Kind::PrimaryKey { .. } | Kind::UsingIndex { primary: true, .. } => ("PRIMARY KEY", &["DEFERRABLE"]),
+            Kind::Unique { .. } | Kind::UsingIndex { .. } => ("UNIQUE", &["DEFERRABLE"]),
+            Kind::Exclude(_) => ("EXCLUDE", &["DEFERRABLE"]),
         };
-        Err(SyntaxError::new(sqlstate::FEATURE_NOT_SUPPORTED, misfit))
+        let marks = [
+            (constraint.deferral.deferrable, "DEFERRABLE"),
+            (constraint.not_valid, "NOT VALID"),
+            (has_no_inherit, "NO INHERIT"),
+            (constraint.enforced == Some(false), "NOT ENFORCED"),
+            (constraint.enforced == Some(true), "ENFORCED"),
+        ];
+        if let Some((_, mark)) = marks.into_iter().find(|(is_written, mark)| *is_written && !allowed.contains(mark)) {
+            let message = format!("{kind} constraints cannot be marked {mark}");
+            return Err(SyntaxError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        if let Kind::Check { no_inherit, .. } | Kind::NotNull { no_inherit, .. } = &mut constraint.kind {
+            *no_inherit = has_no_inherit;
+        }
+        Ok(constraint)
     }
 
-    fn key_constraint(&mut self, primary: bool) -> SyntaxResult<TableConstraintKind> {
+    fn key_constraint(&mut self, primary: bool, without_overlaps: &mut bool) -> SyntaxResult<TableConstraintKind> {
         if primary {
             self.expect_kw(Kw::Key)?;
         }
@@ -266,7 +386,10 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::Using, Kw::Index]) {
             return Ok(TableConstraintKind::UsingIndex { primary, index: self.name()? });
         }
-        let columns = self.parenthesized_names()?;
+        self.expect(TokenKind::LeftParen)?;
+        let columns = self.list(Self::name)?;
+        *without_overlaps = self.take_kws(&[Kw::Without, Kw::Overlaps]);
+        self.expect(TokenKind::RightParen)?;
         let include = self.include()?;
         let options = self.with_options()?;
         Ok(match primary {

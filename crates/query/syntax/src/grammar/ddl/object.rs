@@ -182,7 +182,13 @@ impl Parser<'_> {
                 self.expect_kw(Kw::On)?;
                 if self.take_kw(Kw::Domain) {
                     let name = self.object_name()?;
-                    return Ok(ObjectReference { kind: ObjectKind::DomainConstraint, name, member, signature: None });
+                    return Ok(ObjectReference {
+                        kind: ObjectKind::DomainConstraint,
+                        name,
+                        member,
+                        only: false,
+                        signature: None,
+                    });
                 }
                 self.object_name()?
             }
@@ -199,7 +205,7 @@ impl Parser<'_> {
             }
             _ => self.object_name()?,
         };
-        Ok(ObjectReference { kind, name, member, signature: None })
+        Ok(ObjectReference { kind, name, member, only: false, signature: None })
     }
 
     fn drop_routines(&mut self, kind: ObjectKind) -> SyntaxResult<Statement> {

@@ -52,9 +52,9 @@ impl Parser<'_> {
     }
 
     fn publication_table(&mut self) -> SyntaxResult<PublicationTable> {
-        let (name, _) = self.relation_name()?;
+        let (name, only) = self.relation_name()?;
         let columns = self.optional_names()?;
         let filter = if self.take_kw(Kw::Where) { Some(self.parenthesized_source_expression()?.expr) } else { None };
-        Ok(PublicationTable { name, columns, filter })
+        Ok(PublicationTable { name, only, columns, filter })
     }
 }

@@ -143,9 +143,10 @@ impl Parser<'_> {
     pub(crate) fn column_definition(&mut self) -> SyntaxResult<ColumnDefinition> {
         let name = self.name()?;
         let ty = self.type_name()?;
+        let storage = if self.take_kw(Kw::Storage) { Some(self.label()?) } else { None };
         let compression = if self.take_kw(Kw::Compression) { Some(self.label()?) } else { None };
         let (collation, constraints) = self.column_qualifiers()?;
-        Ok(ColumnDefinition { name, ty, compression, collation, constraints })
+        Ok(ColumnDefinition { name, ty, storage, compression, collation, constraints })
     }
 
     /// `SELECT … INTO t` is CREATE TABLE t AS; the binder rejects INTO anywhere but at the top level.

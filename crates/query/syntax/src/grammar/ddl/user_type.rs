@@ -32,6 +32,7 @@ impl Parser<'_> {
         Ok(ColumnDefinition {
             name,
             ty: self.type_name()?,
+            storage: None,
             compression: None,
             collation: self.collate_clause()?,
             constraints: Vec::new(),
@@ -114,6 +115,15 @@ impl Parser<'_> {
 
     fn domain_change(&mut self) -> SyntaxResult<DomainChange> {
         if self.take_kw(Kw::Add) {
+            let start = self.mark();
+            // As in CREATE DOMAIN, a not-null constraint does not keep its name.
+            if self.take_kw(Kw::Constraint) {
+                self.name()?;
+            }
+            if self.take_kws(&[Kw::Not, Kw::Null]) {
+                return Ok(DomainChange::SetNotNull);
+            }
+            self.back_to(start);
             return self.table_constraint().map(DomainChange::AddConstraint);
         }
         if self.take_kws(&[Kw::Validate, Kw::Constraint]) {

@@ -43,7 +43,10 @@ pub(super) async fn delete_expired(
         Ok(session) => session,
         Err(error) => return Ok(Outcome { deleted: 0, failure: Some(permanent(error)?) }),
     };
-    let name = format!("{}.{}", quote_identifier(catalog.schema_name(table.schema)), quote_identifier(&table.name));
+    // A table that inherits from this one has its own options.
+    let only = if table.stores_rows() { "ONLY " } else { "" };
+    let name =
+        format!("{only}{}.{}", quote_identifier(catalog.schema_name(table.schema)), quote_identifier(&table.name));
     let mut deletion = Deletion { server, table, name, session, outcome: Outcome::default() };
     if let Err(error) = deletion.run(ttl).await {
         deletion.outcome.failure.get_or_insert(permanent(error)?);

@@ -1,5 +1,6 @@
 //! Fills in the key of the row that WHERE CURRENT OF refers to.
 
+use catalog::Table;
 use functions::Expr;
 use planner::bind::CurrentOf;
 use sqlstate::{SqlError, SqlResult};
@@ -38,9 +39,10 @@ fn current_key(portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec
         return Err(invalid("is not a SELECT query"));
     };
     let table = &clause.table.name;
-    let mut keys = query.cursor_keys.iter().filter(|key| key.table == clause.table.oid);
-    let key = match (keys.next(), keys.next()) {
-        (Some(key), None) => key,
+    let includes = |table: &Table, other: &Table| table.oid == other.oid || table.members().contains(&other.oid);
+    let mut keys = query.cursor_keys.iter().filter(|key| includes(&key.table, &clause.table));
+    let source = match (keys.next(), keys.next()) {
+        (Some(key), None) if key.table.is_hierarchy() || !clause.table.is_hierarchy() => key,
         (Some(_), Some(_)) => {
             return Err(invalid(&format!("has multiple FOR UPDATE/SHARE references to table \"{table}\"")));
         }
@@ -49,10 +51,17 @@ fn current_key(portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec
         }
         _ => return Err(invalid(&format!("is not a simply updatable scan of table \"{table}\""))),
     };
-    let key = &cursor.current_row().ok_or_else(|| invalid("is not positioned on a row"))?[key.columns.clone()];
+    let key = &cursor.current_row().ok_or_else(|| invalid("is not positioned on a row"))?[source.columns.clone()];
     // The partitioned table has no row id for the rows of such a partition.
     if key.iter().any(Datum::is_null) {
         return Err(SqlError::not_supported("WHERE CURRENT OF in a partition whose primary key its parent lacks"));
     }
-    Ok(key.to_vec())
+    Ok(match key {
+        // The key of a hierarchy is a member's OID followed by that member's key.
+        [Datum::Record(key)] if source.table.is_hierarchy() && !clause.table.is_hierarchy() => match &key.fields[..] {
+            [Datum::Oid(member), own @ ..] if *member == clause.table.oid.0 => own.to_vec(),
+            _ => vec![Datum::Null; clause.slots.len()],
+        },
+        _ => key.to_vec(),
+    })
 }

@@ -1,0 +1,114 @@
+//! Not-null constraints that have a name, or are NOT VALID or NO INHERIT.
+//!
+//! These are checks with [`CheckDescriptor::not_null`]. The flag of the column stays the only thing that plans rely on, and is
+//! set once the constraint is valid and inheritable. Any other NOT NULL is only that flag, as in PostgreSQL 15.
+
+use catalog::cluster_version::V8;
+use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
+use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name};
+
+use crate::relation::checks::CheckSpec;
+use crate::relation::{checks, columns, rewrite};
+use crate::{Editor, names};
+
+/// Adds a constraint to the descriptor, unless the column has an equal one. The caller validates existing rows.
+pub async fn add(editor: &Editor<'_>, table: &mut TableDescriptor, column: &str, spec: CheckSpec<'_>) -> SqlResult<()> {
+    if spec.no_inherit && table.partition_scheme().is_some() {
+        let message = "not-null constraints on partitioned tables cannot be NO INHERIT";
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    let &ColumnDescriptor { id, ty, not_null, .. } = columns::named(table, column)?;
+    check_compatible(editor, table, id, spec)?;
+    let validated = spec.validated || not_null;
+    let is_plain = validated && !spec.no_inherit;
+    columns::column_mut(table, id).not_null |= is_plain;
+    if on_column(table, id).is_some() || is_plain && spec.name.is_none() {
+        return Ok(());
+    }
+    let name = match spec.name {
+        Some(name) => checks::check_constraint_name(table, name.as_str()).map(|()| name.text.clone())?,
+        None => names::choose_constraint(&editor.catalog, table, Some(column), "not_null"),
+    };
+    let index = table.visible_columns().take_while(|other| other.id != id).count();
+    let mut condition = rewrite::is_null(Expr::Column { index, ty });
+    if let Expr::IsNull { negated, .. } = &mut condition {
+        *negated = true;
+    }
+    let check = CheckDescriptor::new(editor.oid().await?, &name, StoredExpr::of_row(table, condition));
+    table.checks.push(CheckDescriptor { not_null: true, no_inherit: spec.no_inherit, validated, ..check });
+    Ok(())
+}
+
+/// Adds the not-null constraints among those of a column. PostgreSQL 15 accepts any name for them, so a name that cannot be
+/// kept is no error.
+pub async fn add_of_column(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    column: &Name,
+    constraints: &[ColumnConstraint],
+) -> SqlResult<()> {
+    for constraint in constraints {
+        let ColumnConstraintKind::NotNull { no_inherit } = constraint.kind else { continue };
+        let is_first = on_column(table, columns::named(table, column.as_str())?.id).is_none();
+        let name = constraint.name.as_ref().filter(|name| is_first && !names::has_constraint(table, name.as_str()));
+        if no_inherit || name.is_some() && editor.cx.host.is_version_active(V8).await {
+            add(editor, table, column.as_str(), CheckSpec { name, no_inherit, validated: true, not_enforced: false })
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+pub fn on_column(table: &TableDescriptor, column: ColumnId) -> Option<&CheckDescriptor> {
+    table.checks.iter().find(|check| check.not_null_column() == Some(column))
+}
+
+/// The column whose flag has this name. An unnamed NOT NULL answers to the name that PostgreSQL 18 would have chosen.
+pub fn column_flagged_by<'t>(table: &'t TableDescriptor, constraint: &str) -> Option<&'t ColumnDescriptor> {
+    table.visible_columns().filter(|column| column.not_null).find(|column| match on_column(table, column.id) {
+        Some(check) => check.name == constraint,
+        None => default_name(table, &column.name) == constraint && !names::has_constraint(table, constraint),
+    })
+}
+
+/// Makes the flags of the columns and the constraints agree, after a statement has strengthened either.
+pub fn reconcile(table: &mut TableDescriptor) {
+    for check in table.checks.iter_mut().filter(|check| check.not_null) {
+        for column in table.columns.iter_mut().filter(|column| check.columns == [column.id]) {
+            column.not_null |= check.validated && !check.no_inherit;
+            if column.not_null {
+                (check.validated, check.no_inherit) = (true, false);
+            }
+        }
+    }
+}
+
+fn default_name(table: &TableDescriptor, column: &str) -> String {
+    names::make(&table.name, Some(column), "not_null")
+}
+
+/// A column has at most one not-null constraint.
+fn check_compatible(editor: &Editor<'_>, table: &TableDescriptor, id: ColumnId, spec: CheckSpec<'_>) -> SqlResult<()> {
+    let (existing, column, relation) = (on_column(table, id), table.column_name(id), &table.name);
+    let (name, no_inherit, validated) = match existing {
+        Some(check) => (check.name.clone(), check.no_inherit, check.validated),
+        None if table.column(id).is_some_and(|it| it.not_null) => (default_name(table, column), false, true),
+        None => return Ok(()),
+    };
+    let message = if no_inherit != spec.no_inherit && editor.catalog.table(table.oid).is_none() {
+        let message = format!("conflicting NO INHERIT declaration for not-null constraint on column \"{column}\"");
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
+    } else if no_inherit != spec.no_inherit {
+        format!("cannot change NO INHERIT status of NOT NULL constraint \"{name}\" on relation \"{relation}\"")
+    } else if spec.validated && !validated {
+        format!("incompatible NOT VALID constraint \"{name}\" on relation \"{relation}\"")
+    } else if let Some(other) = spec.name.filter(|other| existing.is_some_and(|it| !it.inherited) && other.text != name)
+    {
+        format!("cannot create not-null constraint \"{other}\" on column \"{column}\" of table \"{relation}\"")
+    } else {
+        return Ok(());
+    };
+    Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+}
