@@ -28,7 +28,7 @@ use types::Row;
 use self::context::ViewContext;
 pub(crate) use self::stat::all_settings;
 pub(crate) use self::statements::pg_stat_statements;
-pub use self::usage::zero;
+pub(crate) use self::usage::zero;
 use crate::services::Server;
 use crate::services::providers::Views;
 

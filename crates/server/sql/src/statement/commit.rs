@@ -70,7 +70,8 @@ async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, 
     if committed.is_err() {
         session.transaction().failed_commit_bytes += bytes;
     }
-    committed.map_err(|error| error_context::commit_error(session, error))
+    let committed = committed.map_err(|error| error_context::commit_error(session, error));
+    committed.map_err(|error| error_context::suggest_isolation(session, block.status().is_serializable, error))
 }
 
 /// Runs the deferred checks and triggers that are due; all of them if `at_commit`.

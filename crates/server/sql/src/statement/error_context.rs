@@ -22,7 +22,7 @@ pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlErro
 
 /// Names the row on which two transactions conflicted, or the table of a range that is unavailable.
 pub fn name_location(session: &SessionContext, error: SqlError) -> SqlError {
-    let mut error = suggest_isolation(session, error);
+    let mut error = suggest_isolation(session, session.block_is(|block| block.status().is_serializable), error);
     if let Some(range) = error.0.range.take() {
         return name_range(session, error, range);
     }
@@ -46,11 +46,8 @@ pub fn name_location(session: &SessionContext, error: SqlError) -> SqlError {
 }
 
 /// Applications written for PostgreSQL's default level seldom retry, so a conflict at SERIALIZABLE names the alternative.
-fn suggest_isolation(session: &SessionContext, error: SqlError) -> SqlError {
-    if error.0.hint.as_deref() != Some(TRY_AGAIN) || error.0.message == SCHEMA_CHANGED {
-        return error;
-    }
-    if !session.block_is(|block| block.status().is_serializable) {
+pub(super) fn suggest_isolation(session: &SessionContext, is_serializable: bool, error: SqlError) -> SqlError {
+    if !is_serializable || error.0.hint.as_deref() != Some(TRY_AGAIN) || error.0.message == SCHEMA_CHANGED {
         return error;
     }
     let database = types::quote_identifier(&session.state.database.name);
