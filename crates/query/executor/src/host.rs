@@ -39,6 +39,17 @@ pub trait Host: Send + Sync {
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>>;
 
+    /// Starts a call of a built-in function that runs queries and returns a set of records of type `ty`, such as `crosstab`.
+    fn call_table_function<'a>(
+        &'a self,
+        _ctx: &'a Context,
+        _function: FunctionId,
+        _args: &'a [Datum],
+        _ty: SqlType,
+    ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
+        None
+    }
+
     /// Calls a user-defined function whose result has type `ty`. Fails with 42501 without EXECUTE on it.
     fn call_routine<'a>(
         &'a self,

@@ -76,6 +76,11 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
     let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
     let result = call.columns.first().copied().unwrap_or(SqlType::RECORD);
     let host = &ctx.shared.host;
+    if let Callee::Builtin(function) = &call.function
+        && let Some(running) = host.call_table_function(ctx, *function, &args, result)
+    {
+        return Ok(Box::new(running.await?.map(|value| value.map(|value| vec![value]))));
+    }
     let rows = match &call.function {
         Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
         Callee::Routine(routine) => {

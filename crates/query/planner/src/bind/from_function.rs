@@ -278,7 +278,10 @@ fn is_unnest_of_several(call: &ast::Call) -> bool {
 /// Whether the function builds its records for the result type that it is given, as `json_to_record` does.
 fn adapts_to_definition(call: &FunctionCall) -> bool {
     match &call.found.function {
-        Function::BuiltIn(entry) => entry.name.contains("_record") && call.ty.record_columns().is_none(),
+        Function::BuiltIn(entry) => {
+            (entry.name.contains("_record") || entry.extension == Some("tablefunc"))
+                && call.ty.record_columns().is_none()
+        }
         Function::User(function) => function.result == SqlType::RECORD.oid,
     }
 }

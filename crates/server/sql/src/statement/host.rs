@@ -136,6 +136,17 @@ impl Host for SessionHost {
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))
     }
 
+    fn call_table_function<'a>(
+        &'a self,
+        ctx: &'a Context,
+        function: FunctionId,
+        args: &'a [Datum],
+        ty: SqlType,
+    ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
+        let entry = functions::by_id(function).filter(|entry| entry.extension == Some("tablefunc"))?;
+        Some(Box::pin(super::table_functions::call(self.caller(ctx, None), ctx, entry.source, args, ty)))
+    }
+
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
         self.functions.call_set(function, args)
     }

@@ -47,6 +47,7 @@ mod session_context;
 mod settings_guard;
 mod single_row;
 pub mod snapshot;
+mod table_functions;
 mod text_search;
 pub mod transaction;
 

@@ -4,6 +4,7 @@
 
 mod bits;
 mod enums;
+mod fuzzy;
 mod hstore;
 mod jsonpath;
 mod lsn;
@@ -20,6 +21,7 @@ use crate::native::Module;
 pub(crate) static MODULES: &[Module] = &[
     bits::MODULE,
     enums::MODULE,
+    fuzzy::MODULE,
     hstore::MODULE,
     jsonpath::MODULE,
     lsn::MODULE,
