@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::caches::CacheSwitches;
+
 /// A knob that an operator can change while the node runs. Read it at each use. A clone is independent.
 #[derive(Debug)]
 pub struct Reloadable {
@@ -109,8 +111,8 @@ pub struct Knobs {
     pub scan_tasks: usize,
     /// The memory for the decoded columns of spans that large scans have read.
     pub column_cache_bytes: usize,
-    /// False turns off the span cache, the row cache and the cache of empty spans.
-    pub caches_rows: bool,
+    /// Which caches and read-aheads are on.
+    pub caches: CacheSwitches,
     /// True also checks the invariants that cost time, and compares some hits of each cache with the engine. It is set in debug
     /// builds and in the simulator.
     pub checks_invariants: bool,
@@ -213,7 +215,7 @@ impl Default for Knobs {
             large_value_bytes: 8 << 10,
             scan_tasks: 4,
             column_cache_bytes: 64 << 20,
-            caches_rows: true,
+            caches: CacheSwitches::default(),
             checks_invariants: cfg!(debug_assertions),
             timestamp_cache_spans: 4096,
             txn_expiry: Duration::from_secs(5),

@@ -11,6 +11,7 @@
 
 mod budget;
 mod buggify;
+mod caches;
 mod fast_paths;
 mod knobs;
 mod metrics;
@@ -19,10 +20,12 @@ mod pinned;
 mod places;
 mod probe;
 mod sabotage;
+pub mod sync;
 mod workers;
 
 pub use budget::{Budget, BudgetExceeded, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
+pub use caches::{CacheSwitches, Caching};
 pub use fast_paths::{FastPath, FastPathMode, FastPaths};
 pub use knobs::{Knobs, Reloadable};
 pub use metrics::{Counter, Gauge, Histogram, Metrics};

@@ -5,14 +5,35 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::Mutex;
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::histogram::exponential_buckets;
 use prometheus_client::registry::Registry;
 
-pub type Counter = prometheus_client::metrics::counter::Counter;
+use crate::sync::{Mutex, PerWorker};
+
+pub type Counter = prometheus_client::metrics::counter::Counter<u64, WorkerCounts>;
 pub type Gauge = prometheus_client::metrics::gauge::Gauge;
 pub type Histogram = prometheus_client::metrics::histogram::Histogram;
+
+/// The value of a [`Counter`], in parts that threads increase without contention. An increase returns only the thread's part.
+#[derive(Debug, Default)]
+pub struct WorkerCounts(PerWorker<AtomicU64>);
+
+impl prometheus_client::metrics::counter::Atomic<u64> for WorkerCounts {
+    #[inline]
+    fn inc(&self) -> u64 {
+        self.inc_by(1)
+    }
+
+    #[inline]
+    fn inc_by(&self, count: u64) -> u64 {
+        self.0.local().fetch_add(count, Ordering::Relaxed)
+    }
+
+    fn get(&self) -> u64 {
+        self.0.iter().map(|part| part.load(Ordering::Relaxed)).sum()
+    }
+}
 
 /// Cheap to clone; every clone registers into the same list.
 #[derive(Clone, Default)]

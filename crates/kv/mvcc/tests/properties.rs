@@ -7,7 +7,7 @@ use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use mvcc::{Cursor, Direction, Error, Intent, Limits, Record, Visit};
 use proptest::prelude::*;
-use storage::{Batch, CachedEngine, Durability, Engine, Family, Latest, MemoryDisk, MemoryEngine, OneOff, Snapshot};
+use storage::{Batch, CachedEngine, Durability, Engine, Family, MemoryDisk, MemoryEngine, NoFill, Snapshot};
 
 /// By key, then by timestamp; `None` is a deletion.
 type Model = BTreeMap<Key, BTreeMap<u64, Option<u8>>>;
@@ -101,11 +101,11 @@ proptest! {
                     Ok::<_, Error>(Visit::Take { bytes: 1 })
                 };
                 let limits = Limits { rows, bytes: 0 };
-                let (latest, cache) = (Latest::new(&engine), engine.span_cache().unwrap());
-                let view: &dyn Snapshot = if is_one_off { &OneOff(&latest) } else { &latest };
-                let cached_bytes = cache.bytes();
+                let latest = engine.latest();
+                let view: &dyn Snapshot = if is_one_off { &NoFill(&latest) } else { &latest };
+                let cached_bytes = engine.span_bytes();
                 rest = mvcc::scan(view, &left, Timestamp(at), direction, limits, visit).unwrap();
-                prop_assert!(!(is_one_off && is_forward) || cache.bytes() == cached_bytes);
+                prop_assert!(!(is_one_off && is_forward) || engine.span_bytes() == cached_bytes);
             }
             prop_assert_eq!(found, visible(&model, &span, at));
         }

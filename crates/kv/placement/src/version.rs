@@ -25,6 +25,7 @@ use rpc::cluster::Versions;
 /// | 8 | the request that lets a wait bypass its lock queue |
 /// | 8 | a commit over several ranges expires early if no node claims it |
 /// | 8 | change notes (`proto/changes.proto`), slots that move by themselves, and the request for running transactions |
+/// | 8 | fragments that carry the buffered writes of their transaction |
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | table inheritance, virtual columns, temporal keys, NOT ENFORCED, and descriptors of not-null constraints |
 /// | 8 | settings and statistics in the catalog layers of backups |

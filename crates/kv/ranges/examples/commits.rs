@@ -99,6 +99,7 @@ async fn main() {
     let clock = Arc::new(Clock(AtomicU64::new(1 << 40)));
     let on_fatal = Box::new(|error| panic!("{error}"));
     let store = Store::open(StoreConfig {
+        cache_bytes: 0,
         pinned_memory: env::PinnedMemory::default(),
         env: Env::os(),
         node: NodeId(1),

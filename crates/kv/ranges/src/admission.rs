@@ -22,8 +22,6 @@ const IN_FLIGHT_BYTES: usize = 2 << 20;
 /// The same on a node, with the overdue ones.
 const UNAPPLIED_BYTES: usize = 16 * IN_FLIGHT_BYTES;
 const OVERDUE_AFTER: Duration = Duration::from_millis(500);
-/// The most threads that read ahead for requests. A disk gains nothing from more, and flushes need threads too.
-const PREFETCHES_MAX: usize = 128;
 /// The longest wait for the engine. A request that times out is sent again, which would add to the load.
 const TIMEOUT: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -34,7 +32,6 @@ pub struct Admission {
     in_flight: Semaphore,
     unapplied: Semaphore,
     prepared_runs: Arc<Semaphore>,
-    prefetches: Arc<Semaphore>,
 }
 
 /// The limit of one range.
@@ -52,7 +49,6 @@ impl Default for Admission {
         Admission {
             in_flight: Semaphore::new(IN_FLIGHT_BYTES),
             unapplied: Semaphore::new(UNAPPLIED_BYTES),
-            prefetches: Arc::new(Semaphore::new(PREFETCHES_MAX)),
             prepared_runs: Arc::new(Semaphore::new(PREPARED_RUNS_MAX)),
         }
     }
@@ -89,10 +85,6 @@ impl Admission {
         }
         drop(turn);
         proposal.await
-    }
-
-    pub async fn admit_prefetch(&self) -> OwnedSemaphorePermit {
-        self.prefetches.clone().acquire_owned().await.expect("it is never closed")
     }
 
     pub fn may_prepare_run(&self) -> Option<OwnedSemaphorePermit> {

@@ -21,6 +21,7 @@
 //! | `log_loop` | drives raft for all replicas: persists, sends, applies |
 //! | `shared`, `inbox`, `input`, `proposal` | what requests and the log loop share and send to each other |
 //! | `admission`, `committed`, `disk_space`, `metrics`, `status_index` | state for the whole node |
+//! | `reader` | the caches between requests and the engine, and the loads that fill them ahead of time |
 //! | [`replica`] | the in-memory state of one replica |
 //! | [`peer_message`], [`consensus`] | messages between replicas; a synchronous wrapper around raft |
 //! | [`mod@format`] | log entries and replica state on disk |
@@ -33,7 +34,6 @@
 //! * An entry that cannot be applied stops its replica. The first error of the engine stops the node.
 
 mod admission;
-mod column_cache;
 mod committed;
 pub mod consensus;
 mod disk_space;
@@ -46,6 +46,7 @@ mod log_loop;
 mod metrics;
 pub mod peer_message;
 mod proposal;
+mod reader;
 pub mod recovery;
 pub mod replica;
 mod shared;

@@ -12,6 +12,8 @@ pub struct StoreMetrics {
     pub entries_applied_serially: Counter,
     pub messages_dropped: Counter,
     pub follower_reads: Counter,
+    pub column_rows_decoded: Counter,
+    pub column_rows_patched: Counter,
     pub replicas_awake: Gauge,
 }
 
@@ -26,6 +28,10 @@ impl StoreMetrics {
             messages_dropped: metrics
                 .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
             replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),
+            column_rows_decoded: metrics
+                .counter("column_rows_decoded", "Rows that large scans read because their columns were not cached"),
+            column_rows_patched: metrics
+                .counter("column_rows_patched", "Changed rows that large scans read to update cached columns"),
             follower_reads: metrics
                 .counter("follower_reads", "Reads of the past answered by replicas that do not lead"),
         }

@@ -54,6 +54,7 @@ pub fn replay(env: &Env, node: NodeId, engine: &Arc<dyn Engine>) -> storage::Res
 
 fn replay_keeping(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, kept: BTreeSet<RangeId>) -> storage::Result<()> {
     let (shared, inputs) = Shared::new(StoreConfig {
+        cache_bytes: 0,
         pinned_memory: env::PinnedMemory::default(),
         env: env.clone(),
         node,

@@ -18,7 +18,6 @@ use storage::{Engine, SortedBatch};
 use tokio::sync::{mpsc, watch};
 
 use crate::admission::Admission;
-use crate::column_cache::ColumnCache;
 use crate::committed::Committed;
 use crate::consensus::Timing;
 use crate::disk_space::DiskSpace;
@@ -28,6 +27,7 @@ pub use crate::inbox::stopping;
 use crate::inflow::Inflow;
 use crate::input::Input;
 use crate::metrics::StoreMetrics;
+use crate::reader::RangeReader;
 use crate::replica::Replica;
 use crate::replica::locks::Deadlocks;
 use crate::status_index::StatusIndex;
@@ -64,6 +64,8 @@ pub struct StoreConfig {
     pub node: NodeId,
     pub engine: Arc<dyn Engine>,
     pub network: Arc<dyn Network>,
+    /// The memory of all caches. Unless it is 0, only the store may write rows to `engine`.
+    pub cache_bytes: usize,
     /// Where the lock tables are counted.
     pub pinned_memory: PinnedMemory,
     /// Called once when the disk failed: the process must stop.
@@ -82,7 +84,7 @@ pub struct Shared {
     pub inbox: Arc<Inbox>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
-    pub(crate) column_cache: ColumnCache,
+    pub(crate) reader: Arc<RangeReader>,
     /// The term in which this node leads the system range. The channel exists even without a local replica.
     pub system_term: Arc<watch::Sender<Option<u64>>>,
     /// The time of the log loop's last tick, or the start of its running disk write. `None` after the loop has ended.
@@ -112,7 +114,9 @@ struct ReplicaIndex {
 impl Shared {
     /// Also returns the receiving end of the log loop's inbox.
     pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
-        let StoreConfig { env, node, engine, network, pinned_memory, on_fatal } = config;
+        let StoreConfig { env, node, engine, network, cache_bytes, pinned_memory, on_fatal } = config;
+        let reader = Arc::new(RangeReader::new(&env, engine, cache_bytes));
+        let engine = reader.engine();
         let (inbox, inputs) = Inbox::new(env.knobs().raft_threads);
         let metrics = StoreMetrics::new(env.metrics());
         let started_at = env.now();
@@ -128,7 +132,7 @@ impl Shared {
             inbox: Arc::new(inbox),
             deadlocks: Arc::default(),
             committed: Committed::default(),
-            column_cache: ColumnCache::default(),
+            reader,
             system_term: Arc::new(watch::Sender::new(None)),
             moved_at: Mutex::new(Some(started_at)),
             inflow: Inflow::default(),

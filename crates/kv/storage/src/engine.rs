@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keyspace::Span;
 
 use crate::family::{Family, SUFFIX_LEN};
-use crate::{Batch, LeafReader, LogStore, Result, SortedBatch, SpanCache};
+use crate::{Batch, LeafReader, LogStore, Result, SortedBatch};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
@@ -15,19 +15,13 @@ pub enum Durability {
 }
 
 /// No call is async. Reads may wait for the disk, and `sync`, `flush` and `reclaim` belong on a thread that may block.
-pub trait Engine: Send + Sync + 'static {
+pub trait Engine: Pressure + Stats + Send + Sync + 'static {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>>;
 
     /// Like [`Snapshot::seek_suffix`] on the current state, which for one lookup is cheaper than a snapshot.
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>>;
 
-    /// The cache through which [`Latest`](crate::Latest) scans, if the engine has one.
-    fn span_cache(&self) -> Option<&SpanCache> {
-        None
-    }
-
-    /// Drops cached iterators, which pin obsolete files and memtables, and cached rows that are deleted. Call it about once
-    /// a second.
+    /// Frees what reads have left behind, such as iterators that pin obsolete files. Call it about once a second.
     fn release_stale(&self) {}
 
     /// The state now; later writes do not show in it.
@@ -36,7 +30,7 @@ pub trait Engine: Send + Sync + 'static {
     /// The raft logs.
     fn logs(&self) -> &dyn LogStore;
 
-    /// Writes to memory, and never waits for flushes or compactions: see [`Engine::is_stalled`]. Only a logged batch that
+    /// Writes to memory, and never waits for flushes or compactions: see [`Pressure::is_stalled`]. Only a logged batch that
     /// writes to a column family may wait for a sync.
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()>;
 
@@ -65,12 +59,10 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Returns the fatal error of this engine, if any call or background job has hit one. It is cheap.
     fn health(&self) -> Result<()>;
+}
 
-    /// The bytes that this engine uses on disk, and the free bytes there. `None` without a disk.
-    fn disk_usage(&self) -> Option<DiskUsage> {
-        None
-    }
-
+/// Signs that an engine is overloaded, to which its callers adapt.
+pub trait Pressure {
     /// True if flushes or compactions lag so far that a write stall is near.
     fn is_behind(&self) -> bool {
         false
@@ -85,19 +77,22 @@ pub trait Engine: Send + Sync + 'static {
     fn reads_from_disk(&self) -> bool {
         false
     }
+}
 
-    /// True if the newest version of this key in [`Family::Data`] is known without a seek.
-    fn has_cached(&self, _prefix: &[u8]) -> bool {
-        false
-    }
-
+/// The sizes and counters of an engine.
+pub trait Stats {
     /// An integer property of RocksDB, such as `rocksdb.estimate-pending-compaction-bytes`.
     fn property(&self, _family: Family, _name: &str) -> Option<u64> {
         None
     }
 
-    /// The free space on this engine's disk. It is cheap, unlike [`Engine::disk_usage`].
+    /// The free space on this engine's disk. It is cheap, unlike [`Stats::disk_usage`].
     fn free_space(&self) -> Option<FreeSpace> {
+        None
+    }
+
+    /// The bytes that this engine uses on disk, and the free bytes there. `None` without a disk.
+    fn disk_usage(&self) -> Option<DiskUsage> {
         None
     }
 

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, SortedBatch, StoreDirectory};
+use storage::{
+    Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, SortedBatch, Stats, StoreDirectory,
+};
 
 const ENTRIES: u64 = 10_000;
 

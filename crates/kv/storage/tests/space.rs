@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, StoreDirectory};
+use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, Stats, StoreDirectory};
 
 const ENTRIES: u64 = 50_000;
 

@@ -17,6 +17,7 @@ use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{KeyValue, LockSpec, LockWait, Newer, RangeReply, ReadOp, ReadReply, ReadResult, ScanOp};
 
+use crate::buffer::OwnPage;
 use crate::error::unexpected;
 use crate::read::CHECK_TRIES_MAX;
 use crate::read_ahead::{ReadAhead, Reply};
@@ -31,7 +32,8 @@ pub struct ScanSpec {
     pub reverse: bool,
     /// The most rows that the caller wants, counted after the program. 0 means no limit.
     pub rows_max: u64,
-    /// A push-down program. It must be `None` if the snapshot [has own writes](crate::Transaction::has_own_writes) in the span.
+    /// A push-down program. It must be `None` if the snapshot [has own writes](crate::Transaction::has_own_writes) in the span,
+    /// unless it [includes them](Scan::with_own_writes_in_program).
     pub program: Option<Bytes>,
     pub lock: Option<LockSpec>,
     pub snapshot: Snapshot,
@@ -73,6 +75,7 @@ pub struct Scan {
     covered: Option<Span>,
     check_timestamp: Option<Timestamp>,
     ahead: ReadAhead,
+    program_has_own_writes: bool,
 }
 
 const FIRST_PAGE_ROWS: u64 = 512;
@@ -107,6 +110,7 @@ impl Scan {
             covered: None,
             check_timestamp: None,
             ahead: ReadAhead::default(),
+            program_has_own_writes: false,
             core,
             spec,
         }
@@ -116,6 +120,13 @@ impl Scan {
     #[must_use]
     pub fn expecting(mut self, rows: usize) -> Scan {
         self.page_rows = self.page_rows.min(rows.max(1) as u64);
+        self
+    }
+
+    /// Declares that the program carries the [own writes](crate::Transaction::own_writes) of the span, so the ranges merge them.
+    #[must_use]
+    pub fn with_own_writes_in_program(mut self) -> Scan {
+        self.program_has_own_writes = true;
         self
     }
 
@@ -254,6 +265,7 @@ impl Scan {
         if piece == left
             || self.rows_left < u64::MAX - MANY_ROWS
             || !is_under_way
+            || !self.core.client.env.knobs().caches.has(env::Caching::RangesAhead)
             || self.spec.lock.is_some()
             || self.is_check()
         {
@@ -355,7 +367,7 @@ impl Scan {
     // ---- merging own writes ----
 
     fn forbid_program_over_own_writes(&self, piece: &Span) -> TxnResult<()> {
-        if self.spec.program.is_none() {
+        if self.spec.program.is_none() || self.program_has_own_writes {
             return Ok(());
         }
         let mut state = self.core.state.lock();
@@ -370,7 +382,9 @@ impl Scan {
     /// Merges the next own writes into the fetched rows.
     fn merge(&mut self) -> TxnResult<Vec<KeyValue>> {
         let covered = self.covered.take().expect("there is something to merge");
-        let own = {
+        let own = if self.program_has_own_writes && self.spec.program.is_some() {
+            OwnPage::default()
+        } else {
             let mut state = self.core.state.lock();
             let rows_max = OWN_ROWS_MAX.min(usize::try_from(self.rows_wanted()).unwrap_or(OWN_ROWS_MAX)).max(1);
             state.buffer.page(&covered, self.spec.reverse, self.snapshot.get().command, rows_max)?

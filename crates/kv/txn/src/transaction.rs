@@ -311,6 +311,21 @@ impl Transaction {
         self.core.state.lock().buffer.may_show(span, snapshot.command)
     }
 
+    /// The buffered writes in `span` that the snapshot sees, as [`keyspace::PackedWrite`]s for a range to merge with its rows. `None`
+    /// if they exceed `bytes_max`, or if the ranges are not asked for the span.
+    pub fn own_writes(
+        &self,
+        snapshot: Snapshot,
+        span: &Span,
+        bytes_max: usize,
+    ) -> TxnResult<Option<keyspace::BlockBuilder>> {
+        let state = &mut *self.core.state.lock();
+        if state.owned.contains_span(span) {
+            return Ok(None);
+        }
+        state.buffer.packed(span, snapshot.command, bytes_max)
+    }
+
     /// Makes the commit fail, at every isolation level, if another transaction writes to `span` above the top-level
     /// statement's timestamp. For schema changes that read rows, such as an index backfill. A rollback to an earlier
     /// savepoint removes the pin.

@@ -101,7 +101,7 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     }
     knobs.lock_part_bytes = random.between(0, 200) as usize;
     knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
-    knobs.caches_rows = knobs.column_cache_bytes > 0;
+    knobs.caches = env::CacheSwitches::for_memory(knobs.column_cache_bytes);
     knobs.scan_tasks = random.between(1, 4) as usize;
     knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
     knobs.raft_threads = [0, 1, 2, 3, 4, 4][random.below(6) as usize];
@@ -118,7 +118,7 @@ pub fn fit_knobs(mut knobs: Knobs, kinds: &[Kind]) -> Knobs {
         knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
     }
     let has_long_scans = kinds.contains(&Kind::Bulk) || kinds.contains(&Kind::Reports);
-    if has_long_scans && knobs.caches_rows && knobs.column_cache_bytes < 1 << 20 {
+    if has_long_scans && (1..1 << 20).contains(&knobs.column_cache_bytes) {
         // Each page loads a whole leaf, which a tiny cache does not keep.
         knobs.scan_page_rows = knobs.scan_page_rows.max(32);
     }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use types::rows::{Fields, Layout};
-use types::stored::{self, Malformed};
+use types::stored::Malformed;
 use types::word::Kind;
 use types::{Datum, Row};
 
 use crate::RowIndex;
 use crate::column::{Column, ColumnBuilder};
 
-/// A vector of this many words stays in the processor's first two caches.
+/// A vector of this many words stays in the processor's first two caches. Only [patches](crate::Patch) make longer blocks.
 pub const BLOCK_ROWS_MAX: usize = 4096;
 
 pub struct Block {
@@ -66,9 +66,9 @@ impl<'l> BlockBuilder<'l> {
         self.len
     }
 
-    /// Adds an entry. A block has at most [`BLOCK_ROWS_MAX`].
+    /// Adds an entry.
     pub fn push(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
-        assert!(self.len < BLOCK_ROWS_MAX, "the block is full");
+        assert!(self.len < usize::from(RowIndex::MAX), "the block is full");
         self.len += 1;
         let layout = self.layout;
         layout.read(key, value, self)
@@ -97,37 +97,5 @@ impl Fields for BlockBuilder<'_> {
     #[inline]
     fn take(&mut self, position: usize, input: &mut &[u8]) -> Result<(), Malformed> {
         self.columns[position].push_stored(input)
-    }
-}
-
-/// Where a column is in the entries of an index, and how it is decoded. Equal sources give equal columns.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ColumnSource(Arc<[u8]>);
-
-impl ColumnSource {
-    /// The source of each column of the layout's row.
-    pub fn all_of(layout: &Layout) -> Vec<ColumnSource> {
-        const IN_KEY: u8 = 0;
-        const IN_VALUE: u8 = 1;
-        let mut sources = vec![ColumnSource::default(); layout.width];
-        // A key part is found by skipping those before it.
-        let mut parts = vec![IN_KEY];
-        for (column, position) in &layout.key {
-            stored::put_type(&mut parts, column.ty);
-            parts.push(u8::from(column.descending) | u8::from(column.nulls_first) << 1);
-            if let Some(position) = position {
-                sources[*position] = ColumnSource(parts[..].into());
-            }
-        }
-        for (id, position, default) in &layout.value {
-            let mut bytes = vec![IN_VALUE];
-            stored::put_uint(&mut bytes, u64::from(*id));
-            stored::put(&mut bytes, default);
-            bytes.push(u8::from(layout.zoned.contains(id)));
-            let composites = layout.composites.iter().filter(|(column, _)| column == id);
-            composites.for_each(|(_, fields)| fields.put(&mut bytes));
-            sources[*position] = ColumnSource(bytes.into());
-        }
-        sources
     }
 }

@@ -1,5 +1,7 @@
 //! The values of one column of a block, compressed.
 
+mod splice;
+
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
@@ -8,6 +10,7 @@ use types::Datum;
 use types::stored::{self, Malformed};
 use types::word::Kind;
 
+pub(crate) use self::splice::Splice;
 use crate::{RowIndex, Vector, Words};
 
 pub struct Column(Form);
@@ -52,7 +55,7 @@ fn word_at<T: Copy + Into<u64>>(base: i64, offsets: &[T], row: RowIndex) -> i64 
 }
 
 /// Values in their [`stored`] encoding, one after the other.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub(super) struct Encoded {
     bytes: Vec<u8>,
     ends: Vec<u32>,
@@ -65,7 +68,21 @@ impl Encoded {
         &self.bytes[start as usize..self.ends[row] as usize]
     }
 
-    fn push(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+    pub fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.ends[..])
+    }
+
+    pub fn shrink_to_fit(&mut self) {
+        self.bytes.shrink_to_fit();
+        self.ends.shrink_to_fit();
+    }
+
+    #[inline]
+    pub fn push(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         write(&mut self.bytes);
         self.ends.push(u32::try_from(self.bytes.len()).expect("a block is smaller than 4 GiB"));
     }
@@ -101,9 +118,20 @@ impl Column {
             Form::Dictionary { values, codes } => {
                 size_of_val(&**values) + values.iter().map(Datum::heap_bytes).sum::<usize>() + codes.len()
             }
-            Form::Encoded(encoded) => encoded.bytes.len() + size_of_val(&encoded.ends[..]),
+            Form::Encoded(encoded) => encoded.bytes(),
         };
         size_of::<Column>() + contents
+    }
+
+    /// True if it has words, or few distinct values.
+    pub fn is_compressed(&self) -> bool {
+        self.encoded().is_none()
+    }
+
+    pub(crate) fn encode(&self, rows: impl Iterator<Item = RowIndex>) -> Encoded {
+        let mut encoded = Encoded::default();
+        rows.for_each(|row| encoded.push(|out| self.put(row, out)));
+        encoded
     }
 
     pub(crate) fn gather(&self, rows: &[RowIndex]) -> Result<Vector, Malformed> {
@@ -228,8 +256,7 @@ impl ColumnBuilder {
             ColumnBuilder::Encoded(mut encoded) => match encoded.to_dictionary()? {
                 Some(dictionary) => dictionary,
                 None => {
-                    encoded.bytes.shrink_to_fit();
-                    encoded.ends.shrink_to_fit();
+                    encoded.shrink_to_fit();
                     Form::Encoded(encoded)
                 }
             },

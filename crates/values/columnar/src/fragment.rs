@@ -2,13 +2,13 @@
 //! [blocks](crate) of a whole page.
 //!
 //! ```text
-//! fragment = (FORMAT | PARTITIONED partition) body(program) reduction key_filter…
+//! fragment = [OWN_WRITES body(block)] (FORMAT | PARTITIONED partition) body(program) reduction key_filter…
 //! result   = uint(rows that passed the filter) uint(tuples) tuple…
 //! ```
 //!
 //! A fragment travels in place of a [`Program`], and the range responds with one entry whose value is the result. The
 //! gateway reduces the results of all pages once more. Fragments need cluster version 5; key filters and
-//! [`Reduction::Rows`] need version 6, and partitions version 7.
+//! [`Reduction::Rows`] need version 6, partitions version 7, and own writes version 8.
 
 mod best;
 mod groups;
@@ -20,14 +20,17 @@ pub use self::key_filter::KeyFilter;
 pub use self::partition::Partition;
 pub use self::reducer::Reducer;
 use functions::{Aggregate, Expr, SortKey, codec};
+use keyspace::{PackedWrite, Span};
 use types::stored::{self, Malformed, take_count, take_u8};
 use types::{AggregateKind, Datum};
 
+use crate::ChangedRow;
 use crate::program::Program;
 
 /// The first bytes, which no version of a program has.
 const FORMAT: u8 = 0x80;
 const PARTITIONED: u8 = 0x81;
+const OWN_WRITES: u8 = 0x82;
 
 const AGGREGATE: u8 = 1;
 const TOP_N: u8 = 2;
@@ -46,8 +49,10 @@ pub struct Fragment {
     /// Of the rows that pass the filter, only these are reduced.
     pub partition: Option<Partition>,
     pub reduction: Reduction,
-    /// A hint, which only [`Reduction::Rows`] carries: the rows are not worth a place in the span cache.
+    /// A hint, which only [`Reduction::Rows`] carries: the rows are not likely to be read again.
     pub is_one_off: bool,
+    /// The reader's buffered writes, as [`PackedWrite`]s. They replace the stored rows of their keys.
+    pub own_writes: Option<keyspace::Block>,
 }
 
 /// The expressions are over the row of the program's layout.
@@ -83,8 +88,20 @@ impl Fragment {
         }
     }
 
+    /// In key order.
+    pub fn own_writes_in(&self, span: &Span) -> Vec<ChangedRow<'_>> {
+        let Some(entries) = self.own_writes.as_ref().map(keyspace::Block::entries) else { return Vec::new() };
+        let writes = entries.within(span).map(|position| entries.get(position));
+        writes.map(|(key, write)| (key, PackedWrite::decode(write).value)).collect()
+    }
+
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = vec![if self.partition.is_some() { PARTITIONED } else { FORMAT }];
+        let mut out = Vec::new();
+        if let Some(writes) = &self.own_writes {
+            out.push(OWN_WRITES);
+            stored::put_body(&mut out, writes.bytes());
+        }
+        out.push(if self.partition.is_some() { PARTITIONED } else { FORMAT });
         if let Some(Partition { keys, number, count }) = &self.partition {
             put_list(&mut out, keys, codec::put);
             stored::put_uint(&mut out, u64::from(*number));
@@ -116,7 +133,13 @@ impl Fragment {
     }
 
     /// `None` if the bytes are not a fragment, but perhaps a program.
-    pub fn decode(bytes: &[u8]) -> Result<Option<Fragment>, Malformed> {
+    pub fn decode(mut bytes: &[u8]) -> Result<Option<Fragment>, Malformed> {
+        let mut own_writes = None;
+        if let Some(rest) = bytes.strip_prefix(&[OWN_WRITES]) {
+            bytes = rest;
+            own_writes =
+                Some(keyspace::Block::decode(stored::take_body(&mut bytes)?.to_vec().into()).ok_or(Malformed)?);
+        }
         let Some((format @ (&FORMAT | &PARTITIONED), mut input)) = bytes.split_first() else { return Ok(None) };
         let input = &mut input;
         let mut partition = None;
@@ -152,7 +175,7 @@ impl Fragment {
         {
             return Err(Malformed);
         }
-        Ok(Some(Fragment { program, key_filters, partition, reduction, is_one_off }))
+        Ok(Some(Fragment { program, key_filters, partition, reduction, is_one_off, own_writes }))
     }
 }
 

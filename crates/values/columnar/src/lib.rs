@@ -11,14 +11,20 @@ mod block;
 mod column;
 mod evaluator;
 pub mod fragment;
+mod keys;
+mod patch;
 mod pattern;
 pub mod program;
+mod source;
 mod vector;
 mod words;
 
-pub use self::block::{BLOCK_ROWS_MAX, Block, BlockBuilder, ColumnSource};
+pub use self::block::{BLOCK_ROWS_MAX, Block, BlockBuilder};
 pub use self::column::Column;
 pub(crate) use self::evaluator::Evaluator;
+pub use self::keys::BlockKeys;
+pub use self::patch::{ChangedRow, Patch};
+pub use self::source::ColumnSource;
 pub(crate) use self::vector::Vector;
 pub(crate) use self::words::Words;
 

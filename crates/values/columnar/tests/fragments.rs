@@ -152,7 +152,7 @@ fn fragment(filter: Option<Expr>, reduction: Reduction) -> Fragment {
     let layout = Layout { value, width: COLUMNS.len(), ..Layout::default() };
     let (output, params, settings) = (Vec::new(), Vec::new(), Settings::default());
     let program = Program { layout, filter, output, params, statement_time: 0, transaction_time: 0, settings };
-    Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off: false }
+    Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off: false, own_writes: None }
 }
 
 /// The tuples of a fragment that has been sent to a range, with their aggregates finished.

@@ -64,7 +64,7 @@ impl<'a> Evaluation<'a> {
     /// The engine's current state, through its caches. Only garbage collection can change what a request reads once it has
     /// waited for writers, so the GC threshold must be checked after reading.
     pub fn latest(&self) -> Latest<'a> {
-        Latest::new(&*self.shared.engine)
+        self.shared.reader.latest()
     }
 
     /// A timestamp that the oracle issues after this call began.

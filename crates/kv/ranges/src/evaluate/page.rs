@@ -1,5 +1,7 @@
 //! Filling the response to a read from a snapshot of the engine, once no writer is in the way.
 
+mod blocks;
+mod decode;
 mod fragment;
 mod invariants;
 mod row_filter;
@@ -16,7 +18,6 @@ use storage::Snapshot;
 
 pub use self::row_filter::{RowFilter, RowFilters, evaluation_error};
 use super::fence::Fenced;
-use super::prefetch::read_ahead;
 use super::{Evaluation, engine_error};
 use crate::replica::empty_spans::View;
 use crate::replica::leadership::Ticket;
@@ -158,7 +159,7 @@ impl Page<'_> {
         let rest = scan_occupied(&self.empty, self.snapshot, &narrowed, self.read.at, direction(scan), limits, visit)?;
         let mut resume = rest_of(scan, &narrowed, rest);
         if let Some(rest) = resume.as_ref().filter(|_| !scan.reverse) {
-            read_ahead(request, visited, rest);
+            request.shared.reader.read_ahead(&request.replica, visited, rest);
         }
         let from_versions = rows.len();
         for row in from_intents.into_iter().filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key))) {

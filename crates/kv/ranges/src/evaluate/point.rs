@@ -64,13 +64,13 @@ fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
 
 /// True if the request has only gets within the range, and neither the disk nor a lock is in their way.
 fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
-    let (replica, engine) = (&request.replica, &request.shared.engine);
+    let (replica, reader) = (&request.replica, &request.shared.reader);
     let is_lockable = |(key, txn, lock): (&Key, TxnId, LockSpec)| {
         replica.locks.conflicting_holders(txn, key, lock.mode).is_empty()
             && !buggify!(&request.shared.env, "fast_path_declined", 0.3)
     };
-    let reads_from_disk = engine.reads_from_disk();
-    let is_ready = |key: &Key| replica.contains(key) && (!reads_from_disk || engine.has_cached(key));
+    let reads_from_disk = reader.needs_prefetch();
+    let is_ready = |key: &Key| replica.contains(key) && (!reads_from_disk || reader.has_cached(key));
     read.reads.iter().all(|op| plain_key(op).is_some_and(is_ready))
         && (read.lock.is_none() || blocking_lock(read).is_some_and(is_lockable))
 }

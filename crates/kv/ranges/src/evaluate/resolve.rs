@@ -131,7 +131,7 @@ async fn resolve_some(
         }
     };
     let bytes_max = request.shared.env.knobs().entry_bytes_max;
-    let batch = if keys.len() <= INLINE_KEYS_MAX && !request.shared.engine.reads_from_disk() {
+    let batch = if keys.len() <= INLINE_KEYS_MAX && !request.shared.reader.needs_prefetch() {
         resolution(&request.latest(), &keys, txn, commit_at, bytes_max)
     } else {
         let snapshot = request.shared.engine.snapshot();

@@ -1,5 +1,6 @@
 //! The in-memory state of one replica, shared between the request tasks and the log loop.
 
+pub mod changed_keys;
 pub mod checksums;
 pub mod closed;
 pub mod empty_spans;
@@ -116,7 +117,7 @@ impl Replica {
             locks: Locks::new(env.clone(), range, deadlocks, lock_memory),
             admission: RangeAdmission::default(),
             records: Arc::default(),
-            empty_spans: Arc::new(EmptySpans::new(env.knobs().caches_rows)),
+            empty_spans: Arc::new(EmptySpans::new(env.knobs().caches.has(env::Caching::EmptySpans))),
             recent_writes: RecentWrites::default(),
             sequences: Sequences::default(),
             load: Load::default(),

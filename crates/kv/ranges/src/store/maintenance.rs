@@ -16,6 +16,11 @@ use crate::replica::checksums::Comparison;
 use crate::replica::load::Window;
 
 impl Store {
+    /// The memory of the span cache, if there is one.
+    pub fn span_cache_bytes(&self) -> Option<usize> {
+        self.shared.reader.span_cache_bytes()
+    }
+
     /// Counts a write that this node runs for `gateway` as that node's load, so that the leader can follow it.
     pub fn note_forwarded(&self, gateway: NodeId, key: &Key) {
         if let Some(replica) = self.shared.replica_of(key).filter(|replica| replica.leadership.ticket().is_some()) {

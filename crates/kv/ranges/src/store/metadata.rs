@@ -7,7 +7,6 @@
 use bytes::Bytes;
 use keyspace::{Key, RangeId, SYSTEM_RANGE, Timestamp, TxnId};
 use rpc::{KvError, KvResult};
-use storage::Latest;
 use tokio::sync::{oneshot, watch};
 
 use super::Store;
@@ -90,7 +89,7 @@ impl Store {
         let in_flight_write =
             replica.in_flight.below(key, Timestamp::MAX, None, || env.now()).map(|waiting| waiting.writer);
         let pending = in_flight_write.or_else(|| replica.intents.get(key).map(|intent| intent.txn));
-        let head = mvcc::newest(&Latest::new(&*self.shared.engine), key).map_err(engine_error)?;
+        let head = mvcc::newest(&self.shared.reader.latest(), key).map_err(engine_error)?;
         Ok(KeyView {
             newest: head.map_or(Timestamp::ZERO, |head| head.at),
             writer: head.map_or(TxnId::default(), |head| head.writer),

@@ -267,6 +267,7 @@ impl Cluster {
         entry.engine = Some(engine.clone());
         let world = self.world.clone();
         let config = StoreConfig {
+            cache_bytes: 0,
             pinned_memory: self.pinned_memory.clone(),
             env: Env::new(host.clone(), self.knobs.clone()),
             node: id,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use storage::{
-    Batch, Durability, Engine, Family, FreeSpace, LogEntry, LogState, LogStore, MemoryEngine, Result, SUFFIX_LEN,
-    Snapshot, SortedBatch,
+    Batch, Durability, Engine, Family, FreeSpace, LogEntry, LogState, LogStore, MemoryEngine, Pressure, Result,
+    SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
 use super::host::MAY_BLOCK;
@@ -80,11 +80,15 @@ impl Engine for WatchedEngine {
     fn health(&self) -> Result<()> {
         self.record("health").health()
     }
+}
 
+impl Pressure for WatchedEngine {
     fn is_stalled(&self) -> bool {
         self.record("is_stalled").is_stalled()
     }
+}
 
+impl Stats for WatchedEngine {
     fn free_space(&self) -> Option<FreeSpace> {
         self.engine.free_space()
     }

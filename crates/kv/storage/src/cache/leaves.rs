@@ -1,48 +1,34 @@
-//! The leaves of the span cache in key order, within a memory limit.
-//!
-//! Eviction follows S3-FIFO. A new leaf is on probation, and joins the main queue if it is read again before it reaches the
-//! end of that queue. A scan of a table that does not fit therefore displaces little besides its own leaves.
+//! The leaves of one shard of the span cache, in key order.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use keyspace::{Key, Span};
+use keyspace::{Key, Span, index_prefix};
 
+use super::eviction::{Eviction, Queue, Ticket};
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
-use crate::SUFFIX_LEN;
 
 /// A larger leaf, which has a long row, is not cached.
 const LEAF_BYTES_MAX: usize = 64 << 10;
 /// The memory of a leaf beside its entries: its header, and its places in the map and in a queue.
 const OVERHEAD_BYTES: usize = 320;
-/// The main queue loses leaves only while those on probation take less than this fraction of the capacity.
-const PROBATION_DIVISOR: usize = 4;
-/// Bounds the work of one eviction.
-const SECOND_CHANCES_MAX: usize = 64;
+/// A shard with more leaves is split. Tests reach that with little data.
+const LEAVES_MAX: usize = if cfg!(test) { 8 } else { 128 };
 
 pub(super) struct Leaves {
-    /// By the start of their spans, which are disjoint.
+    /// By the start of their spans, which are disjoint and within the shard.
     by_start: BTreeMap<Key, Cached>,
-    /// The start of each leaf, oldest first.
-    queues: BTreeMap<(Queue, u64), Key>,
-    last_ticket: u64,
-    /// By queue.
-    bytes: [usize; 2],
-    capacity: usize,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Queue {
-    Probation,
-    Main,
+    start: Key,
+    /// `None` in the last shard.
+    end: Option<Key>,
+    eviction: Arc<Eviction>,
 }
 
 struct Cached {
     leaf: Arc<Leaf>,
-    queue: Queue,
-    ticket: u64,
+    ticket: Ticket,
     /// The reads that it still needs to stay in the cache when it reaches the end of its queue.
     reads_needed: AtomicU8,
 }
@@ -76,34 +62,58 @@ pub(super) enum Load {
 }
 
 impl Leaves {
-    pub fn new(capacity: usize) -> Leaves {
-        Leaves { by_start: BTreeMap::new(), queues: BTreeMap::new(), last_ticket: 0, bytes: [0; 2], capacity }
+    /// A shard for all keys.
+    pub fn new(eviction: Arc<Eviction>) -> Leaves {
+        Leaves { by_start: BTreeMap::new(), start: Key::MIN, end: None, eviction }
     }
 
-    pub fn bytes(&self) -> usize {
-        self.bytes.iter().sum()
+    pub fn end(&self) -> Option<&Key> {
+        self.end.as_ref()
     }
 
-    pub fn has_free_space(&self) -> bool {
-        self.bytes() < self.capacity - self.capacity / 16
-    }
-
-    /// The most leaves that are sure to survive until a scan reaches them.
-    pub fn ahead_max(&self) -> usize {
-        self.capacity / PROBATION_DIVISOR / 4 / LEAF_BYTES
-    }
-
-    pub fn check_invariants(&self) {
-        let (mut bytes, mut previous_end) = ([0; 2], None);
-        for (start, Cached { leaf, queue, ticket, .. }) in &self.by_start {
+    /// Returns the ticket, the start and the memory of each leaf.
+    pub fn check_invariants(&self) -> Vec<(Ticket, Key, usize)> {
+        let mut previous_end = &self.start;
+        for (start, Cached { leaf, .. }) in &self.by_start {
             assert!(*start == leaf.span.start && *start < leaf.span.end, "a leaf is filed under its span");
-            assert!(previous_end.replace(&leaf.span.end) <= Some(start), "leaves do not overlap");
-            assert_eq!(self.queues.get(&(*queue, *ticket)), Some(start), "every leaf can be evicted");
-            bytes[*queue as usize] += weight(leaf);
+            assert!(std::mem::replace(&mut previous_end, &leaf.span.end) <= start, "leaves do not overlap");
         }
-        assert_eq!(self.queues.len(), self.by_start.len(), "only cached leaves are queued");
-        assert_eq!(self.bytes, bytes, "the memory is accounted for");
-        assert!(self.bytes() <= self.capacity, "the memory is bounded");
+        assert!(self.end().is_none_or(|end| previous_end <= end), "the leaves are within their shard");
+        self.by_start.iter().map(|(start, cached)| (cached.ticket, start.clone(), weight(&cached.leaf))).collect()
+    }
+
+    // ---- splitting and merging ----
+
+    pub fn len(&self) -> usize {
+        self.by_start.len()
+    }
+
+    /// Where the shard should be split, because it has too many leaves or those of several indexes.
+    pub fn split_key(&self) -> Option<Key> {
+        let mut starts = self.by_start.keys();
+        let index = index_prefix(starts.next()?);
+        if index != index_prefix(self.by_start.last_key_value()?.0) {
+            return starts.find(|start| index_prefix(start) != index).cloned();
+        }
+        if self.len() > LEAVES_MAX { starts.nth(LEAVES_MAX / 2).cloned() } else { None }
+    }
+
+    /// Returns the shard from `start` on, where a leaf begins.
+    pub fn split_off(&mut self, start: Key) -> Leaves {
+        let (by_start, end) = (self.by_start.split_off(&start), self.end.replace(start.clone()));
+        Leaves { by_start, start, end, eviction: self.eviction.clone() }
+    }
+
+    /// True if the next shard is not worth a lock of its own.
+    pub fn may_absorb(&self, next: &Leaves) -> bool {
+        let Some((own, other)) = self.by_start.keys().next().zip(next.by_start.keys().next_back()) else { return true };
+        self.len() + next.len() <= LEAVES_MAX / 4 && index_prefix(own) == index_prefix(other)
+    }
+
+    pub fn absorb(&mut self, mut next: Leaves) {
+        assert_eq!(self.end(), Some(&next.start), "the shards are adjacent");
+        self.by_start.append(&mut next.by_start);
+        self.end = next.end;
     }
 
     // ---- reading ----
@@ -118,20 +128,26 @@ impl Leaves {
         self.covering(key).map(Cached::read)
     }
 
-    /// The last leaf that starts below `end`. It counts as read if it reaches `end`.
+    /// The leaf that contains the keys just below `end`.
     pub fn below(&self, end: &Key) -> Option<&Arc<Leaf>> {
         let (_, cached) = self.by_start.range::<Key, _>(..end).next_back()?;
-        Some(if cached.leaf.span.end >= *end { cached.read() } else { &cached.leaf })
+        (cached.leaf.span.end >= *end).then(|| cached.read())
     }
 
-    /// The end of the last leaf that starts below `key`.
-    pub fn end_below(&self, key: &[u8]) -> Option<&Key> {
-        self.by_start.range::<[u8], _>((Unbounded, Excluded(key))).next_back().map(|(_, cached)| &cached.leaf.span.end)
+    /// The end of the last leaf that starts below `key`, or else the start of the shard.
+    pub fn gap_start(&self, key: &Key) -> &Key {
+        self.by_start.range::<Key, _>(..key).next_back().map_or(&self.start, |(_, cached)| &cached.leaf.span.end)
     }
 
-    /// The start of the first leaf above `key`.
-    pub fn start_above(&self, key: &[u8]) -> Option<&Key> {
-        self.by_start.range::<[u8], _>((Excluded(key), Unbounded)).next().map(|(start, _)| start)
+    /// The start of the first leaf above `key`, or else the end of the shard.
+    pub fn gap_end(&self, key: &[u8]) -> Option<&Key> {
+        self.by_start.range::<[u8], _>((Excluded(key), Unbounded)).next().map(|(start, _)| start).or(self.end())
+    }
+
+    /// False if `key` is below or above all leaves. It is cheaper than a search.
+    pub fn may_cover(&self, key: &Key) -> bool {
+        let bounds = self.by_start.first_key_value().zip(self.by_start.last_key_value());
+        bounds.is_some_and(|((first, _), (_, last))| first <= key && *key < last.leaf.span.end)
     }
 
     /// The end of the leaf whose span contains `key`.
@@ -148,9 +164,10 @@ impl Leaves {
 
     // ---- changing ----
 
-    /// Returns false if the leaf is too large, or overlaps another.
+    /// Returns false if the leaf is too large, or overlaps another leaf or shard.
     pub fn insert(&mut self, mut leaf: Arc<Leaf>, load: Load) -> bool {
-        if leaf.data_bytes() > LEAF_BYTES_MAX || self.last_overlapping(&leaf.span).is_some() {
+        let is_beyond = self.end().is_some_and(|end| leaf.span.end > *end);
+        if is_beyond || leaf.data_bytes() > LEAF_BYTES_MAX || self.last_overlapping(&leaf.span).is_some() {
             return false;
         }
         let mut queue = Queue::Probation;
@@ -159,7 +176,7 @@ impl Leaves {
         if self.by_start.get(&leaf.span.end).is_some_and(is_small) {
             let next = self.remove(&leaf.span.end);
             let span = Span::new(leaf.span.start.clone(), next.leaf.span.end.clone());
-            (leaf, queue) = (Arc::new(Leaf::of(span, leaf.entries().chain(next.leaf.entries()))), next.queue);
+            (leaf, queue) = (Arc::new(Leaf::of(span, leaf.entries().chain(next.leaf.entries()))), next.ticket.queue);
         }
         // Scans of a moving window extend the cached span a little at a time.
         let before = self.by_start.range::<Key, _>(..&leaf.span.start).next_back().filter(|(_, previous)| {
@@ -169,10 +186,9 @@ impl Leaves {
             let previous = self.remove(&start);
             let span = Span::new(start, leaf.span.end.clone());
             let joined = Leaf::of(span, previous.leaf.entries().chain(leaf.entries()));
-            (leaf, queue) = (Arc::new(joined), queue.max(previous.queue));
+            (leaf, queue) = (Arc::new(joined), queue.max(previous.ticket.queue));
         }
         self.enqueue(leaf, queue, load);
-        self.evict();
         true
     }
 
@@ -181,7 +197,7 @@ impl Leaves {
         let Some(first) = versions.next() else { return };
         let before = self.by_start.range_mut(..=Key::from(first.key)).next_back();
         let Some((start, cached)) = before.filter(|(_, cached)| *first.key < *cached.leaf.span.end) else { return };
-        let (queue, old_weight) = (cached.queue, weight(&cached.leaf));
+        let (queue, old_weight) = (cached.ticket.queue, weight(&cached.leaf));
         // A scan that is reading the leaf keeps its copy.
         let leaf = Arc::make_mut(&mut cached.leaf);
         let is_whole = std::iter::once(first).chain(versions).all(|version| {
@@ -194,35 +210,23 @@ impl Leaves {
             is_wanted
         });
         let upper = if is_whole && leaf.data_bytes() > 2 * LEAF_BYTES { leaf.repack() } else { None };
-        self.bytes[queue as usize] = self.bytes[queue as usize] - old_weight + weight(leaf);
+        self.eviction.resize(queue, old_weight, weight(leaf));
         if !is_whole {
             let start = start.clone();
             self.remove(&start);
         } else if let Some(upper) = upper {
             self.enqueue(Arc::new(upper), queue, Load::OnDemand);
         }
-        self.evict();
     }
 
-    /// Applies the removal of a version. The leaf is dropped if that was the newest, because it lacks the next one.
-    pub fn delete(&mut self, key: &[u8], suffix: [u8; SUFFIX_LEN]) {
-        self.drop_if(key, |newest| newest.suffix == suffix);
-    }
-
-    /// Applies the removal of the engine's entries in `start..end`.
-    pub fn delete_range(&mut self, start: &[u8], end: &[u8]) {
-        if start >= end {
-            return;
-        }
-        let span = Span::new(start.into(), end.into());
-        while let Some(start) = self.last_overlapping(&span) {
+    pub fn drop_overlapping(&mut self, span: &Span) {
+        while let Some(start) = self.last_overlapping(span) {
             self.remove(&start);
         }
-        // The start may be among the versions of a key.
-        (1..start.len()).for_each(|len| self.drop_if(&start[..len], |_| true));
     }
 
-    fn drop_if(&mut self, key: &[u8], is_affected: impl FnOnce(Newest<'_>) -> bool) {
+    /// Drops the leaf that has a version of `key`, if that `is_affected`.
+    pub fn drop_if(&mut self, key: &[u8], is_affected: impl FnOnce(Newest<'_>) -> bool) {
         let affected = self.covering(key).filter(|cached| cached.leaf.find(key).is_some_and(is_affected));
         if let Some(start) = affected.map(|cached| cached.leaf.span.start.clone()) {
             self.remove(&start);
@@ -236,30 +240,24 @@ impl Leaves {
 
     fn enqueue(&mut self, leaf: Arc<Leaf>, queue: Queue, load: Load) {
         debug_assert!(self.last_overlapping(&leaf.span).is_none(), "leaves do not overlap");
-        self.last_ticket += 1;
-        self.bytes[queue as usize] += weight(&leaf);
-        let (start, ticket) = (leaf.span.start.clone(), self.last_ticket);
-        self.queues.insert((queue, ticket), start.clone());
+        let start = leaf.span.start.clone();
+        let ticket = self.eviction.add(start.clone(), queue, weight(&leaf));
         let reads_needed = AtomicU8::new(if load == Load::Ahead { 2 } else { 1 });
-        self.by_start.insert(start, Cached { leaf, queue, ticket, reads_needed });
+        self.by_start.insert(start, Cached { leaf, ticket, reads_needed });
     }
 
     fn remove(&mut self, start: &Key) -> Cached {
         let cached = self.by_start.remove(start).expect("a leaf starts at the key");
-        self.queues.remove(&(cached.queue, cached.ticket));
-        self.bytes[cached.queue as usize] -= weight(&cached.leaf);
+        self.eviction.remove(cached.ticket, weight(&cached.leaf));
         cached
     }
 
-    fn evict(&mut self) {
-        let mut chances = SECOND_CHANCES_MAX;
-        while self.bytes() > self.capacity {
-            let spares_probation = self.bytes[Queue::Probation as usize] <= self.capacity / PROBATION_DIVISOR;
-            let queue = if spares_probation { Queue::Main } else { Queue::Probation };
-            let (_, oldest) = self.queues.range((queue, 0)..).next().expect("the queue exceeds its share");
-            let cached = self.remove(&oldest.clone());
-            if chances > 0 && cached.reads_needed.into_inner() == 0 {
-                chances -= 1;
+    /// Evicts a leaf, unless another thread already has. One that was read moves to the main queue while `chances` are left.
+    pub fn evict(&mut self, start: &Key, ticket: Ticket, chances: &mut usize) {
+        if self.by_start.get(start).is_some_and(|cached| cached.ticket == ticket) {
+            let cached = self.remove(start);
+            if *chances > 0 && cached.reads_needed.into_inner() == 0 {
+                *chances -= 1;
                 self.enqueue(cached.leaf, Queue::Main, Load::OnDemand);
             }
         }

@@ -5,25 +5,33 @@
 //! lookups that miss it go to the [row cache](rows), which keeps hot rows without their cold neighbours. Older versions are read
 //! from the engine.
 
+mod eviction;
+mod latest;
 mod leaf;
 mod leaves;
+mod no_fill;
 mod reader;
 mod rows;
+mod shards;
 mod spans;
+mod write_log;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
+use env::{CacheSwitches, Caching};
 use keyspace::{Key, Span, index_prefix};
 
+pub use self::latest::Latest;
 pub use self::leaf::{Leaf, Newest};
+pub use self::no_fill::NoFill;
 pub use self::reader::LeafReader;
 use self::rows::RowCache;
-pub use self::spans::SpanCache;
+use self::spans::SpanCache;
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Family, FreeSpace, Latest, LogStore, Result, SUFFIX_LEN, Snapshot,
-    SortedBatch,
+    Batch, DiskUsage, Durability, Engine, Family, FreeSpace, LogStore, Pressure, Result, SUFFIX_LEN, Snapshot,
+    SortedBatch, Stats,
 };
 
 /// While leaves displace others, or cannot be cached, one lookup in this many loads a leaf.
@@ -54,9 +62,7 @@ impl Lookup {
 pub struct CachedEngine {
     engine: Arc<dyn Engine>,
     spans: SpanCache,
-    rows: RowCache,
-    /// True once the engine has failed, after which the caches must fail too.
-    failed: AtomicBool,
+    rows: Option<RowCache>,
     /// The count of coming misses that load a single row.
     row_misses: AtomicU32,
 }
@@ -64,8 +70,8 @@ pub struct CachedEngine {
 impl CachedEngine {
     /// All writes to `engine` have to go through the result.
     pub fn new(engine: Arc<dyn Engine>, span_bytes: usize, row_bytes: usize) -> CachedEngine {
-        let (spans, rows) = (SpanCache::new(span_bytes), RowCache::new(row_bytes));
-        CachedEngine { engine, spans, rows, failed: AtomicBool::new(false), row_misses: AtomicU32::new(0) }
+        let (spans, rows) = (SpanCache::new(span_bytes), Some(RowCache::new(row_bytes)));
+        CachedEngine { engine, spans, rows, row_misses: AtomicU32::new(0) }
     }
 
     /// Sets whether the caches check their invariants, and compare some of their hits with the engine.
@@ -75,14 +81,40 @@ impl CachedEngine {
         self
     }
 
+    #[must_use]
+    pub fn with_switches(mut self, switches: CacheSwitches) -> CachedEngine {
+        self.spans.switches = switches;
+        self.rows = self.rows.take().filter(|_| switches.has(Caching::RowCache));
+        self
+    }
+
+    /// The current state, through the caches.
+    pub fn latest(&self) -> Latest<'_> {
+        Latest::with_spans(self, self.spans.switches.has(Caching::SpanCache).then_some(&self.spans))
+    }
+
+    /// True if the newest version of this key in [`Family::Data`] is known without a seek.
+    pub fn has_cached(&self, key: &[u8]) -> bool {
+        self.spans.covers(key) || self.rows.as_ref().is_some_and(|rows| rows.contains(key))
+    }
+
+    /// The memory of the span cache.
+    pub fn span_bytes(&self) -> usize {
+        self.spans.eviction.bytes()
+    }
+
+    fn cached_row(&self, key: &[u8], suffix: [u8; SUFFIX_LEN]) -> Lookup {
+        self.rows.as_ref().map_or(Lookup::Miss, |rows| rows.get(key, suffix))
+    }
+
     /// Each cache that knows `key` agrees with the engine, unless a write is on its way there.
     fn check_row(&self, key: &[u8]) -> Result<()> {
-        let (writes_seen, newest) = (self.spans.writes_ended(), [0; SUFFIX_LEN]);
-        let leaf = self.spans.leaves().peek(key);
+        let (writes_seen, newest) = (self.spans.writes.ended(), [0; SUFFIX_LEN]);
+        let leaf = self.spans.shards.read(key, |leaves| leaves.peek(key));
         let cached =
-            [leaf.map_or(Lookup::Miss, |leaf| Lookup::in_leaf(&leaf, key, newest)), self.rows.get(key, newest)];
+            [leaf.map_or(Lookup::Miss, |leaf| Lookup::in_leaf(&leaf, key, newest)), self.cached_row(key, newest)];
         let stored = self.engine.seek_suffix(key, newest)?;
-        if self.spans.is_unwritten(&Span::point(Key::from(key)), writes_seen) && self.span_cache().is_some() {
+        if self.spans.writes.is_unwritten(&Span::point(Key::from(key)), writes_seen) && !self.spans.has_failed() {
             let is_stale = |lookup: &Lookup| matches!(lookup, Lookup::Hit(found) if *found != stored);
             assert!(!cached.iter().any(is_stale), "the cached row {key:x?} is stale");
         }
@@ -95,7 +127,8 @@ impl CachedEngine {
         if let Some(leaf) = index_prefix(key).filter(|_| is_row.is_err()).and_then(|index| self.load_leaf(key, index)) {
             return Ok(Lookup::in_leaf(&leaf, key, suffix));
         }
-        let newest = self.rows.fill(&*self.engine, key)?;
+        let Some(rows) = &self.rows else { return Ok(Lookup::Miss) };
+        let newest = rows.fill(&*self.engine, key)?;
         Ok(if newest.as_ref().is_some_and(|(newest, _)| *newest < suffix) {
             Lookup::TooNew
         } else {
@@ -105,10 +138,10 @@ impl CachedEngine {
 
     /// Loads a key with those that follow it in its index. An error may be in another row, and is left to a reader of that row.
     fn load_leaf(&self, key: &[u8], index: &[u8]) -> Option<Arc<Leaf>> {
-        let (latest, span) = (Latest::new(self), Span::new(index.into(), Key::from(index).prefix_end()));
-        let mut reader = LeafReader::new(&self.spans, &latest, &span);
+        let (latest, span) = (self.latest(), Span::new(index.into(), Key::from(index).prefix_end()));
+        let mut reader = latest.leaves(&span)?;
         let leaf = reader.at(key).ok();
-        let has_free_space = self.spans.leaves().has_free_space();
+        let has_free_space = self.spans.eviction.has_free_space();
         match &leaf {
             Some(leaf) if has_free_space && !reader.was_refused => drop(reader.read_around(leaf)),
             _ => self.row_misses.store(MISSES_PER_LEAF - 1, Ordering::Relaxed),
@@ -118,7 +151,7 @@ impl CachedEngine {
 
     fn watch<T>(&self, result: Result<T>) -> Result<T> {
         if result.as_ref().is_err_and(crate::Error::is_fatal) {
-            self.failed.store(true, Ordering::Release);
+            self.spans.fail();
         }
         result
     }
@@ -130,12 +163,16 @@ impl Engine for CachedEngine {
     }
 
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Found> {
-        let Some(spans) = self.span_cache() else { return self.engine.seek_suffix(prefix, suffix) };
+        let spans = &self.spans;
+        if spans.has_failed() {
+            return self.engine.seek_suffix(prefix, suffix);
+        }
         if spans.is_check_due() {
             self.check_row(prefix)?;
         }
-        let in_leaf = spans.leaves().at(prefix).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix));
-        let lookup = match in_leaf.unwrap_or_else(|| self.rows.get(prefix, suffix)) {
+        let in_leaf =
+            spans.shards.read(prefix, |leaves| leaves.at(prefix).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix)));
+        let lookup = match in_leaf.unwrap_or_else(|| self.cached_row(prefix, suffix)) {
             Lookup::Miss => self.load(prefix, suffix)?,
             cached => cached,
         };
@@ -145,15 +182,14 @@ impl Engine for CachedEngine {
         }
     }
 
-    fn span_cache(&self) -> Option<&SpanCache> {
-        (!self.failed.load(Ordering::Acquire)).then_some(&self.spans)
-    }
-
     fn release_stale(&self) {
         if self.spans.checked_reads.is_some() {
-            self.spans.leaves().check_invariants();
+            self.spans.check_invariants();
         }
-        self.rows.sweep();
+        self.spans.shards.merge_sparse();
+        if let Some(rows) = &self.rows {
+            rows.sweep();
+        }
         self.engine.release_stale();
     }
 
@@ -166,13 +202,13 @@ impl Engine for CachedEngine {
     }
 
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        let _open = (self.spans.write(batch), self.rows.write(batch));
-        self.engine.write(batch, durability).inspect_err(|_| self.failed.store(true, Ordering::Release))
+        let _open = (self.spans.write(batch), self.rows.as_ref().map(|rows| rows.write(batch)));
+        self.engine.write(batch, durability).inspect_err(|_| self.spans.fail())
     }
 
     fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
-        let _open = (self.spans.ingest(sorted), self.rows.ingest(sorted));
-        self.engine.ingest(sorted).inspect_err(|_| self.failed.store(true, Ordering::Release))
+        let _open = (self.spans.ingest(sorted), self.rows.as_ref().map(|rows| rows.ingest(sorted)));
+        self.engine.ingest(sorted).inspect_err(|_| self.spans.fail())
     }
 
     fn prepare(&self, sorted: SortedBatch) -> SortedBatch {
@@ -198,7 +234,9 @@ impl Engine for CachedEngine {
     fn health(&self) -> Result<()> {
         self.watch(self.engine.health())
     }
+}
 
+impl Pressure for CachedEngine {
     fn is_behind(&self) -> bool {
         self.engine.is_behind()
     }
@@ -210,11 +248,9 @@ impl Engine for CachedEngine {
     fn reads_from_disk(&self) -> bool {
         self.engine.reads_from_disk()
     }
+}
 
-    fn has_cached(&self, prefix: &[u8]) -> bool {
-        self.spans.leaves().end_of(prefix).is_some() || self.rows.contains(prefix)
-    }
-
+impl Stats for CachedEngine {
     fn property(&self, family: Family, name: &str) -> Option<u64> {
         self.engine.property(family, name)
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use env::Caching;
 use keyspace::{Key, Span, compare_keys, index_prefix};
 
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
@@ -28,12 +29,12 @@ pub struct LeafReader<'l> {
     scratch: Leaf,
     /// True if a loaded leaf could not be cached.
     pub(super) was_refused: bool,
-    /// See [`OneOff`](crate::OneOff).
-    pub(crate) is_one_off: bool,
+    /// False under [`NoFill`](crate::NoFill).
+    pub(super) fills: bool,
 }
 
 impl<'l> LeafReader<'l> {
-    pub(crate) fn new(cache: &'l SpanCache, latest: &'l Latest<'l>, span: &'l Span) -> LeafReader<'l> {
+    pub(super) fn new(cache: &'l SpanCache, latest: &'l Latest<'l>, span: &'l Span) -> LeafReader<'l> {
         LeafReader {
             cache,
             latest,
@@ -42,13 +43,13 @@ impl<'l> LeafReader<'l> {
             position: None,
             scratch: Leaf::default(),
             was_refused: false,
-            is_one_off: false,
+            fills: true,
         }
     }
 
     /// True if a scan should read the engine from `key` on, and not load the leaf that is missing there.
     pub fn declines(&self, key: &[u8]) -> bool {
-        self.is_one_off && self.cache.leaves().end_of(key).is_none()
+        !self.fills && !self.cache.covers(key)
     }
 
     /// The leaf that contains `key`, which must be in the span.
@@ -56,23 +57,26 @@ impl<'l> LeafReader<'l> {
         if self.cache.is_check_due() {
             self.check_leaf(key)?;
         }
-        let end = {
-            let leaves = self.cache.leaves();
-            if let Some(leaf) = leaves.at(key) {
-                return Ok(leaf.clone());
-            }
-            self.end_of_gap(&leaves, key)
+        let find = |leaves: &Leaves| leaves.at(key).cloned().ok_or_else(|| self.end_of_gap(leaves, key));
+        let end = match self.cache.shards.read(key, find) {
+            Ok(leaf) => return Ok(leaf),
+            Err(end) => end,
         };
         let leaf = self.load(key, &end, LEAF_BYTES, Load::OnDemand)?;
         self.read_beyond(&leaf);
         Ok(leaf)
     }
 
+    fn loads_neighbours(&self) -> bool {
+        let SpanCache { switches, eviction, .. } = self.cache;
+        self.fills && !self.was_refused && switches.has(Caching::NeighbourLeaves) && eviction.has_free_space()
+    }
+
     /// If a loaded leaf ends with the span, loads the next one of its index while the cache has free space. Otherwise every
     /// short scan would miss once, however close it is to earlier ones.
     fn read_beyond(&self, leaf: &Leaf) {
         let end = &self.span.end;
-        if leaf.span.end != *end || self.was_refused || self.is_one_off || !self.cache.leaves().has_free_space() {
+        if leaf.span.end != *end || !self.loads_neighbours() {
             return;
         }
         let Some(index) = index_prefix(&leaf.span.start) else { return };
@@ -83,8 +87,8 @@ impl<'l> LeafReader<'l> {
     /// The cached leaf at `key` has the newest versions of its span, unless a write is on its way to the engine.
     fn check_leaf(&self, key: &[u8]) -> Result<()> {
         let writes_seen = self.latest.writes_seen();
-        let Some(leaf) = self.cache.leaves().peek(key) else { return Ok(()) };
-        if !self.cache.is_unwritten(&leaf.span, writes_seen) || !self.latest.is_cached() {
+        let Some(leaf) = self.cache.shards.read(key, |leaves| leaves.peek(key)) else { return Ok(()) };
+        if !self.cache.writes.is_unwritten(&leaf.span, writes_seen) || self.cache.has_failed() {
             return Ok(());
         }
         let (span, mut cached) = (&leaf.span, leaf.entries());
@@ -103,20 +107,19 @@ impl<'l> LeafReader<'l> {
     /// Loads the missing ones among the next `count` leaves from `key` on, until one cannot be cached. Returns how many it
     /// has loaded.
     pub fn read_ahead(&mut self, mut key: Key, count: usize) -> Result<usize> {
-        let (count, mut loaded) = (count.min(self.cache.leaves().ahead_max()), 0);
+        let (count, mut loaded) = (count.min(self.cache.eviction.ahead_max()), 0);
         for _ in 0..count {
             if key >= self.span.end || self.was_refused {
                 break;
             }
-            let leaves = self.cache.leaves();
-            if let Some(end) = leaves.end_of(&key) {
-                key = end.clone();
-                continue;
-            }
-            let end = self.end_of_gap(&leaves, &key);
-            drop(leaves);
-            key = self.load(&key, &end, LEAF_BYTES, Load::Ahead)?.span.end.clone();
-            loaded += 1;
+            let find = |leaves: &Leaves| leaves.end_of(&key).cloned().ok_or_else(|| self.end_of_gap(leaves, &key));
+            key = match self.cache.shards.read(&key, find) {
+                Ok(end_of_leaf) => end_of_leaf,
+                Err(end) => {
+                    loaded += 1;
+                    self.load(&key, &end, LEAF_BYTES, Load::Ahead)?.span.end.clone()
+                }
+            };
         }
         Ok(loaded)
     }
@@ -124,9 +127,10 @@ impl<'l> LeafReader<'l> {
     /// Loads leaves after `leaf`. If that reaches cached ones, the keys around are in use, and the gap before it is filled too.
     /// Lookups would otherwise need a miss for every halving of each gap.
     pub(super) fn read_around(&mut self, leaf: &Leaf) -> Result<()> {
-        if self.read_ahead(leaf.span.end.clone(), NEIGHBOURS)? < NEIGHBOURS {
-            let gap = self.cache.leaves().end_below(&leaf.span.start).cloned();
-            if let Some(gap) = gap.filter(|gap| *gap > self.span.start) {
+        if self.loads_neighbours() && self.read_ahead(leaf.span.end.clone(), NEIGHBOURS)? < NEIGHBOURS {
+            let start = &leaf.span.start;
+            let gap = self.cache.shards.read_below(start, |leaves| leaves.gap_start(start).clone());
+            if gap > self.span.start {
                 self.read_ahead(gap, NEIGHBOURS + 1)?;
             }
         }
@@ -134,15 +138,15 @@ impl<'l> LeafReader<'l> {
     }
 
     fn end_of_gap(&self, leaves: &Leaves, key: &[u8]) -> Key {
-        leaves.start_above(key).map_or(&self.span.end, |next| next.min(&self.span.end)).clone()
+        leaves.gap_end(key).map_or(&self.span.end, |next| next.min(&self.span.end)).clone()
     }
 
     /// The leaf that contains the keys just below `end`, which must be above the start of the span and not above its end.
     pub fn below(&mut self, end: &Key) -> Result<Arc<Leaf>> {
-        let lowest = match self.cache.leaves().below(end) {
-            Some(leaf) if leaf.span.end >= *end => return Ok(leaf.clone()),
-            Some(leaf) => (&leaf.span.end).max(&self.span.start).clone(),
-            None => self.span.start.clone(),
+        let find = |leaves: &Leaves| leaves.below(end).cloned().ok_or_else(|| leaves.gap_start(end).clone());
+        let lowest = match self.cache.shards.read_below(end, find) {
+            Ok(leaf) => return Ok(leaf),
+            Err(gap_start) => gap_start.max(self.span.start.clone()),
         };
         let start = self.step_back(lowest, end)?;
         let leaf = self.load(&start, end, usize::MAX, Load::OnDemand)?;
@@ -199,7 +203,7 @@ impl<'l> LeafReader<'l> {
         // The bounds are copied, because they may be slices of a large request.
         let span = Span::new(start.into(), self.position.clone().unwrap_or_else(|| end.into()));
         let leaf = Arc::new(scratch.copy_for(span));
-        self.was_refused |= !self.cache.insert(leaf.clone(), load, self.latest.writes_seen());
+        self.was_refused |= !self.cache.insert(&leaf, load, self.latest.writes_seen());
         Ok(leaf)
     }
 }

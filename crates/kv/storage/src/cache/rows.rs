@@ -174,6 +174,9 @@ pub(super) struct Open<'a> {
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
+        if self.shards == 0 {
+            return;
+        }
         let ended = self.cache.writes_ended.fetch_add(1, Ordering::SeqCst) + 1;
         for at in (0..SHARDS).filter(|at| self.shards & (1 << at) != 0) {
             let shard = &mut *self.cache.shards[at].lock();

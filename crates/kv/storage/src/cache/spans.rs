@@ -1,181 +1,166 @@
 //! The span cache: the newest versions of all keys in spans that were read, for scans and lookups alike.
 //!
 //! A write updates the leaves before it reaches the engine. A leaf that was loaded meanwhile may lack that write, so it is
-//! cached only if no write to its index is in progress, and none has ended since the engine's snapshot was taken.
+//! cached only if no write to its span is in progress, and none has ended since the engine's snapshot was taken.
+//!
+//! ```text
+//!   writer                                    loader
+//!   1. enter its keys into the write log      1. count the ended writes, take a snapshot, read the leaf
+//!   2. update the leaves, shard by shard      2. lock the shard
+//!   3. write to the engine                    3. look for other writes to the span in the write log
+//!   4. mark the write as ended                4. insert the leaf, unlock
+//! ```
+//!
+//! A loader that does not find the write has locked the shard before the writer's step 2, which then finds the leaf.
 
-use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use foldhash::fast::FixedState;
-use keyspace::{Key, Span, index_prefix};
-use parking_lot::{RwLock, RwLockReadGuard};
+use env::CacheSwitches;
+use keyspace::{Span, index_prefix};
 
+use super::eviction::Eviction;
 use super::leaf::{Leaf, Newest};
-use super::leaves::{Leaves, Load, NewKeys};
+use super::leaves::{Load, NewKeys};
+use super::shards::Shards;
+use super::write_log::{OpenWrite, WriteLog, WrittenKeys};
 use crate::{Batch, Family, Operation, SUFFIX_LEN, SortedBatch};
 
-/// Writes are tracked for this many groups of indexes.
-const GROUPS: usize = 64;
-/// A write excludes readers for at most this many operations at a time.
-const LOCKED_OPERATIONS_MAX: usize = 64;
+/// Bounds the work of one eviction.
+const SECOND_CHANCES_MAX: usize = 64;
 /// One read in this many is compared with the engine. It is prime, so that no cycle of reads escapes.
 const READS_PER_CHECK: u64 = 127;
 
-pub struct SpanCache {
-    leaves: RwLock<Leaves>,
-    writes: [Writes; GROUPS],
-    writes_ended: AtomicU64,
+pub(super) struct SpanCache {
+    pub shards: Shards,
+    pub eviction: Arc<Eviction>,
+    pub writes: WriteLog,
+    pub switches: CacheSwitches,
     /// The count of reads, if some are to be compared with the engine.
-    pub(super) checked_reads: Option<AtomicU64>,
-}
-
-/// The writes to one group.
-#[derive(Default)]
-struct Writes {
-    open: AtomicU32,
-    /// [`SpanCache::writes_ended`] after the last one.
-    last_end: AtomicU64,
-}
-
-/// One bit for each group.
-#[derive(Clone, Copy, Default)]
-struct Groups(u64);
-
-impl Groups {
-    const ALL: Groups = Groups(u64::MAX);
-
-    fn of_key(key: &[u8]) -> Groups {
-        Groups(1 << (FixedState::default().hash_one(index_prefix(key)) % GROUPS as u64))
-    }
-
-    fn of_span(span: &Span) -> Groups {
-        let is_within_index = index_prefix(&span.start).is_some_and(|index| span.end <= Key::from(index).prefix_end());
-        if is_within_index { Groups::of_key(&span.start) } else { Groups::ALL }
-    }
-
-    fn numbers(self) -> impl Iterator<Item = usize> {
-        let rests = std::iter::successors(Some(self.0), |rest| Some(rest & rest.checked_sub(1)?));
-        rests.take_while(|rest| *rest != 0).map(|rest| rest.trailing_zeros() as usize)
-    }
-}
-
-/// A write in progress. Its indexes gain no leaves until this is dropped.
-pub(super) struct OpenWrite<'c> {
-    cache: &'c SpanCache,
-    groups: Groups,
-}
-
-impl OpenWrite<'_> {
-    fn include(&mut self, groups: Groups) {
-        for group in Groups(groups.0 & !self.groups.0).numbers() {
-            self.cache.writes[group].open.fetch_add(1, SeqCst);
-        }
-        self.groups.0 |= groups.0;
-    }
-}
-
-impl Drop for OpenWrite<'_> {
-    fn drop(&mut self) {
-        let end = self.cache.writes_ended.fetch_add(1, SeqCst) + 1;
-        for writes in self.groups.numbers().map(|group| &self.cache.writes[group]) {
-            writes.last_end.fetch_max(end, SeqCst);
-            writes.open.fetch_sub(1, SeqCst);
-        }
-    }
+    pub checked_reads: Option<AtomicU64>,
+    has_failed: AtomicBool,
 }
 
 impl SpanCache {
-    pub(super) fn new(bytes: usize) -> SpanCache {
-        let writes = std::array::from_fn(|_| Writes::default());
-        SpanCache {
-            leaves: RwLock::new(Leaves::new(bytes)),
-            writes,
-            writes_ended: AtomicU64::new(0),
-            checked_reads: None,
-        }
+    pub fn new(bytes: usize) -> SpanCache {
+        let eviction = Arc::new(Eviction::new(bytes));
+        let (writes, switches, has_failed) = Default::default();
+        SpanCache { shards: Shards::new(eviction.clone()), eviction, writes, switches, checked_reads: None, has_failed }
     }
 
-    /// The memory in use.
-    pub fn bytes(&self) -> usize {
-        self.leaves().bytes()
+    /// Records that the engine has failed. The caches may have writes that it lacks, and must not be read any more.
+    pub fn fail(&self) {
+        self.has_failed.store(true, SeqCst);
     }
 
-    pub(super) fn leaves(&self) -> RwLockReadGuard<'_, Leaves> {
-        self.leaves.read()
+    #[inline]
+    pub fn has_failed(&self) -> bool {
+        self.has_failed.load(SeqCst)
     }
 
-    /// The count of writes that a snapshot includes if it is taken after this call.
-    pub(crate) fn writes_ended(&self) -> u64 {
-        self.writes_ended.load(SeqCst)
+    pub fn check_invariants(&self) {
+        self.shards.check_invariants(&self.eviction);
+    }
+
+    /// True if the span of a leaf contains `key`.
+    pub fn covers(&self, key: &[u8]) -> bool {
+        self.shards.read(key, |leaves| leaves.end_of(key).is_some())
     }
 
     /// Caches a leaf from a snapshot that includes `writes_seen`. Returns false if it may be stale, or is not wanted.
-    pub(super) fn insert(&self, leaf: Arc<Leaf>, load: Load, writes_seen: u64) -> bool {
-        let groups = Groups::of_span(&leaf.span);
-        let mut leaves = self.leaves.write();
-        (self.are_unwritten(groups, writes_seen) || env::sabotage("cache_overtaken_leaves"))
-            && leaves.insert(leaf, load)
+    pub fn insert(&self, leaf: &Arc<Leaf>, load: Load, writes_seen: u64) -> bool {
+        let is_inserted = self.shards.change(&leaf.span.start, |leaves| {
+            (self.writes.is_unwritten(&leaf.span, writes_seen) || env::sabotage("cache_overtaken_leaves"))
+                && leaves.insert(leaf.clone(), load)
+        });
+        self.evict();
+        is_inserted
     }
 
-    /// True if every write to `span` that has begun is among the first `writes_seen`.
-    pub(super) fn is_unwritten(&self, span: &Span, writes_seen: u64) -> bool {
-        self.are_unwritten(Groups::of_span(span), writes_seen)
-    }
-
-    fn are_unwritten(&self, groups: Groups, writes_seen: u64) -> bool {
-        let mut writes = groups.numbers().map(|group| &self.writes[group]);
-        writes.all(|it| it.open.load(SeqCst) == 0 && it.last_end.load(SeqCst) <= writes_seen)
+    fn evict(&self) {
+        let mut chances = SECOND_CHANCES_MAX;
+        while let Some((ticket, start)) = self.eviction.victim() {
+            self.shards.change(&start, |leaves| leaves.evict(&start, ticket, &mut chances));
+        }
     }
 
     /// Counts a read. Returns true if it is to be compared with the engine.
     #[inline]
-    pub(super) fn is_check_due(&self) -> bool {
+    pub fn is_check_due(&self) -> bool {
         self.checked_reads
             .as_ref()
             .is_some_and(|reads| (reads.fetch_add(1, SeqCst) + 1).is_multiple_of(READS_PER_CHECK))
     }
 
     /// Applies a batch that is about to be written to the engine.
-    pub(super) fn write(&self, batch: &Batch) -> OpenWrite<'_> {
-        let mut open = OpenWrite { cache: self, groups: Groups::default() };
-        for operations in batch.operations().chunks(LOCKED_OPERATIONS_MAX) {
-            let mut leaves = None;
-            for operation in operations.iter().filter(|operation| operation.family() == Family::Data) {
-                let leaves = leaves.get_or_insert_with(|| self.leaves.write());
-                if let Operation::DeleteRange { start, end, .. } = operation {
-                    open.include(Groups::ALL);
-                    leaves.delete_range(start, end);
-                } else if let Some(version) = version_of(operation) {
-                    open.include(Groups::of_key(version.key));
-                    match operation {
-                        Operation::Put { .. } => leaves.put([version].into_iter(), NewKeys::Insert),
-                        _ => leaves.delete(version.key, version.suffix),
-                    }
-                }
+    pub fn write(&self, batch: &Batch) -> Option<OpenWrite<'_>> {
+        let operations = || batch.operations().iter().filter(|operation| operation.family() == Family::Data);
+        let mut keys = WrittenKeys::default();
+        for operation in operations() {
+            if let Operation::DeleteRange { start, end, .. } = operation {
+                // The start may be among the versions of a lower key.
+                keys.add(index_prefix(without_suffix(start)).unwrap_or_default(), end);
+            } else if let Some(version) = version_of(operation) {
+                keys.add(version.key, version.key);
             }
         }
-        open
+        let open = self.writes.begin(keys)?;
+        for operation in operations() {
+            if let Operation::DeleteRange { start, end, .. } = operation {
+                self.delete_range(start, end);
+            } else if let Some(version) = version_of(operation) {
+                self.shards.change_leaf(version.key, |leaves| match operation {
+                    Operation::Put { .. } => leaves.put([version].into_iter(), NewKeys::Insert),
+                    // The leaf lacks the version below the newest.
+                    _ => leaves.drop_if(version.key, |newest| newest.suffix == version.suffix),
+                });
+            }
+        }
+        self.evict();
+        Some(open)
+    }
+
+    /// Applies the removal of the engine's entries in `start..end`.
+    fn delete_range(&self, start: &[u8], end: &[u8]) {
+        if start >= end {
+            return;
+        }
+        let span = Span::new(start.into(), end.into());
+        let mut next = Some(span.start.clone());
+        while let Some(key) = next.filter(|key| *key < span.end) {
+            next = self.shards.change(&key, |leaves| {
+                leaves.drop_overlapping(&span);
+                leaves.end().cloned()
+            });
+        }
+        for key in (1..start.len()).map(|len| &start[..len]) {
+            self.shards.change_leaf(key, |leaves| leaves.drop_if(key, |_| true));
+        }
     }
 
     /// Like [`SpanCache::write`] for puts in key order. New keys are not cached, so that a load does not fill the cache.
-    pub(super) fn ingest(&self, batch: &SortedBatch) -> OpenWrite<'_> {
-        let mut open = OpenWrite { cache: self, groups: Groups::default() };
-        if let Some((first, last)) = batch.bounds() {
-            let [first, last] = [first, last].map(|key| Key::from(&key[..key.len().saturating_sub(SUFFIX_LEN)]));
-            open.include(Groups::of_span(&Span::new(first, last.successor())));
-        }
-        let (entries, mut next) = (batch.entries(), 0);
+    pub fn ingest(&self, batch: &SortedBatch) -> Option<OpenWrite<'_>> {
+        let ((first, last), mut keys) = (batch.bounds()?, WrittenKeys::default());
+        keys.add(without_suffix(first), without_suffix(last));
+        let (open, entries, mut next) = (self.writes.begin(keys), batch.entries(), 0);
         let version = |position| split_version(entries.get(position)).expect("only versions are ingested");
         while next < entries.len() {
-            let (first, mut leaves) = (version(next).key, self.leaves.write());
-            let Some(bound) = leaves.end_of(first).or_else(|| leaves.start_above(first)) else { break };
-            let end = entries.partition_point(|key| key[..key.len() - SUFFIX_LEN] < **bound).max(next + 1);
-            leaves.put((std::mem::replace(&mut next, end)..end).map(version), NewKeys::DropLeaf);
+            let first = version(next).key;
+            next = self.shards.change(first, |leaves| {
+                let Some(bound) = leaves.end_of(first).or_else(|| leaves.gap_end(first)) else { return entries.len() };
+                let end = entries.partition_point(|key| *without_suffix(key) < **bound).max(next + 1);
+                leaves.put((next..end).map(version), NewKeys::DropLeaf);
+                end
+            });
         }
+        self.evict();
         open
     }
+}
+
+fn without_suffix(entry_key: &[u8]) -> &[u8] {
+    &entry_key[..entry_key.len().saturating_sub(SUFFIX_LEN)]
 }
 
 /// The version that an operation puts or deletes.

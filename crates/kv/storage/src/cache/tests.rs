@@ -42,7 +42,7 @@ fn seek(engine: &dyn Engine, row: u16, suffix: u64) -> Found {
 }
 
 fn scan(cache: &CachedEngine, span: &Span, is_forward: bool) -> Vec<(Key, Found)> {
-    let (latest, mut left, mut rows) = (Latest::new(cache), span.clone(), Vec::new());
+    let (latest, mut left, mut rows) = (cache.latest(), span.clone(), Vec::new());
     let mut reader = latest.leaves(span).unwrap();
     while !left.is_empty() {
         let leaf = if is_forward { reader.at(&left.start) } else { reader.below(&left.end) }.unwrap();
@@ -113,8 +113,8 @@ proptest! {
                     prop_assert!(newest.filter(|(_, found)| found.is_some()).eq(scan(&cache, &span, is_forward)));
                 }
             }
-            cache.spans.leaves().check_invariants();
-            prop_assert!(cache.spans.bytes() <= sizes.0);
+            cache.spans.check_invariants();
+            prop_assert!(cache.span_bytes() <= sizes.0);
         }
         prop_assert!((0..ROWS).all(|row| seek(&cache, row, 0) == seek(&*cache.engine, row, 0)));
     }
@@ -163,7 +163,7 @@ fn a_load_does_not_fill_the_cache() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
     assert_eq!(scan(&cache, &Span::all(), true), []);
     cache.ingest(&put(0..1000, 1, 100).into()).unwrap();
-    assert_eq!(cache.spans.bytes(), 0);
+    assert_eq!(cache.span_bytes(), 0);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_short_scan_loads_the_following_rows_of_its_index() {
 fn scans_of_a_growing_span_leave_one_leaf() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
     (1..500).for_each(|end| drop(scan(&cache, &Span::new(key(0), key(end)), true)));
-    assert!(cache.spans.leaves().end_of(&key(0)) >= Some(&key(499)));
+    assert!(cache.spans.shards.read(&key(0), |leaves| leaves.end_of(&key(0)) >= Some(&key(499))));
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn a_long_scan_that_reads_ahead_leaves_the_hot_rows_cached() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
     write(&cache, &put(0..1000, u64::MAX, 4000));
     (0..2).for_each(|_| drop(seek(&cache, 0, 0)));
-    let (latest, span) = (Latest::new(&cache), Span::new(key(100), key(1000)));
+    let (latest, span) = (cache.latest(), Span::new(key(100), key(1000)));
     let mut reader = latest.leaves(&span).unwrap();
     for row in (100..1000).step_by(5) {
         assert_eq!(reader.read_ahead(key(row), 5).unwrap(), 5);
@@ -223,14 +223,61 @@ fn a_long_scan_that_reads_ahead_leaves_the_hot_rows_cached() {
 #[test]
 fn a_leaf_that_a_write_has_overtaken_is_not_cached() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
-    let (latest, span) = (Latest::new(&cache), Span::new(key(0), key(50)));
+    let (latest, span) = (cache.latest(), Span::new(key(0), key(50)));
     latest.writes_seen();
     write(&cache, &put([1], 9, 1));
     let open = cache.spans.write(&put([101], 9, 1));
     latest.leaves(&span).unwrap().at(&span.start).unwrap();
     scan(&cache, &Span::new(key(100), key(150)), true);
     drop(open);
-    assert_eq!(cache.spans.bytes(), 0);
+    assert_eq!(cache.span_bytes(), 0);
+}
+
+#[test]
+fn only_writes_that_may_be_in_its_span_void_a_load() {
+    let is_cached_beside = |batches: Vec<Batch>| {
+        let cache = cached(&MemoryDisk::new(), SIZES[0]);
+        let (latest, span) = (cache.latest(), Span::new(key(210), key(220)));
+        latest.writes_seen();
+        batches.iter().for_each(|batch| write(&cache, batch));
+        let _open = cache.spans.write(&put([205, 225], 9, 1));
+        latest.leaves(&span).unwrap().at(&span.start).unwrap();
+        cache.has_cached(&key(215))
+    };
+    assert!(is_cached_beside(vec![put([209, 221], 9, 1)]));
+    assert!(is_cached_beside(vec![put((0..200).chain(300..400), 9, 1)]));
+    assert!(!is_cached_beside(vec![put(0..400, 9, 1)]));
+    assert!(!is_cached_beside((219..600).map(|row| put([row + u16::from(row > 219)], 9, 1)).collect()));
+}
+
+#[test]
+fn shards_follow_the_cached_leaves() {
+    let (cache, mut deletion) = (cached(&MemoryDisk::new(), SIZES[0]), Batch::new());
+    write(&cache, &put([1, 201], u64::MAX, 5));
+    [1, 201].into_iter().for_each(|row| drop(seek(&cache, row, 0)));
+    assert_eq!(cache.spans.shards.count(), 2, "each index has its own");
+    write(&cache, &put(2..100, u64::MAX, 4000));
+    assert!(cache.spans.shards.count() > 5);
+    deletion.delete_range(Family::Data, key(0), key(100));
+    write(&cache, &deletion);
+    cache.release_stale();
+    cache.spans.check_invariants();
+    assert_eq!((cache.spans.shards.count(), cache.has_cached(&key(201))), (1, true));
+}
+
+#[test]
+fn each_switch_turns_off_its_part() {
+    let cached_without = |off: &[Caching]| {
+        let switches = off.iter().copied().fold(CacheSwitches::default(), CacheSwitches::without);
+        let cache = cached(&MemoryDisk::new(), (1 << 20, 1 << 20)).with_switches(switches);
+        write(&cache, &put(0..9, u64::MAX, 4000));
+        assert_eq!(seek(&cache, 0, 0), seek(&*cache.engine, 0, 0));
+        ((0..9).filter(|row| cache.has_cached(&key(*row))).count(), cache.span_bytes() > 0)
+    };
+    assert_eq!(cached_without(&[]), (4, true));
+    assert_eq!(cached_without(&[Caching::NeighbourLeaves]), (1, true));
+    assert_eq!(cached_without(&[Caching::SpanCache]), (1, false));
+    assert_eq!(cached_without(&[Caching::SpanCache, Caching::RowCache]), (0, false));
 }
 
 /// A reader that has seen one part of a batch finds the rest, under concurrent reads and writes of the same row.

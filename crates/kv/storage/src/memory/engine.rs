@@ -11,8 +11,8 @@ use super::disk::{MemoryDisk, Origin};
 use super::versioned::Versioned;
 use crate::log::SegmentedLog;
 use crate::{
-    Batch, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Result, SUFFIX_LEN,
-    Snapshot, SortedBatch,
+    Batch, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Pressure, Result,
+    SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
 /// Opening a disk again makes older handles useless: one engine at a time.
@@ -94,7 +94,11 @@ impl Engine for MemoryEngine {
     fn health(&self) -> Result<()> {
         self.inner.check()
     }
+}
 
+impl Pressure for MemoryEngine {}
+
+impl Stats for MemoryEngine {
     fn free_space(&self) -> Option<FreeSpace> {
         self.inner.disk.free_space()
     }

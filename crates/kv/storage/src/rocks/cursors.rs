@@ -5,14 +5,14 @@
 //! files, so the pool is emptied [once a second](Cursors::clear).
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use env::sync::{Mutex, PerWorker};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 
 use super::engine::Inner;
 use crate::{Family, Result, SUFFIX_LEN};
 
-/// The size of the pool: about the count of threads that look up keys concurrently.
-const KEPT_MAX: usize = 16;
+/// The idle cursors of one worker. Threads that wait for the disk outnumber the workers, and share their pools.
+const KEPT_MAX: usize = 4;
 
 /// A prefix cursor on [`Family::Data`].
 pub(super) struct VersionCursor {
@@ -59,13 +59,13 @@ impl VersionCursor {
 /// The idle iterators. The engine drops them before its database.
 #[derive(Default)]
 pub(super) struct Cursors {
-    kept: Mutex<Vec<VersionCursor>>,
+    kept: PerWorker<Mutex<Vec<VersionCursor>>>,
 }
 
 impl Cursors {
     /// A cursor on the state now. It goes [back](Cursors::put_back), unless a read with it failed.
     pub fn take(&self, inner: &Inner) -> Result<VersionCursor> {
-        let kept = self.kept.lock().pop();
+        let kept = self.kept.local().lock().pop();
         match kept {
             Some(mut cursor) => {
                 cursor.cursor.refresh().map_err(|error| inner.poison.read_failed(&error))?;
@@ -78,14 +78,16 @@ impl Cursors {
     }
 
     pub fn put_back(&self, cursor: VersionCursor) {
-        let mut kept = self.kept.lock();
+        let mut kept = self.kept.local().lock();
         if kept.len() < KEPT_MAX {
             kept.push(cursor);
         }
     }
 
     pub fn clear(&self) {
-        let kept = std::mem::take(&mut *self.kept.lock());
-        drop(kept); // outside the lock: the last holder of a memtable frees it
+        for pool in self.kept.iter() {
+            let kept = std::mem::take(&mut *pool.lock());
+            drop(kept); // outside the lock: the last holder of a memtable frees it
+        }
     }
 }

@@ -22,8 +22,8 @@ use super::snapshot::RocksSnapshot;
 use crate::error::WHAT_TO_DO;
 use crate::log::{Position, SegmentedLog};
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Result,
-    SUFFIX_LEN, Snapshot, SortedBatch,
+    Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Pressure,
+    Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
 /// A handle; clones share the database, which closes with the last of them and their snapshots.
@@ -176,7 +176,9 @@ impl Engine for RocksEngine {
         self.inner.poison.check()?;
         self.inner.check_background()
     }
+}
 
+impl Pressure for RocksEngine {
     fn is_behind(&self) -> bool {
         self.inner.has_backlog(&BEHIND)
     }
@@ -188,7 +190,9 @@ impl Engine for RocksEngine {
     fn reads_from_disk(&self) -> bool {
         self.inner.disk_reads.are_frequent()
     }
+}
 
+impl Stats for RocksEngine {
     fn property(&self, family: Family, name: &str) -> Option<u64> {
         self.inner.db.property_int_value_cf(self.inner.family(family), name).ok().flatten()
     }

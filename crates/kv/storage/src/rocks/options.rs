@@ -224,7 +224,7 @@ fn forward_log(level: LogLevel, message: &str) {
 #[cfg(test)]
 mod tests {
     use crate::rocks::{RocksEngine, RocksOptions, StoreDirectory};
-    use crate::{Engine, Family, Identity};
+    use crate::{Family, Identity, Stats};
 
     #[test]
     fn the_empty_memtables_of_a_large_machine_are_small() {

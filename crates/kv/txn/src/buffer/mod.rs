@@ -478,6 +478,28 @@ impl Buffer {
         Ok(page)
     }
 
+    /// Like [`Buffer::page`] for all of `span`. `None` if that exceeds `bytes_max`.
+    pub fn packed(
+        &mut self,
+        span: &Span,
+        below: CommandId,
+        bytes_max: usize,
+    ) -> TxnResult<Option<keyspace::BlockBuilder>> {
+        if self.needs_backlog(span, below) {
+            self.sort_backlog()?;
+        }
+        let (mut block, mut fits) = (keyspace::BlockBuilder::default(), true);
+        self.visit(span, false, below, |written| {
+            fits = block.bytes() + written.key.len() + written.write.bytes() <= bytes_max;
+            if !fits {
+                return Break(());
+            }
+            block.push(written.key, |out| written.write.encode(out));
+            Continue(())
+        })?;
+        Ok(fits.then_some(block))
+    }
+
     /// Adds the newest write of each key in `span` to the batch, in key order, until it is full. Returns the key to
     /// resume at.
     pub fn fill_batch<T>(

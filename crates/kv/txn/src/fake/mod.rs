@@ -51,6 +51,9 @@ pub fn cluster(env: Env, split_keys: impl IntoIterator<Item = Key>) -> TxnClient
 pub trait Evaluator: Send + Sync + 'static {
     /// What the program makes of rows of one range in scan order; `Err` is an encoded evaluation error.
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes>;
+
+    /// Merges the writes that the program of `scan` carries into its stored `rows`.
+    fn merge_own_writes(&self, _scan: &rpc::range::ScanOp, _rows: &mut Vec<KeyValue>) {}
 }
 
 impl Fake {

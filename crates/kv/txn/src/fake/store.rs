@@ -180,6 +180,9 @@ impl Store {
             (Some(rest), true) => Span::new(rest.end.clone(), scan.span.end.clone()),
         };
         self.prepare_read(request, &covered)?;
+        if let Some(evaluator) = &self.evaluator {
+            evaluator.merge_own_writes(scan, &mut rows);
+        }
         let read: Vec<Key> = rows.iter().map(|row| row.key.clone()).collect();
         let mut rows = self.run(scan.program.as_ref(), rows)?;
         let resume = match rows.get(rows_max) {

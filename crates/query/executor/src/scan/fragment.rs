@@ -13,7 +13,7 @@ use columnar::fragment::{Fragment, Reduction};
 use env::FastPath;
 use functions::Expr;
 use keyspace::Span;
-use keyspace::cluster_version::{V5, V6};
+use keyspace::cluster_version::{V5, V6, V8};
 use planner::plan::{KeyRanges, Scan};
 use sqlstate::SqlResult;
 use txn::ScanSpec;
@@ -37,6 +37,9 @@ const INLINE_PAGES: usize = 2;
 
 /// The most spans of a fragment if each alone would be too short for one.
 const SHORT_SPANS_MAX: usize = 4;
+
+/// The most bytes of own writes that the requests of a scan carry. Each page sends those of its span again.
+const OWN_BYTES_MAX: usize = 512 << 10;
 
 /// What the ranges are to do with the rows of a scan.
 pub struct Wanted<'w> {
@@ -67,7 +70,7 @@ pub fn wanted_columns(node: &Scan) -> Reduction {
 }
 
 /// The fragment of a scan, and the spans of its parts. `None` if the ranges cannot run it, or if the scan is too short to gain
-/// from it.
+/// from it. The fragment lacks the own writes of the transaction.
 pub async fn plan_fragment(
     ctx: &Context,
     node: &PlanRef<Scan>,
@@ -87,7 +90,7 @@ pub async fn plan_fragment(
     // Each span of a fragment takes a request.
     let are_short = spans.len() > SHORT_SPANS_MAX
         && !ctx.fast_paths().allow(FastPath::Fragment, node.bulk_rows().div_ceil(spans.len()));
-    if are_short || spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
+    if are_short {
         return Ok(None);
     }
     if host.is_version_active(V6).await {
@@ -96,21 +99,52 @@ pub async fn plan_fragment(
         return Ok(None);
     }
     let parts_max = if wanted.is_small { ctx.shared.env.knobs().scan_tasks.max(1) } else { usize::MAX };
-    ctx.fast_paths().count(FastPath::Fragment);
     Ok(Some((fragment, division::parts(ctx.fast_paths(), node, reader.index(), spans, parts_max))))
 }
 
+/// The scans of each part, whose fragments carry the own writes of their spans. `None` if those cannot be sent.
+async fn open_parts(
+    ctx: &Context,
+    node: &Scan,
+    mut fragment: Fragment,
+    parts: Vec<Vec<Span>>,
+) -> SqlResult<Option<VecDeque<Part>>> {
+    let (txn, snapshot) = (ctx.txn(), ctx.snapshot());
+    let has_own_writes = parts.iter().flatten().any(|span| txn.has_own_writes(snapshot, span));
+    if has_own_writes && !ctx.shared.host.is_version_active(V8).await {
+        return Ok(None);
+    }
+    let program = Some(fragment.encode().into());
+    let plain = ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(snapshot, Span::default()) };
+    let (mut opened, mut bytes_left) = (VecDeque::new(), OWN_BYTES_MAX);
+    for spans in parts {
+        let mut scans = VecDeque::new();
+        for span in spans {
+            let mut spec = ScanSpec { span, ..plain.clone() };
+            if !has_own_writes || !txn.has_own_writes(snapshot, &spec.span) {
+                scans.push_back(txn.scan(spec));
+                continue;
+            }
+            let Some(writes) = txn.own_writes(snapshot, &spec.span, bytes_left)? else { return Ok(None) };
+            bytes_left = bytes_left.saturating_sub(writes.bytes());
+            fragment.own_writes = writes.finish();
+            if fragment.own_writes.is_some() {
+                spec.program = Some(fragment.encode().into());
+            }
+            scans.push_back(txn.scan(spec).with_own_writes_in_program());
+        }
+        opened.push_back(Part::new(scans, fragment.width()));
+    }
+    Ok(Some(opened))
+}
+
 impl FragmentScan {
-    /// `None` where [`plan_fragment`] has none.
+    /// `None` where [`plan_fragment`] has none, or the transaction has written too much of what it scans.
     pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
         let is_small = wanted.is_small;
         let Some((fragment, parts)) = plan_fragment(ctx, node, wanted).await? else { return Ok(None) };
-        let program = Some(fragment.encode().into());
-        let spec = ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
-        let part = |spans: Vec<Span>| {
-            let scans = spans.into_iter().map(|span| ctx.txn().scan(ScanSpec { span, ..spec.clone() }));
-            Part::new(scans.collect(), fragment.width())
-        };
+        let Some(parts) = open_parts(ctx, node, fragment, parts).await? else { return Ok(None) };
+        ctx.fast_paths().count(FastPath::Fragment);
         Ok(Some(FragmentScan {
             inline_pages: match (is_small, parts.len()) {
                 (false, _) => INLINE_PAGES,
@@ -119,7 +153,7 @@ impl FragmentScan {
             },
             batches: VecDeque::new(),
             started: VecDeque::new(),
-            waiting: parts.into_iter().map(part).collect(),
+            waiting: parts,
             is_new: true,
             rows_passed: 0,
             node: node.clone(),
@@ -160,6 +194,7 @@ impl FragmentScan {
         let (env, memory) = (&ctx.shared.env, &ctx.shared.memory);
         let bytes_max = (memory.available_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
         while self.inline_pages == 0
+            && env.knobs().caches.has(env::Caching::ScanTasks)
             && !ctx.txn().shares_requests()
             && self.started.len() < env.knobs().scan_tasks
             && memory.available_bytes() >= SPARE_BYTES_MIN

@@ -40,7 +40,7 @@ pub fn fragment_over(
         *expr = self_contained(expr, layout, ctx)?;
     }
     let (program, is_one_off) = (program_over(filter, layout, ctx)?, ctx.shared.is_schema_change);
-    Some(Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off })
+    Some(Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off, own_writes: None })
 }
 
 pub fn program_over(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {

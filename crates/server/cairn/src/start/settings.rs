@@ -132,6 +132,9 @@ pub struct Arguments {
     /// A TOML file with the same settings: data = "…", join = ["…"], sql-addr = "…"
     #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
+    /// For tests: turn off these caches and read-aheads
+    #[arg(long, env = "CAIRN_WITHOUT_CACHE", value_delimiter = ',', hide = true)]
+    without_cache: Vec<env::Caching>,
     /// For tests: split each new table into this many ranges
     #[arg(long, env = "CAIRN_SPLIT_NEW_TABLES", hide = true)]
     split_new_tables: Option<u32>,
@@ -265,7 +268,8 @@ impl Settings {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut knobs = Knobs {
             column_cache_bytes: config.cache_bytes / 4,
-            caches_rows: config.cache_bytes > 0,
+            caches: (arguments.without_cache.iter().copied())
+                .fold(env::CacheSwitches::for_memory(config.cache_bytes), env::CacheSwitches::without),
             scan_tasks: cores.clamp(4, 32),
             raft_threads: arguments.raft_threads.or(file.raft_threads).map_or(cores.div_ceil(3), usize::from),
             // More cores fill the memtables faster. The engine flushes earlier if they reach their share of the memory.

@@ -46,6 +46,9 @@ impl Node {
             out
         };
         let mut out = self.0.env.blocking(read_files).await;
+        if let Some(bytes) = self.0.store.span_cache_bytes() {
+            out.gauge("span_cache_bytes", "Memory of the cached spans of rows", bytes);
+        }
         expose_statements(&self.0.sql, &mut out);
         expose_sessions(&self.0.sql, &mut out);
         let pinned = self.0.txn.pinned_memory().used_bytes();
@@ -124,9 +127,6 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
         out.gauge("disk_size_bytes", "Size of that disk", space.total_bytes);
         let help = "1 while writes are postponed because flushes or compactions lag";
         out.gauge("rocksdb_write_stall", help, u8::from(engine.is_stalled()));
-    }
-    if let Some(cache) = engine.span_cache() {
-        out.gauge("span_cache_bytes", "Memory of the cached spans of rows", cache.bytes());
     }
     let sum = |property| Family::ALL.iter().map(|family| engine.property(*family, property)).sum::<Option<u64>>();
     let summed = OF_FAMILIES.map(|(name, help, property)| (name, help, sum(property)));

@@ -11,7 +11,7 @@ use rpc::cluster::NodeInfo;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{Network, Transport};
 use sql::session::{Server, ServerConfig};
-use storage::{CachedEngine, Engine};
+use storage::Engine;
 use tokio::sync::watch;
 use txn::TxnClient;
 
@@ -67,13 +67,6 @@ impl Node {
         home: Arc<dyn Home>,
         transport: Arc<dyn Transport>,
     ) -> Result<Node, NodeError> {
-        let engine: Arc<dyn Engine> = match env.knobs().caches_rows {
-            true => Arc::new(
-                CachedEngine::new(engine, config.cache_bytes / 2, config.cache_bytes / 16)
-                    .with_checks(env.knobs().checks_invariants),
-            ),
-            false => engine,
-        };
         let version = load_version(&*engine)?;
         if version > 0 {
             version::check(config.versions, version).map_err(NodeError::Config)?;
@@ -237,6 +230,7 @@ impl Parts {
             node: place.node,
             engine: self.engine.clone(),
             network: self.transport.clone(),
+            cache_bytes: self.config.cache_bytes,
             pinned_memory: self.pinned_memory.clone(),
             on_fatal: Box::new(move |error| {
                 failed.send_replace(Some(error));

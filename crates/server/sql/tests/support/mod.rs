@@ -30,6 +30,18 @@ pub async fn cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<fake::Fake>) {
 struct Programs;
 
 impl fake::Evaluator for Programs {
+    fn merge_own_writes(&self, scan: &rpc::range::ScanOp, rows: &mut Vec<KeyValue>) {
+        let decode = |program: &Bytes| columnar::fragment::Fragment::decode(program).expect("a whole fragment");
+        let Some(fragment) = scan.program.as_ref().and_then(decode) else { return };
+        let writes = fragment.own_writes_in(&scan.span);
+        rows.retain(|row| writes.binary_search_by(|(key, _)| (**key).cmp(&row.key[..])).is_err());
+        for (key, value) in writes {
+            let (key, at) = (Key::from(key), keyspace::Timestamp::ZERO);
+            rows.extend(value.map(|value| KeyValue { key, value: Bytes::copy_from_slice(value), at }));
+        }
+        rows.sort_by(|a, b| if scan.reverse { b.key.cmp(&a.key) } else { a.key.cmp(&b.key) });
+    }
+
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes> {
         if let Some(fragment) = columnar::fragment::Fragment::decode(program).expect("a whole fragment") {
             let reduce = || {

@@ -1,12 +1,12 @@
 //! Compares some of what a page takes from the leader's caches with the engine, if [`env::Knobs::checks_invariants`] is set.
 
-use columnar::{BLOCK_ROWS_MAX, Block, BlockBuilder};
+use columnar::{Block, BlockBuilder, ColumnSource};
 use keyspace::Span;
 use mvcc::{Direction, Limits, Row, Visit};
 use rpc::KvResult;
-use types::rows::Layout;
 
 use super::{Failure, Page, evaluation_error};
+use crate::reader::column_cache::SpanBlock;
 use crate::replica::leadership::Ticket;
 
 /// One use of a cache in this many is compared.
@@ -27,19 +27,25 @@ impl Page<'_> {
         Ok(())
     }
 
-    /// A block of the column cache has the rows of its span.
-    pub(super) fn check_cached_block(&self, span: &Span, layout: &Layout, cached: &Block) -> KvResult<()> {
+    /// A block that comes from the column cache has the keys of its span, and their values in the `wanted` columns.
+    pub(super) fn check_cached_block(&self, cached: &SpanBlock, wanted: &[ColumnSource]) -> KvResult<()> {
         let Some(ticket) = self.sample() else { return Ok(()) };
-        self.request.shared.column_cache.check_invariants();
-        let mut builder = BlockBuilder::new(layout);
-        let fits = self.scan_engine(span, |row| {
-            if builder.rows() == BLOCK_ROWS_MAX {
+        let (shared, span) = (self.request.shared, &cached.span);
+        shared.reader.columns.check_invariants();
+        let layout = ColumnSource::layout_of(wanted);
+        let mut builder = BlockBuilder::new(&layout);
+        let has_keys = self.scan_engine(span, |row| {
+            if cached.keys.search(row.key) != (builder.rows(), true) {
                 return Ok(Visit::StopBefore);
             }
             builder.push(row.key, row.value).map_err(|error| Failure(evaluation_error(error.into())))?;
             Ok(Visit::Drop)
         })?;
-        let is_equal = fits && builder.finish().is_ok_and(|stored| stored.has_rows_of(cached));
+        let expected = Block {
+            len: cached.keys.rows(),
+            columns: wanted.iter().filter_map(|source| cached.column(source).cloned()).collect(),
+        };
+        let is_equal = has_keys && builder.finish().is_ok_and(|stored| stored.has_rows_of(&expected));
         assert!(is_equal || !self.is_valid(&ticket), "the cached columns of {span:?} differ from its rows");
         Ok(())
     }

@@ -38,7 +38,7 @@ pub(super) fn begin(
         let outcome = match run.and_then(|run| check_inside(run, &span)) {
             Ok(run) => {
                 if leads {
-                    replica.recent_writes.note_run(run.rows.span(), run.at);
+                    replica.recent_writes.note_run(&run.rows, run.at);
                 }
                 let versions = versions.unwrap_or_else(|| mvcc::run_versions(&run.rows, run.at, run.writer));
                 let (bytes, count) = (versions.bytes() as u64, versions.entries().len() as u64);

@@ -11,7 +11,10 @@ use keyspace::Span;
 
 use super::{SIZES, key, put, scan, seek, version, write};
 use crate::cache::{CachedEngine, Found};
-use crate::{Batch, Durability, Engine, Family, LogStore, MemoryDisk, MemoryEngine, Result, SUFFIX_LEN, Snapshot};
+use crate::{
+    Batch, Durability, Engine, Family, LogStore, MemoryDisk, MemoryEngine, Pressure, Result, SUFFIX_LEN, Snapshot,
+    Stats,
+};
 
 const WRITES: u64 = 120;
 /// Two share an index.
@@ -58,7 +61,11 @@ impl Engine for Yielding {
     fn health(&self) -> Result<()> {
         self.0.health()
     }
+}
 
+impl Pressure for Yielding {}
+
+impl Stats for Yielding {
     fn approximate_bytes(&self, family: Family, start: &[u8], end: &[u8]) -> Result<u64> {
         self.0.approximate_bytes(family, start, end)
     }

@@ -89,6 +89,10 @@ impl Stage {
             let (reduction, key_filters) = (scan::wanted_columns(&node), &KeyFilters::new());
             let wanted = Wanted { filter: node.filter.as_ref(), key_filters, reduction, is_small: false };
             let Some((mut fragment, parts)) = scan::plan_fragment(ctx, &node, wanted).await? else { return Ok(None) };
+            if parts.iter().flatten().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
+                return Ok(None);
+            }
+            ctx.fast_paths().count(env::FastPath::Fragment);
             let keys = keys.into_iter().map(|key| scan::self_contained(key, &fragment.program.layout, ctx));
             let Some(keys) = keys.collect() else { return Ok(None) };
             fragment.partition = Some(Partition { keys, number: 0, count: 1 });

@@ -1,4 +1,4 @@
-//! Reads that will not be repeated, such as those of an index build.
+//! Scans whose rows are not worth caching, because they will not be read again, or are cached in columns.
 
 use bytes::Bytes;
 use keyspace::Span;
@@ -6,9 +6,9 @@ use keyspace::Span;
 use crate::{Family, Iter, LeafReader, Result, SUFFIX_LEN, Snapshot};
 
 /// A view whose forward scans use the leaves that the span cache has, but add none.
-pub struct OneOff<'s>(pub &'s dyn Snapshot);
+pub struct NoFill<'s>(pub &'s dyn Snapshot);
 
-impl Snapshot for OneOff<'_> {
+impl Snapshot for NoFill<'_> {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>> {
         self.0.get(family, key)
     }
@@ -23,7 +23,7 @@ impl Snapshot for OneOff<'_> {
 
     fn leaves<'s>(&'s self, span: &'s Span) -> Option<LeafReader<'s>> {
         let mut leaves = self.0.leaves(span)?;
-        leaves.is_one_off = true;
+        leaves.fills = false;
         Some(leaves)
     }
 }

@@ -5,7 +5,9 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use keyspace::Span;
 
-use crate::{Engine, Family, Iter, LeafReader, Result, SUFFIX_LEN, Snapshot, SpanCache};
+use super::reader::LeafReader;
+use super::spans::SpanCache;
+use crate::{Engine, Family, Iter, Result, SUFFIX_LEN, Snapshot};
 
 /// A view in which each lookup sees the state at the time of that lookup, and may be served by a cache. Iterators
 /// share a snapshot that is taken when the first one is created.
@@ -13,13 +15,19 @@ use crate::{Engine, Family, Iter, LeafReader, Result, SUFFIX_LEN, Snapshot, Span
 /// It is **not** consistent across calls. It suits a caller that has excluded writers from the keys that it reads.
 pub struct Latest<'e> {
     engine: &'e dyn Engine,
+    spans: Option<&'e SpanCache>,
     /// With the count of writes that had ended before it was taken.
     snapshot: OnceLock<(u64, Box<dyn Snapshot>)>,
 }
 
 impl<'e> Latest<'e> {
+    /// A view of an engine that has no caches.
     pub fn new(engine: &'e dyn Engine) -> Latest<'e> {
-        Latest { engine, snapshot: OnceLock::new() }
+        Latest::with_spans(engine, None)
+    }
+
+    pub(super) fn with_spans(engine: &'e dyn Engine, spans: Option<&'e SpanCache>) -> Latest<'e> {
+        Latest { engine, spans, snapshot: OnceLock::new() }
     }
 
     /// The count of writes that the iterators are sure to include.
@@ -27,14 +35,8 @@ impl<'e> Latest<'e> {
         self.snapshot().0
     }
 
-    /// False if the engine has no cache, or has given it up after a failed write.
-    pub(crate) fn is_cached(&self) -> bool {
-        self.engine.span_cache().is_some()
-    }
-
     fn snapshot(&self) -> &(u64, Box<dyn Snapshot>) {
-        let engine = self.engine;
-        self.snapshot.get_or_init(|| (engine.span_cache().map_or(0, SpanCache::writes_ended), engine.snapshot()))
+        self.snapshot.get_or_init(|| (self.spans.map_or(0, |spans| spans.writes.ended()), self.engine.snapshot()))
     }
 }
 
@@ -52,6 +54,6 @@ impl Snapshot for Latest<'_> {
     }
 
     fn leaves<'s>(&'s self, span: &'s Span) -> Option<LeafReader<'s>> {
-        Some(LeafReader::new(self.engine.span_cache()?, self, span))
+        Some(LeafReader::new(self.spans.filter(|spans| !spans.has_failed())?, self, span))
     }
 }

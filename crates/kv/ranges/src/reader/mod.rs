@@ -1,0 +1,79 @@
+//! The owner of a store's caches and of its read-ahead. `docs/internals/caches.md` draws them.
+//!
+//! Requests read rows only through the [`RangeReader`], and the store writes only through [its engine](RangeReader::engine). The
+//! engine below knows nothing of either.
+
+pub mod column_cache;
+mod read_ahead;
+mod tracked_indexes;
+
+use std::sync::Arc;
+
+use env::{Caching, Env};
+use storage::{CachedEngine, Engine, Latest};
+use tokio::sync::Semaphore;
+
+use self::column_cache::ColumnCache;
+use self::tracked_indexes::TrackedIndexes;
+
+/// The most threads that load rows for requests. A disk gains nothing from more, and flushes need threads too.
+const PREFETCHES_MAX: usize = 128;
+
+/// The fraction of the column cache's memory that is set aside for the keys of changed rows.
+const CHANGES_DIVISOR: usize = 8;
+
+pub struct RangeReader {
+    env: Env,
+    engine: Arc<dyn Engine>,
+    /// The same engine, if it has the span cache or the row cache.
+    cached: Option<Arc<CachedEngine>>,
+    pub columns: ColumnCache,
+    pub tracked: TrackedIndexes,
+    prefetches: Arc<Semaphore>,
+}
+
+impl RangeReader {
+    pub fn new(env: &Env, mut engine: Arc<dyn Engine>, cache_bytes: usize) -> RangeReader {
+        let (knobs, mut cached) = (env.knobs(), None);
+        if cache_bytes > 0 {
+            let wrapper = CachedEngine::new(engine, cache_bytes / 2, cache_bytes / 16);
+            let wrapper = Arc::new(wrapper.with_switches(knobs.caches).with_checks(knobs.checks_invariants));
+            cached = Some(wrapper.clone());
+            engine = wrapper;
+        }
+        let column_bytes = if knobs.caches.has(Caching::ColumnCache) { knobs.column_cache_bytes } else { 0 };
+        RangeReader {
+            env: env.clone(),
+            engine,
+            cached,
+            columns: ColumnCache::new(column_bytes - column_bytes / CHANGES_DIVISOR),
+            tracked: TrackedIndexes::new(column_bytes / CHANGES_DIVISOR),
+            prefetches: Arc::new(Semaphore::new(PREFETCHES_MAX)),
+        }
+    }
+
+    /// The engine for all writes of rows, which keeps the caches current.
+    pub fn engine(&self) -> Arc<dyn Engine> {
+        self.engine.clone()
+    }
+
+    /// The current state, through the caches.
+    #[inline]
+    pub fn latest(&self) -> Latest<'_> {
+        self.cached.as_ref().map_or_else(|| Latest::new(&*self.engine), |cached| cached.latest())
+    }
+
+    /// True if the newest version of `key` is known without a seek.
+    pub fn has_cached(&self, key: &[u8]) -> bool {
+        self.cached.as_ref().is_some_and(|cached| cached.has_cached(key))
+    }
+
+    /// `None` if there is no span cache.
+    pub fn span_cache_bytes(&self) -> Option<usize> {
+        self.cached.as_ref().map(|cached| cached.span_bytes())
+    }
+
+    fn has(&self, caching: Caching) -> bool {
+        self.env.knobs().caches.has(caching)
+    }
+}
