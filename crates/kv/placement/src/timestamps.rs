@@ -9,15 +9,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use env::sync::{Mutex, MutexGuard};
 use env::{Env, Mono, hesitate, moment, probe};
 use keyspace::{SYSTEM_RANGE, Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::{KvError, KvResult};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::cluster_clock::Reading;
-use crate::oracle::{Oracle, Taken};
+use crate::oracle::{Dispenser, Oracle, Taken};
 use crate::{LeaderClient, SystemRange};
 
 /// The metadata key of the oracle's bound.
@@ -28,6 +28,9 @@ pub struct LocalOracle {
     env: Env,
     range: Arc<dyn SystemRange>,
     oracle: Mutex<Oracle>,
+    dispenser: Dispenser,
+    /// False only while the oracle follows, which spares the other nodes its lock.
+    may_serve: AtomicBool,
     /// The cluster's time, which replaces the local wall clock if that is wrong.
     time: Mutex<Reading>,
     extending: AtomicBool,
@@ -42,6 +45,8 @@ impl LocalOracle {
             env,
             range,
             oracle,
+            dispenser: Dispenser::default(),
+            may_serve: AtomicBool::new(false),
             time: Mutex::default(),
             extending: AtomicBool::new(false),
             persisting: tokio::sync::Mutex::new(()),
@@ -57,7 +62,11 @@ impl LocalOracle {
         }
         *self.time.lock() = time;
         let (wall_ms, now) = self.clocks();
-        let bound = self.oracle.lock().lead(term, persisted, wall_ms, now);
+        let bound = {
+            let mut oracle = self.lock();
+            self.may_serve.store(true, Ordering::SeqCst);
+            oracle.lead(term, persisted, wall_ms, now)
+        };
         self.persist(term, bound).await
     }
 
@@ -66,7 +75,7 @@ impl LocalOracle {
         *self.time.lock() = time;
         if may_jump {
             let (wall_ms, now) = self.clocks();
-            self.oracle.lock().jump_to(wall_ms, now);
+            self.lock().jump_to(wall_ms, now);
         }
     }
 
@@ -81,7 +90,9 @@ impl LocalOracle {
     }
 
     pub fn follow(&self) {
-        self.oracle.lock().follow();
+        let mut oracle = self.lock();
+        self.may_serve.store(false, Ordering::SeqCst);
+        oracle.follow();
     }
 
     /// Takes timestamps without waiting. `None` if that needs the log or a quorum.
@@ -119,19 +130,56 @@ impl LocalOracle {
 
     /// An upper bound of all issued timestamps, or zero while this node does not serve.
     pub fn next(&self) -> Timestamp {
-        self.oracle.lock().next().unwrap_or_default()
+        self.lock().next().unwrap_or_default()
     }
 
     pub fn announce(&self, txn: TxnId) -> KvResult<()> {
         if env::sabotage("announce_nothing") {
             return Ok(());
         }
-        if self.oracle.lock().announce(txn, self.env.now()) { Ok(()) } else { Err(self.not_leader()) }
+        if self.lock().announce(txn, self.env.now()) { Ok(()) } else { Err(self.not_leader()) }
+    }
+
+    /// The oracle, which knows of all issued timestamps while it is locked.
+    fn lock(&self) -> MutexGuard<'_, Oracle> {
+        let mut oracle = self.oracle.lock();
+        self.end_grant(&mut oracle);
+        oracle
+    }
+
+    fn end_grant(&self, oracle: &mut Oracle) {
+        if let Some((next, issued_at)) = self.dispenser.close() {
+            oracle.resume(next, issued_at);
+        }
+    }
+
+    fn take_granted(&self, count: u32, own: Reading) -> Option<Taken> {
+        let (term, reply) = self.dispenser.take(count, own.unix_ms, own.at)?;
+        Some(Taken::Timestamps { term, reply, extend: None })
+    }
+
+    /// Takes timestamps from the oracle itself, and renews the grant.
+    fn take_locked(&self, count: u32, own: Reading) -> KvResult<Taken> {
+        let mut oracle = self.oracle.lock();
+        // The previous holder of the lock may have renewed it.
+        if let Some(taken) = self.take_granted(count, own) {
+            return Ok(taken);
+        }
+        self.end_grant(&mut oracle);
+        let wall_ms = self.time.lock().correct(own);
+        let taken = oracle.take(count, wall_ms, own.at, |raise_to| self.range.catalog_key(raise_to))?;
+        if let (Taken::Timestamps { .. }, Some(grant)) = (taken, oracle.grant()) {
+            self.dispenser.open(grant, own.unix_ms, own.at);
+        }
+        Ok(taken)
     }
 
     fn take(self: &Arc<Self>, count: u32) -> KvResult<Taken> {
-        let (wall_ms, now) = self.clocks();
-        let taken = self.oracle.lock().take(count, wall_ms, now, |raise_to| self.range.catalog_key(raise_to))?;
+        if !self.may_serve.load(Ordering::SeqCst) {
+            return Ok(Taken::NotServing);
+        }
+        let own = self.own_clock();
+        let taken = self.take_granted(count, own).map_or_else(|| self.take_locked(count, own), Ok)?;
         if let Taken::Timestamps { term, extend: Some(bound), .. } = taken
             && !self.extending.swap(true, Ordering::AcqRel)
         {
@@ -149,7 +197,7 @@ impl LocalOracle {
     async fn persist(&self, term: u64, bound: u64) -> KvResult<()> {
         let _one_at_a_time = self.persisting.lock().await;
         self.range.raise(term, BOUND, bound).await?;
-        self.oracle.lock().bound_persisted(term, bound);
+        self.lock().bound_persisted(term, bound);
         Ok(())
     }
 

@@ -12,19 +12,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use env::sync::{CachePadded, Mutex, PerWorker};
 use keyspace::Timestamp;
-use parking_lot::Mutex;
-
-/// The protections are sharded so that sessions do not contend for one mutex.
-/// The count is prime, because timestamps mostly differ by multiples of a power of two.
-const SHARDS: usize = 17;
 
 /// A shard allocates nothing for this many protections.
 const SLOTS_MIN: usize = 16;
 
 #[derive(Default)]
 pub(crate) struct Readers {
-    shards: [Arc<Mutex<Slots>>; SHARDS],
+    shards: PerWorker<Shard>,
     horizon: AtomicU64,
     reports: Mutex<Reports>,
 }
@@ -32,9 +28,11 @@ pub(crate) struct Readers {
 /// Keeps the GC threshold below a timestamp until it is dropped.
 #[must_use]
 pub struct ReadProtection {
-    shard: Arc<Mutex<Slots>>,
+    shard: Shard,
     slot: usize,
 }
+
+type Shard = Arc<CachePadded<Mutex<Slots>>>;
 
 /// A free slot holds [`Timestamp::MAX`].
 struct Slots {
@@ -51,8 +49,8 @@ struct Reports {
 
 impl Readers {
     pub fn protect(&self, at: Timestamp) -> ReadProtection {
-        let shard = &self.shards[at.0 as usize % SHARDS];
-        let Slots { timestamps, free } = &mut *shard.lock();
+        let shard = self.shards.local();
+        let Slots { timestamps, free } = &mut *shard.0.lock();
         let slot = free.pop().unwrap_or_else(|| {
             timestamps.push(Timestamp::MAX);
             timestamps.len() - 1
@@ -77,7 +75,7 @@ impl Readers {
     pub fn report(&self) -> Timestamp {
         // The horizon is read first, so that it covers the protections that the scan misses.
         let horizon = self.horizon();
-        let lowest = self.shards.iter().filter_map(|shard| shard.lock().timestamps.iter().copied().min());
+        let lowest = self.shards.iter().filter_map(|shard| shard.0.lock().timestamps.iter().copied().min());
         let (current, mut reports) = (lowest.fold(horizon, Timestamp::min), self.reports.lock());
         let report = current.min(std::mem::replace(&mut reports.previous, current));
         reports.highest = reports.highest.map(|highest| highest.max(report));
@@ -102,7 +100,7 @@ impl Default for Slots {
 
 impl Drop for ReadProtection {
     fn drop(&mut self) {
-        let mut slots = self.shard.lock();
+        let mut slots = self.shard.0.lock();
         slots.timestamps[self.slot] = Timestamp::MAX;
         slots.free.push(self.slot);
     }

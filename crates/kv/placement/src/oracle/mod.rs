@@ -26,6 +26,7 @@
 //! [`SystemRange::leads_for_certain`]: crate::SystemRange::leads_for_certain
 
 mod clock;
+mod dispenser;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +40,7 @@ use rpc::cluster::TimestampReply;
 
 use crate::CatalogKey;
 use clock::PhysicalHint;
+pub use dispenser::{Dispenser, Grant};
 
 /// How long an announced catalog change may take to stage, before timestamps are settled again (rule 31).
 pub const ANNOUNCEMENT: Duration = Duration::from_millis(500);
@@ -183,7 +185,8 @@ impl Oracle {
     ) -> KvResult<Taken> {
         let window = self.window_ms << COUNTER_BITS;
         let State::Serving(serving) = &mut self.state else { return Ok(Taken::NotServing) };
-        let first = (serving.next + serving.idle_gap(now)).max(serving.clock.advance(wall_ms, now) << COUNTER_BITS);
+        let gap = serving.issued_at.map_or(0, |issued_at| dispenser::idle_gap(issued_at, now));
+        let first = (serving.next + gap).max(serving.clock.advance(wall_ms, now) << COUNTER_BITS);
         let end = first + u64::from(count.max(1));
         let term = serving.term;
         if end > serving.bound {
@@ -196,6 +199,21 @@ impl Oracle {
             TimestampReply { first: Timestamp(first), count: count.max(1), catalog: serving.catalog, unsettled };
         let extend = (end + window / 2 > serving.bound).then(|| end + window);
         Ok(Taken::Timestamps { term, reply, extend })
+    }
+
+    /// The next timestamps for which [`Oracle::take`] would neither read the version key nor ask for a new bound. If the caller
+    /// issues some, it must [`Oracle::resume`] before any other call.
+    pub fn grant(&self) -> Option<Grant> {
+        let State::Serving(serving) = &self.state else { return None };
+        let end = serving.covered.min(serving.bound.saturating_sub((self.window_ms << COUNTER_BITS) / 2));
+        (serving.next < end).then_some(Grant { term: serving.term, next: serving.next, end, catalog: serving.catalog })
+    }
+
+    /// Continues after the timestamps below `next` were issued from the last grant.
+    pub fn resume(&mut self, next: u64, issued_at: Mono) {
+        let State::Serving(serving) = &mut self.state else { unreachable!("a grant ends before its term") };
+        assert!((serving.next..=serving.covered).contains(&next), "the timestamps were granted");
+        (serving.next, serving.issued_at) = (next, Some(issued_at));
     }
 
     /// Records that a catalog change is about to fetch its commit timestamp. Timestamps are unsettled until it appears
@@ -220,12 +238,6 @@ impl Oracle {
 }
 
 impl Serving {
-    /// The timestamps to skip for [`Timestamp::IDLE_SPACING`]. They pass at less than half the speed of the clock.
-    fn idle_gap(&self, now: Mono) -> u64 {
-        let passed = self.issued_at.map_or(0, |issued_at| now.max(issued_at).since(issued_at).as_nanos() / 8);
-        passed.saturating_sub(Timestamp::SPACING.into()).min(Timestamp::IDLE_SPACING.into()) as u64
-    }
-
     /// Determines the catalog version up to `end`. Returns false while a change is in progress.
     fn settle(
         &mut self,

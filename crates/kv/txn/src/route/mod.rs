@@ -18,11 +18,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use env::sync::{ReadMostly, RwLock};
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::cluster_version::V5;
 use keyspace::{Key, NodeId, RangeId, Span};
-use parking_lot::RwLock;
 use rpc::leader::{Backoff, call_leader};
 use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
 use rpc::{KvError, KvResult, Network, Request, Response};
@@ -110,7 +110,7 @@ pub(crate) struct Router {
     network: Arc<dyn Network>,
     directory: Arc<dyn Directory>,
     /// By first key. Entries do not overlap.
-    routes: RwLock<BTreeMap<Key, Arc<Route>>>,
+    routes: ReadMostly<BTreeMap<Key, Arc<Route>>>,
     metrics: Arc<Metrics>,
     /// True once a range was seen to have a replica on another node.
     has_peers: AtomicBool,

@@ -1,7 +1,7 @@
 //! What a node counts about its statements, tables and sessions, and the names under which it shows keys.
 //!
 //! The counts are in memory, and each node has only its own. A system view adds up those of all nodes when it is read.
-//! Counting an execution takes no node-wide lock, allocates nothing and hashes no text.
+//! Counting an execution of a frequent statement takes no node-wide lock, allocates nothing and hashes no text.
 
 mod keys;
 mod latency;
@@ -16,13 +16,6 @@ pub use self::latency::Latency;
 pub use self::statements::StatementStatistics;
 pub use self::totals::{StatementKind, Totals};
 pub use self::usage::TableUsage;
-
-use parking_lot::Mutex;
-
-/// A lock on cache lines of its own, so that neighbouring shards do not contend.
-#[derive(Default)]
-#[repr(align(128))]
-struct Shard<T>(Mutex<T>);
 
 /// The longest prefix of `text` within `bytes_max`.
 pub(crate) fn truncated(text: &str, bytes_max: usize) -> &str {

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use catalog::{Catalog, Deparser, SearchPath, TableUses};
+use env::sync::{Mutex, MutexGuard, PerWorker};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use types::Oid;
 
 use super::latency::add_counts;
 use super::proto::{Plan, Report, ResetStatements, Statement};
-use super::{Latency, Shard, plans, truncated};
+use super::{Latency, plans, truncated};
 
 const SHARDS: usize = 32;
 const TEXT_BYTES_MAX: usize = 4096;
@@ -21,6 +22,11 @@ const PLANS_MAX: usize = 4;
 const TABLES_MAX: usize = 16;
 /// Each eviction scales the weights in its shard by this, so that statements that were frequent long ago are evicted too.
 const DECAY: f64 = 0.99;
+
+/// From this weight on, each worker counts the executions of a statement by itself.
+const FREQUENT_WEIGHT: f64 = 4.0;
+/// The most statements of one shard that a worker counts.
+const PENDING_MAX: usize = 32;
 
 /// The default of `pg_stat_statements.max`.
 const ENTRIES_MAX: usize = 5000;
@@ -62,13 +68,57 @@ pub(crate) enum Outcome {
 }
 
 pub struct StatementStatistics {
-    shards: Box<[Shard<Entries>]>,
+    shards: Box<[Shard]>,
     entries_max: AtomicUsize,
     evicted: AtomicU64,
     reset_at: AtomicI64,
 }
 
 type Entries = HashMap<StatementKey, Entry, FixedState>;
+
+#[derive(Default)]
+struct Shard {
+    entries: Mutex<Entries>,
+    /// Counts that are still to be added to `entries`, without texts. They are created and removed only under its lock.
+    pending: PerWorker<Mutex<Entries>>,
+}
+
+impl Shard {
+    /// Returns false if the statement or its plan is new.
+    fn count_known(&self, run: &Run<'_>) -> bool {
+        let pending = self.pending.local();
+        if let Some(entry) = pending.lock().get_mut(&run.key).filter(|entry| entry.knows_plan_of(run)) {
+            entry.count(run);
+            return true;
+        }
+        let entries = &mut *self.entries.lock();
+        let Some(entry) = entries.get_mut(&run.key).filter(|entry| entry.knows_plan_of(run)) else { return false };
+        entry.count(run);
+        if entry.weight >= FREQUENT_WEIGHT {
+            let (blank, pending) = (entry.blank(run), &mut *pending.lock());
+            if pending.len() == PENDING_MAX {
+                add_pending(entries, pending);
+            }
+            pending.entry(run.key).or_insert(blank);
+        }
+        true
+    }
+
+    /// The entries with all their counts.
+    fn settled(&self) -> MutexGuard<'_, Entries> {
+        let mut entries = self.entries.lock();
+        self.pending.iter().for_each(|pending| add_pending(&mut entries, &mut pending.lock()));
+        entries
+    }
+}
+
+fn add_pending(entries: &mut Entries, pending: &mut Entries) {
+    for (key, counts) in pending.drain() {
+        let entry = entries.get_mut(&key).expect("an entry is settled before it is removed");
+        entry.weight += counts.weight;
+        entry.statement.add(counts.statement);
+    }
+}
 
 struct Entry {
     /// Grows with each execution. The entry with the least is evicted first.
@@ -93,14 +143,14 @@ impl StatementStatistics {
     }
 
     pub(crate) fn record(&self, run: &Run<'_>) {
-        let shard = &self.shards[run.key.query_id.cast_unsigned() as usize % SHARDS].0;
-        if let Some(entry) = shard.lock().get_mut(&run.key).filter(|entry| entry.knows_plan_of(run)) {
-            return entry.count(run);
+        let shard = &self.shards[run.key.query_id.cast_unsigned() as usize % SHARDS];
+        if shard.count_known(run) {
+            return;
         }
         // The texts are made without the lock.
         let text = syntax::normalize(run.text);
         let plan = run.plan.as_ref().map(|plan| plan.describe(&text, run.ended_at));
-        let entries = &mut *shard.lock();
+        let entries = &mut *shard.settled();
         if !entries.contains_key(&run.key) {
             self.evict(entries, self.shard_entries_max() - 1);
         }
@@ -113,7 +163,7 @@ impl StatementStatistics {
 
     pub(crate) fn set_entries_max(&self, count: usize) {
         if self.entries_max.swap(count, Relaxed) > count {
-            self.shards.iter().for_each(|shard| self.evict(&mut shard.0.lock(), self.shard_entries_max()));
+            self.shards.iter().for_each(|shard| self.evict(&mut shard.settled(), self.shard_entries_max()));
         }
     }
 
@@ -136,7 +186,7 @@ impl StatementStatistics {
                 && [0, key.database.0].contains(&which.database)
                 && [0, key.query_id].contains(&which.query_id)
         };
-        self.shards.iter().for_each(|shard| shard.0.lock().retain(|key, _| !matches(key)));
+        self.shards.iter().for_each(|shard| shard.settled().retain(|key, _| !matches(key)));
         if (which.user, which.database, which.query_id) == (0, 0, 0) {
             self.evicted.store(0, Relaxed);
             self.reset_at.store(which.at, Relaxed);
@@ -146,7 +196,7 @@ impl StatementStatistics {
     pub(crate) fn report(&self, with_plan_texts: bool) -> Report {
         let mut statements = Vec::new();
         for shard in &self.shards {
-            statements.extend(shard.0.lock().values().map(|entry| entry.statement.clone()));
+            statements.extend(shard.settled().values().map(|entry| entry.statement.clone()));
         }
         if !with_plan_texts {
             statements.iter_mut().flat_map(|statement| &mut statement.plans).for_each(|plan| plan.text = String::new());
@@ -182,6 +232,15 @@ impl Entry {
             ..Statement::default()
         };
         Entry { weight: 0.0, statement }
+    }
+
+    /// An entry for the same statement and plans, without counts and texts.
+    fn blank(&self, run: &Run<'_>) -> Entry {
+        let mut blank = Entry::new(run, "");
+        let plan = |known: &Plan| Plan { id: known.id, first_seen: known.first_seen, ..Plan::default() };
+        blank.statement.plans = self.statement.plans.iter().map(plan).collect();
+        blank.statement.tables.clone_from(&self.statement.tables);
+        blank
     }
 
     fn knows_plan_of(&self, run: &Run<'_>) -> bool {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use catalog::TableDescriptor;
 use catalog_store::CatalogCache;
+use env::sync::{CachePadded, Mutex};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::IndexId;
 use planner::plan::{KeyRanges, Node, Plan, Scan};
 use types::Oid;
 
-use super::Shard;
 use super::proto::Usage;
 
 /// Sessions are spread over the shards, so that those that use the same table do not contend.
@@ -25,7 +25,7 @@ const NO_INDEX: Oid = Oid(0);
 
 #[derive(Default)]
 pub struct TableUsage {
-    shards: [Shard<Counts>; SHARDS],
+    shards: [CachePadded<Mutex<Counts>>; SHARDS],
     /// Tells which relations still exist.
     catalogs: Option<Arc<CatalogCache>>,
 }

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use env::sync::ReadMostly;
 use env::{FastPath, FastPaths};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -27,7 +27,7 @@ const SEEN: usize = 4096;
 
 pub struct StatementCache {
     hasher: FixedState,
-    shards: Box<[Mutex<Shard>]>,
+    shards: Box<[ReadMostly<Shard>]>,
     seen: Box<[AtomicU64]>,
 }
 
@@ -57,14 +57,14 @@ struct Shard {
 struct Entry {
     text: Box<str>,
     prepared: Arc<Prepared>,
-    was_used: bool,
+    was_used: AtomicBool,
 }
 
 impl Default for StatementCache {
     fn default() -> StatementCache {
         StatementCache {
             hasher: FixedState::default(),
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
+            shards: (0..SHARDS).map(|_| ReadMostly::default()).collect(),
             seen: (0..SEEN).map(|_| AtomicU64::new(0)).collect(),
         }
     }
@@ -120,7 +120,7 @@ impl StatementCache {
     /// Frees the statements and plans that no session holds.
     pub fn clear(&self) {
         for shard in &self.shards {
-            let _dropped_without_the_lock = std::mem::take(&mut *shard.lock());
+            let _dropped_without_the_lock = std::mem::take(&mut *shard.write());
         }
     }
 
@@ -135,17 +135,20 @@ impl StatementCache {
                 return None;
             }
             let template = Arc::new(Prepared { literals: Some(literals.for_template()), ..prepared });
-            self.shard(hash).lock().insert(hash, key, &template);
+            self.shard(hash).write().insert(hash, key, &template);
             Some(template)
         })
     }
 
     fn find(&self, key: Key<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
         let hash = self.hash(key).filter(|_| paths.are_enabled())?;
-        let mut shard = self.shard(hash).lock();
-        let entry = shard.entries.get_mut(&hash).filter(|entry| entry.has(key))?;
+        let shard = self.shard(hash).read();
+        let entry = shard.entries.get(&hash).filter(|entry| entry.has(key))?;
         paths.count(FastPath::StatementCache);
-        entry.was_used = true;
+        // A store would move the cache line between the cores that run a hot statement.
+        if !entry.was_used.load(Ordering::Relaxed) {
+            entry.was_used.store(true, Ordering::Relaxed);
+        }
         Some(entry.prepared.clone())
     }
 
@@ -154,7 +157,7 @@ impl StatementCache {
         if (prepared.is_planned() || prepared.utility().is_some())
             && let Some(hash) = self.admit(key, paths)
         {
-            self.shard(hash).lock().insert(hash, key, prepared);
+            self.shard(hash).write().insert(hash, key, prepared);
         }
     }
 
@@ -170,7 +173,7 @@ impl StatementCache {
         (key.text.len() <= TEXT_BYTES_MAX).then(|| self.hasher.hash_one(key))
     }
 
-    fn shard(&self, hash: u64) -> &Mutex<Shard> {
+    fn shard(&self, hash: u64) -> &ReadMostly<Shard> {
         &self.shards[hash as usize % SHARDS]
     }
 }
@@ -190,14 +193,17 @@ impl Shard {
         while self.entries.len() >= ENTRIES_PER_SHARD
             && let Some(oldest) = self.clock.pop_front()
         {
-            if self.entries.get_mut(&oldest).is_some_and(|entry| std::mem::take(&mut entry.was_used)) {
+            if self.entries.get_mut(&oldest).is_some_and(|entry| std::mem::take(entry.was_used.get_mut())) {
                 self.clock.push_back(oldest);
             } else {
                 self.entries.remove(&oldest);
             }
         }
         self.clock.push_back(hash);
-        self.entries.insert(hash, Entry { text: key.text.into(), prepared: prepared.clone(), was_used: false });
+        self.entries.insert(
+            hash,
+            Entry { text: key.text.into(), prepared: prepared.clone(), was_used: AtomicBool::new(false) },
+        );
     }
 }
 
@@ -242,6 +248,6 @@ mod tests {
             use_twice(&format!("select {number}"));
             assert!(is_cached(&cache, "begin", &[]), "after {number}");
         }
-        assert!(cache.shards.iter().all(|shard| shard.lock().entries.len() <= ENTRIES_PER_SHARD));
+        assert!(cache.shards.iter().all(|shard| shard.read().entries.len() <= ENTRIES_PER_SHARD));
     }
 }

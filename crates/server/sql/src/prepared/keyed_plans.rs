@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::Catalog;
-use parking_lot::Mutex;
+use env::sync::RwLock;
 use sqlstate::SqlResult;
 
 use super::{PLAN_BYTES_MAX, PlanSettings, Planned};
@@ -12,11 +12,11 @@ use super::{PLAN_BYTES_MAX, PlanSettings, Planned};
 const PLANS_MAX: usize = 128;
 
 /// The newest is last.
-pub struct KeyedPlans<K>(Mutex<Vec<(K, Arc<Planned>)>>);
+pub struct KeyedPlans<K>(RwLock<Vec<(K, Arc<Planned>)>>);
 
 impl<K> Default for KeyedPlans<K> {
     fn default() -> Self {
-        KeyedPlans(Mutex::default())
+        KeyedPlans(RwLock::default())
     }
 }
 
@@ -29,12 +29,12 @@ impl<K: PartialEq> KeyedPlans<K> {
         settings: &Arc<PlanSettings>,
         make: impl FnOnce() -> SqlResult<Arc<Planned>>,
     ) -> SqlResult<Arc<Planned>> {
-        let known = self.0.lock().iter().rfind(|(known, _)| *known == key).map(|(_, planned)| planned.clone());
+        let known = self.0.read().iter().rfind(|(known, _)| *known == key).map(|(_, planned)| planned.clone());
         if let Some(planned) = known.filter(|planned| planned.is_valid(catalog, settings)) {
             return Ok(planned);
         }
         let planned = make()?;
-        let mut plans = self.0.lock();
+        let mut plans = self.0.write();
         plans.retain(|(known, _)| *known != key);
         plans.push((key, planned.clone()));
         while plans.len() > PLANS_MAX || plans.iter().map(|(_, planned)| planned.bytes).sum::<usize>() > PLAN_BYTES_MAX

@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
-use parking_lot::Mutex;
+use env::sync::RwLock;
 use planner::bind::{Environment, NamedRelation, Variables};
 use syntax::ParsedStatement;
 use syntax::ast::{At, Ddl, Query, Statement, Utility};
@@ -55,9 +55,9 @@ pub struct Prepared {
     pub query_id: OnceLock<i64>,
     cursor: OnceLock<Arc<Prepared>>,
     /// The last result of [`Prepared::declaring`].
-    redeclared: Mutex<Option<Arc<Prepared>>>,
+    redeclared: RwLock<Option<Arc<Prepared>>>,
     /// The newest is last.
-    plans: Mutex<Vec<Arc<Planned>>>,
+    plans: RwLock<Vec<Arc<Planned>>>,
 }
 
 impl Prepared {
@@ -81,7 +81,7 @@ impl Prepared {
             has_varying_parameters: false,
             query_id: OnceLock::new(),
             cursor: OnceLock::new(),
-            redeclared: Mutex::default(),
+            redeclared: RwLock::default(),
             statement: None,
             declared: Vec::new(),
             parameter: None,
@@ -89,7 +89,7 @@ impl Prepared {
             variables: None,
             relations: Vec::new(),
             literals: None,
-            plans: Mutex::default(),
+            plans: RwLock::default(),
         }
     }
 
@@ -126,13 +126,12 @@ impl Prepared {
         let Some(statement) = self.statement.as_ref().filter(|_| self.declared != declared) else {
             return self.clone();
         };
-        let mut kept = self.redeclared.lock();
-        if let Some(copy) = kept.as_ref().filter(|copy| copy.declared == declared) {
+        if let Some(copy) = self.redeclared.read().as_ref().filter(|copy| copy.declared == declared) {
             return copy.clone();
         }
         let (range, parameter) = (self.range.clone(), self.parameter);
         let copy = Arc::new(Prepared { declared, range, parameter, ..self.part(statement.clone()) });
-        *kept = Some(copy.clone());
+        *self.redeclared.write() = Some(copy.clone());
         copy
     }
 
@@ -176,7 +175,7 @@ impl Prepared {
     }
 
     pub fn plan_for(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> Option<Arc<Planned>> {
-        self.plans.lock().iter().rev().find(|planned| planned.is_valid(catalog, settings)).cloned()
+        self.plans.read().iter().rev().find(|planned| planned.is_valid(catalog, settings)).cloned()
     }
 
     /// Keeps a plan in place of the one for the same settings, unless it is huge.
@@ -184,7 +183,7 @@ impl Prepared {
         if planned.bytes > PLAN_BYTES_MAX {
             return;
         }
-        let mut plans = self.plans.lock();
+        let mut plans = self.plans.write();
         plans.retain(|kept| !kept.is_superseded_by(&planned));
         if plans.len() == PLANS_MAX {
             plans.remove(0);
@@ -193,13 +192,13 @@ impl Prepared {
     }
 
     pub fn forget_plans(&self) {
-        self.plans.lock().clear();
-        *self.redeclared.lock() = None;
+        self.plans.write().clear();
+        *self.redeclared.write() = None;
     }
 
     /// True if its newest plan is a point read. The plan under the current catalog is then very likely one too.
     pub fn is_point_read(&self) -> bool {
-        self.plans.lock().last().is_some_and(|planned| planned.point().is_some())
+        self.plans.read().last().is_some_and(|planned| planned.point().is_some())
     }
 
     /// True for a query or a statement that changes rows.

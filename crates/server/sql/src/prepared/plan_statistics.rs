@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
+use env::sync::RwLock;
 use env::{FastPath, FastPaths};
 use executor::statistics::{StatisticsCache, StatisticsEntry};
-use parking_lot::Mutex;
 use planner::bind::Bound;
 use planner::optimise::{
     Hints, ParameterClass, ParameterTests, Partitions, Planning, Pruning, Sensitivity, TestOutcomes, optimise_for,
@@ -36,7 +36,7 @@ pub struct PlanStatistics {
     sensitivity: Sensitivity,
     /// The class of the values for which the plan was made; `None` for a generic plan.
     class: Option<ParameterClass>,
-    variants: Mutex<Vec<(ParameterClass, Arc<Planned>)>>,
+    variants: RwLock<Vec<(ParameterClass, Arc<Planned>)>>,
 }
 
 /// What a statement is optimised with.
@@ -99,7 +99,7 @@ impl Optimiser<'_> {
             partition_plans: PartitionPlans::new(dependent),
             class: self.has_values.then(|| sensitivity.classify(&self.hints.eval)),
             sensitivity,
-            variants: Mutex::default(),
+            variants: RwLock::default(),
         })
     }
 }
@@ -139,11 +139,11 @@ impl PlanStatistics {
         if self.class.as_ref() == Some(&class) {
             return Ok(None);
         }
-        if let Some((_, planned)) = self.variants.lock().iter().find(|(known, _)| *known == class) {
+        if let Some((_, planned)) = self.variants.read().iter().find(|(known, _)| *known == class) {
             return Ok(Some(planned.clone()));
         }
         let planned = make()?;
-        let mut variants = self.variants.lock();
+        let mut variants = self.variants.write();
         if variants.len() >= VARIANTS_MAX {
             variants.remove(0);
         }
