@@ -27,6 +27,7 @@ impl Outbox {
     pub fn defer_last(&mut self, node: NodeId) {
         if let Some(envelope) = self.queues.get_mut(&node).and_then(|queue| queue.last_mut()) {
             envelope.lane = rpc::Lane::DeferredLog;
+        }
     }
 
     pub fn absorb(&mut self, other: &mut Outbox) {
