@@ -18,6 +18,8 @@ pub struct Login<'a> {
     pub is_tls: bool,
     /// The common name of the client's verified certificate.
     pub certificate_name: Option<&'a str>,
+    /// On a Unix socket, the client's user in the operating system. It is empty if that user has no name.
+    pub system_user: Option<&'a str>,
 }
 
 /// How a client proves its identity.
@@ -26,15 +28,24 @@ pub enum Method {
     /// Its certificate has already proved it.
     Certificate,
     Password,
+    /// The operating system has already proved it.
+    Peer,
     /// A role without a password is admitted without one.
     PasswordIfSet,
 }
 
 #[derive(Debug)]
-pub(crate) struct HostRules(Vec<Rule>);
+pub(crate) struct HostRules {
+    rules: Vec<Rule>,
+    /// The error of the first `local` rule that is not supported. It refuses the local logins that reach it. It does not make
+    /// the file invalid, because a node without a socket may use PostgreSQL's file as it is.
+    local_error: Option<String>,
+}
 
 #[derive(Debug)]
 struct Rule {
+    /// It matches connections over the Unix socket, and no others.
+    is_local: bool,
     /// `None` matches connections with and without TLS.
     tls: Option<bool>,
     databases: Vec<Name>,
@@ -77,6 +88,10 @@ impl Login<'_> {
         self.certificate_name == Some(self.user) && self.user != NODE_NAME
     }
 
+    pub(crate) fn is_own_system_user(&self) -> bool {
+        self.system_user == Some(self.user)
+    }
+
     fn is_member_of(&self, group: &str) -> bool {
         self.user == group || self.groups.iter().any(|name| name == group)
     }
@@ -93,20 +108,32 @@ impl Login<'_> {
 impl HostRules {
     /// `trust` is an error unless `may_trust`.
     pub fn parse(text: &str, may_trust: bool) -> Result<HostRules> {
-        let mut rules = Vec::new();
+        let (mut rules, mut local_error) = (Vec::new(), None);
         for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
-            let rule = split_fields(line).and_then(|fields| Rule::parse(&fields, may_trust));
-            rules.extend(rule.map_err(|why| Error::new(format!("line {}: {why}", index + 1)))?);
+            let at_line = |why: Error| format!("line {}: {why}", index + 1);
+            let fields = split_fields(line).map_err(|why| Error::new(at_line(why)))?;
+            let is_local = fields.first().is_some_and(|kind| matches!(single(kind), Ok("local")));
+            match Rule::parse(&fields, may_trust).map_err(at_line) {
+                _ if is_local && local_error.is_some() => {}
+                Ok(rule) => rules.extend(rule),
+                Err(why) if is_local => local_error = Some(why),
+                Err(why) => return Err(Error::new(why)),
+            }
         }
         if rules.is_empty() {
-            return Err(Error::new("the file has no rule for TCP connections, so no client could log in"));
+            return Err(Error::new(
+                local_error.unwrap_or_else(|| "the file has no rule, so no client could log in".to_owned()),
+            ));
         }
-        Ok(HostRules(rules))
+        Ok(HostRules { rules, local_error })
     }
 
     /// The error is the message for the client.
     pub fn method_for(&self, login: &Login<'_>) -> Result<Method> {
-        let Some(rule) = self.0.iter().find(|rule| rule.matches(login)) else {
+        let Some(rule) = self.rules.iter().find(|rule| rule.matches(login)) else {
+            if let (Some(why), Some(_)) = (&self.local_error, login.system_user) {
+                return Err(Error::new(format!("pg_hba.conf, {why}")));
+            }
             return Err(Error::new(format!("no pg_hba.conf entry for {}", login.describe())));
         };
         let Some(method) = rule.method else {
@@ -118,27 +145,33 @@ impl HostRules {
         if rule.certificate == CertificateCheck::IssuerAndName && !login.has_own_certificate() {
             return Err(Error::new(format!("certificate authentication failed for user \"{}\"", login.user)));
         }
+        if method == Method::Peer && !login.is_own_system_user() {
+            return Err(Error::new(format!("Peer authentication failed for user \"{}\"", login.user)));
+        }
         Ok(method)
     }
 }
 
 impl Rule {
-    /// `None` for an empty line, and for a `local` rule, because a node has no Unix socket.
+    /// `None` for an empty line.
     fn parse(fields: &[Vec<Word>], may_trust: bool) -> Result<Option<Rule>> {
         let Some((kind, rest)) = fields.split_first() else { return Ok(None) };
+        let is_local = single(kind)? == "local";
         let tls = match single(kind)? {
-            "local" => return Ok(None),
-            "host" => None,
+            "local" | "host" => None,
             "hostssl" => Some(true),
             "hostnossl" => Some(false),
-            other => return Err(Error::new(format!("{other:?} is not host, hostssl or hostnossl"))),
+            other => return Err(Error::new(format!("{other:?} is not local, host, hostssl or hostnossl"))),
         };
         let incomplete = || Error::new("a rule needs a type, a database, a user, an address and a method");
         let [databases, users, rest @ ..] = rest else { return Err(incomplete()) };
         let rest: Vec<&str> = rest.iter().map(|field| single(field)).collect::<Result<_>>()?;
-        let (network, rest) = parse_network(&rest)?;
+        let (network, rest) = if is_local { (None, &rest[..]) } else { parse_network(&rest)? };
         let (method, options) = rest.split_first().ok_or_else(incomplete)?;
-        let method = parse_method(method, may_trust)?;
+        let method = match *method {
+            "peer" | "ident" if is_local => Some(Method::Peer),
+            name => parse_method(name, may_trust)?,
+        };
         let mut certificate = CertificateCheck::None;
         for option in options {
             certificate = match *option {
@@ -152,12 +185,13 @@ impl Rule {
         }
         let databases = databases.iter().map(Name::of_database).collect::<Result<_>>()?;
         let users = users.iter().map(Name::of_user).collect::<Result<_>>()?;
-        Ok(Some(Rule { tls, databases, users, network, method, certificate }))
+        Ok(Some(Rule { is_local, tls, databases, users, network, method, certificate }))
     }
 
     fn matches(&self, login: &Login<'_>) -> bool {
         let contains = |network: IpNet| login.address.is_some_and(|address| network.contains(&address.to_canonical()));
-        self.tls.is_none_or(|tls| tls == login.is_tls)
+        self.is_local == login.system_user.is_some()
+            && self.tls.is_none_or(|tls| tls == login.is_tls)
             && self.network.is_none_or(contains)
             && self.databases.iter().any(|name| name.matches(login.database, login))
             && self.users.iter().any(|name| name.matches(Some(login.user), login))
@@ -291,7 +325,15 @@ mod tests {
     fn outcome(user: &str, database: &str, address: &str, certificate_name: Option<&str>) -> String {
         let groups = if user == "ann" { vec!["admins".to_owned()] } else { Vec::new() };
         let (database, is_tls) = (Some(database).filter(|name| !name.is_empty()), address != "::1");
-        let login = Login { user, database, groups: &groups, address: address.parse().ok(), is_tls, certificate_name };
+        let login = Login {
+            user,
+            database,
+            groups: &groups,
+            address: address.parse().ok(),
+            is_tls,
+            certificate_name,
+            system_user: None,
+        };
         match HostRules::parse(RULES, true).unwrap().method_for(&login) {
             Ok(method) => format!("{method:?}"),
             Err(error) => error.to_string(),
@@ -316,6 +358,20 @@ mod tests {
         assert!(outcome("ann", "shop", "10.9.9.9", Some("bob")).starts_with("certificate authentication failed"));
         assert_eq!(outcome("app", "stock", "10.1.2.3", Some("bob")), "Password");
         assert_eq!(outcome("app", "stock", "10.1.2.3", None), "connection requires a valid client certificate");
+    }
+
+    #[test]
+    fn local_rules_alone_decide_on_the_socket() {
+        let text = "host all all all md5\nlocal all app md5\nlocal all ann peer\nlocal all bob ldap\nlocal all all md5";
+        let rules = HostRules::parse(text, false).unwrap();
+        let method = |user, system_user| {
+            rules.method_for(&Login { user, system_user, ..Login::default() }).map_err(|it| it.to_string())
+        };
+        assert_eq!(method("ann", Some("ann")), Ok(Method::Peer));
+        assert_eq!(method("ann", Some("eve")).unwrap_err(), "Peer authentication failed for user \"ann\"");
+        assert_eq!(method("ann", None), Ok(Method::Password));
+        assert_eq!(method("app", Some("app")), Ok(Method::Password));
+        assert!(method("bob", Some("bob")).unwrap_err().contains("line 4"), "a later rule must not admit the user");
     }
 
     #[test]

@@ -177,11 +177,12 @@ impl Security {
 
     /// Chooses how a client must authenticate. The error is the message for a client that is refused.
     pub fn method_for(&self, login: &Login<'_>) -> Result<Method> {
-        if self.is_secure() && !login.is_tls {
+        if self.is_secure() && !login.is_tls && login.system_user.is_none() {
             return Err(Error::new(format!("this node requires TLS; connection rejected for {}", login.describe())));
         }
         match &self.loaded.read().rules {
             Some(rules) => rules.method_for(login),
+            None if login.is_own_system_user() => Ok(Method::Peer),
             None if login.has_own_certificate() => Ok(Method::Certificate),
             None if self.is_secure() => Ok(Method::Password),
             None => Ok(Method::PasswordIfSet),

@@ -6,6 +6,7 @@ use external::ExternalDir;
 use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::{NodeInfo, Versions};
+use sql::services::Directories;
 
 use crate::memory::MemoryPlan;
 
@@ -30,6 +31,7 @@ pub struct NodeConfig {
     pub versions: Versions,
     /// Where `file:` URLs of backups and imports point. Without it they are refused.
     pub external_dir: Option<ExternalDir>,
+    pub directories: Directories,
     /// False if the node leaves all jobs to other nodes.
     pub runs_jobs: bool,
 }
@@ -86,6 +88,7 @@ impl Default for NodeConfig {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,
             external_dir: None,
+            directories: Directories::default(),
             runs_jobs: true,
         }
     }

@@ -50,4 +50,5 @@ pub use listeners::{Listeners, ListenersConfig, Process, host_name, scheduler};
 pub use local_cluster::LocalCluster;
 pub use memory::{MemoryPlan, SQL_MEMORY_MIN};
 pub use node::Node;
+pub use sql::services::Directories;
 pub use sql::session::MAX_CONNECTIONS_LIMIT;

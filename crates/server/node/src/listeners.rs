@@ -3,6 +3,7 @@
 
 mod pages;
 mod peers;
+mod unix_socket;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,6 +20,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use self::pages::Pages;
+use self::unix_socket::UnixSocket;
 use crate::form;
 use crate::heartbeat::load_peers;
 use crate::{Addresses, Disk, Home, MemoryHome, Node, NodeConfig, NodeError, RocksHome};
@@ -151,6 +153,11 @@ impl Listeners {
         let source = page.clone();
         let gateway = move || source.node.get()?.gateway();
         let front = Front::new(env.clone(), gateway, security.clone(), limits);
+        if let Some(directory) = &config.directories.socket {
+            let port = sql.local_addr().map_err(|error| listen_error(&addresses.sql, &error))?.port();
+            let socket = UnixSocket::bind(directory, port).await?;
+            env.spawn("sql", socket.accept_clients(env.clone(), front.clone(), listening.subscribe()));
+        }
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
         let (engine, home) = open_store(disk, config.cache_bytes / 16 * 3, &env).await?;

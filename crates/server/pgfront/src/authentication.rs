@@ -17,6 +17,8 @@ pub(crate) struct Client<'a> {
     pub database: &'a str,
     pub address: Option<SocketAddr>,
     pub tls: Option<&'a TlsSession>,
+    /// See [`Login::system_user`].
+    pub system_user: Option<&'a str>,
 }
 
 /// Returns the name of the method that succeeded. SCRAM's last message is left in `out`, to be sent with AuthenticationOk.
@@ -27,7 +29,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     out: &mut BytesMut,
     client: &Client<'_>,
 ) -> SqlResult<&'static str> {
-    let Client { user, database, address, tls } = *client;
+    let Client { user, database, address, tls, system_user } = *client;
     let account = gateway.server.account(user).await?;
     let login = Login {
         user,
@@ -36,11 +38,13 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
         address: address.map(|address| address.ip()),
         is_tls: tls.is_some(),
         certificate_name: tls.and_then(|tls| tls.client_name.as_deref()),
+        system_user,
     };
     let method = (front.security.method_for(&login))
         .map_err(|why| SqlError::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, why.to_string()))?;
     let (verifier, is_expired) = match (method, account.credential) {
         (Method::Certificate, _) => return Ok("cert"),
+        (Method::Peer, _) => return Ok("peer"),
         (Method::PasswordIfSet, None) => return Ok("trust"),
         (_, Some(credential)) => (credential.verifier, credential.is_expired),
         (Method::Password, None) => (None, false),
@@ -57,7 +61,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
 
 impl Client<'_> {
     pub fn audit_login(&self, method: &str, session: u32) {
-        let Client { user, database, address, tls } = *self;
+        let Client { user, database, address, tls, .. } = *self;
         let (address, tls) = (address.map(tracing::field::display), tls.map(|tls| tls.version));
         tracing::info!(target: "audit", event = "login", user, database, address, method, tls, session, "logged in");
     }

@@ -31,6 +31,12 @@ struct Admitted<'f> {
     slot: Counted<'f>,
 }
 
+/// Where a client connects from.
+struct Origin {
+    address: Option<SocketAddr>,
+    system_user: Option<String>,
+}
+
 /// A client's byte stream.
 trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
@@ -42,19 +48,27 @@ impl Front {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        serve_boxed(self, Box::new(stream), client_address)
+        serve_boxed(self, Box::new(stream), Origin { address: client_address, system_user: None })
+    }
+
+    /// Like [`Front::serve`], for a Unix socket whose other end belongs to this user of the operating system.
+    pub fn serve_local<S>(self: &Arc<Self>, stream: S, system_user: String) -> BoxFuture<'_, ()>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        serve_boxed(self, Box::new(stream), Origin { address: None, system_user: Some(system_user) })
     }
 }
 
 /// Neither generic nor `async`, so the code of a connection is generated in this crate and not in each caller's.
-fn serve_boxed(front: &Arc<Front>, socket: Box<dyn Socket>, address: Option<SocketAddr>) -> BoxFuture<'_, ()> {
-    Box::pin(serve(front, socket, address))
+fn serve_boxed(front: &Arc<Front>, socket: Box<dyn Socket>, origin: Origin) -> BoxFuture<'_, ()> {
+    Box::pin(serve(front, socket, origin))
 }
 
-async fn serve(front: &Arc<Front>, socket: Box<dyn Socket>, address: Option<SocketAddr>) {
+async fn serve(front: &Arc<Front>, socket: Box<dyn Socket>, origin: Origin) {
     let _counted = Counted::among(&front.connections);
     // Boxed, so that an open session does not keep the memory of the handshake.
-    let starting = Box::pin(front.env.timeout(front.limits.authentication, start(front, socket, address)));
+    let starting = Box::pin(front.env.timeout(front.limits.authentication, start(front, socket, origin)));
     let started = tokio::select! {
         biased;
         started = starting => started.flatten(),
@@ -69,17 +83,13 @@ async fn serve(front: &Arc<Front>, socket: Box<dyn Socket>, address: Option<Sock
 }
 
 /// Returns the session with its greeting, which is not sent yet. `None` if the connection has ended.
-async fn start<S>(
-    front: &Front,
-    socket: S,
-    address: Option<SocketAddr>,
-) -> Option<(Wire<Stream<S>>, Admitted<'_>, BytesMut)>
+async fn start<S>(front: &Front, socket: S, origin: Origin) -> Option<(Wire<Stream<S>>, Admitted<'_>, BytesMut)>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
-    let Negotiated { wire, tls, packet } = negotiate(front, socket, address).await?;
+    let Negotiated { wire, tls, packet } = negotiate(front, socket, origin.address).await?;
     let mut out = BytesMut::new();
-    match open(front, &wire, packet, address, tls.as_ref(), &mut out).await {
+    match open(front, &wire, packet, origin, tls.as_ref(), &mut out).await {
         Ok(admitted) => Some((wire, admitted, out)),
         Err(error) => {
             refuse(&wire, error).await;
@@ -93,7 +103,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     front: &'f Front,
     wire: &Wire<S>,
     packet: BytesMut,
-    address: Option<SocketAddr>,
+    origin: Origin,
     tls: Option<&TlsSession>,
     out: &mut BytesMut,
 ) -> SqlResult<Admitted<'f>> {
@@ -118,7 +128,8 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
         )
     })?;
     let database = request.database.unwrap_or_else(|| user.clone());
-    let client = Client { user: &user, database: &database, address, tls };
+    let (address, system_user) = (origin.address, origin.system_user.as_deref());
+    let client = Client { user: &user, database: &database, address, tls, system_user };
     let admit = async {
         let method = authenticate(front, &gateway, wire, out, &client).await?;
         let (slot, others) = Counted::with_others(&front.sessions);

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::ExternalDir;
-use node::{Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, MemoryPlan, NodeConfig, SQL_MEMORY_MIN};
+use node::{
+    Directories, Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, MemoryPlan, NodeConfig,
+    SQL_MEMORY_MIN,
+};
 use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
@@ -45,6 +48,10 @@ pub struct Arguments {
     /// Where to listen for PostgreSQL clients [default: 127.0.0.1:15432]
     #[arg(long, env = "CAIRN_SQL_ADDR", value_name = "HOST:PORT")]
     sql_addr: Option<String>,
+    /// Also listen for PostgreSQL clients on a Unix socket in this directory. A user of the operating system logs in there
+    /// as the role of the same name without a password, unless --hba-file says otherwise
+    #[arg(long, env = "CAIRN_SOCKET_DIR", value_name = "DIR")]
+    socket_dir: Option<PathBuf>,
     /// Where to listen for other nodes [default: 127.0.0.1:15433]
     #[arg(long, env = "CAIRN_RPC_ADDR", value_name = "HOST:PORT")]
     rpc_addr: Option<String>,
@@ -77,6 +84,9 @@ pub struct Arguments {
     /// files there [default: such URLs are refused]
     #[arg(long, env = "CAIRN_EXTERNAL_DIR", value_name = "DIR")]
     external_dir: Option<PathBuf>,
+    /// Directory with the control files and SQL scripts of extensions, for CREATE EXTENSION
+    #[arg(long, env = "CAIRN_EXTENSION_DIR", value_name = "DIR")]
+    extension_dir: Option<PathBuf>,
     /// Accept unencrypted connections on any address, and admit roles that have no password. Together with --certs-dir
     /// it is the first step of moving a running cluster to TLS
     #[arg(long, env = "CAIRN_INSECURE")]
@@ -172,6 +182,8 @@ pub struct File {
     hba_file: Option<PathBuf>,
     audit_log: Option<PathBuf>,
     external_dir: Option<PathBuf>,
+    extension_dir: Option<PathBuf>,
+    socket_dir: Option<PathBuf>,
     #[serde(default)]
     insecure: bool,
     leader_lease: Option<Switch>,
@@ -262,6 +274,10 @@ impl Settings {
             cache_bytes: memory.cache_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             external_dir: arguments.external_dir.or(file.external_dir).map(ExternalDir::Folder),
+            directories: Directories {
+                extensions: arguments.extension_dir.or(file.extension_dir),
+                socket: arguments.socket_dir.or(file.socket_dir),
+            },
             runs_jobs: !(arguments.no_jobs || file.no_jobs),
             ..defaults
         };

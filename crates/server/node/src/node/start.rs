@@ -271,6 +271,7 @@ impl Parts {
             version: config.version.clone(),
             memory: memory.clone(),
         });
+        sql.register_directories(config.directories.clone());
         let contact = Arc::new(Contact::new(*version));
         let quorums = Arc::new(Quorums {
             env: env.clone(),

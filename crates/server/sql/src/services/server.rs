@@ -1,6 +1,7 @@
 //! The state that all sessions of one node share.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -34,6 +35,15 @@ pub struct ServerConfig {
     pub memory: Budget,
 }
 
+/// The directories that the node was started with.
+#[derive(Clone, Debug, Default)]
+pub struct Directories {
+    /// Has the control files and scripts of extensions.
+    pub extensions: Option<PathBuf>,
+    /// Has the node's Unix socket.
+    pub socket: Option<PathBuf>,
+}
+
 /// One per node.
 pub struct Server {
     pub(crate) config: ServerConfig,
@@ -58,6 +68,7 @@ pub struct Server {
     pub(crate) started_at: i64,
     /// The providers of cluster views, which `node` registers.
     views: OnceLock<Views>,
+    directories: OnceLock<Directories>,
     /// The node is draining, and refuses new sessions until then.
     refusing_until: Mutex<Option<Mono>>,
 }
@@ -89,6 +100,7 @@ impl Server {
             running: Running::default(),
             table_locks: TableLocks::default(),
             views: OnceLock::new(),
+            directories: OnceLock::new(),
             statements: StatementCache::default(),
             channels: Channels::default(),
             publisher: Publisher::default(),
@@ -115,6 +127,18 @@ impl Server {
     pub fn register_cluster(&self, cluster: Arc<dyn ClusterView>) {
         let views = Views { cluster: Some(cluster), ..self.local_views() };
         assert!(self.views.set(views).is_ok(), "the cluster is registered once, before the first session");
+    }
+
+    /// Call it once, before the first session.
+    pub fn register_directories(&self, directories: Directories) {
+        assert!(
+            self.directories.set(directories).is_ok(),
+            "the directories are registered once, before the first session"
+        );
+    }
+
+    pub(crate) fn directories(&self) -> &Directories {
+        self.directories.get_or_init(Directories::default)
     }
 
     pub(crate) fn views(&self) -> &Views {

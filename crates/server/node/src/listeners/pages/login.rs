@@ -88,11 +88,12 @@ impl Gate<'_> {
             address: Some(client.address.ip()),
             is_tls: client.tls.is_some(),
             certificate_name: client.certificate_name(),
+            system_user: None,
         };
         Ok(match self.security.method_for(&login).map_err(|why| Denial::Forbidden(why.to_string()))? {
             Method::Certificate => false,
             Method::PasswordIfSet => account.credential.is_some(),
-            Method::Password => true,
+            Method::Password | Method::Peer => true,
         })
     }
 
