@@ -133,6 +133,7 @@ conditions! {
     "25P01" NO_ACTIVE_SQL_TRANSACTION "no_active_sql_transaction",
     "25P02" IN_FAILED_SQL_TRANSACTION "in_failed_sql_transaction",
     "25P03" IDLE_IN_TRANSACTION_SESSION_TIMEOUT "idle_in_transaction_session_timeout",
+    "25P04" TRANSACTION_TIMEOUT "transaction_timeout",
     "26000" INVALID_SQL_STATEMENT_NAME "invalid_sql_statement_name",
     "27000" TRIGGERED_DATA_CHANGE_VIOLATION "triggered_data_change_violation",
     "28000" INVALID_AUTHORIZATION_SPECIFICATION "invalid_authorization_specification",

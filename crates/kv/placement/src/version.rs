@@ -35,6 +35,7 @@ use rpc::cluster::Versions;
 /// | 8 | scoped protections, the stored expiry of history, and collection on demand (`proto/retention.proto`) |
 /// | 8 | the primary region, and merges of ranges with non-voting replicas |
 /// | 8 | forwarded writes (`proto/forward.proto`), and the lock request that begins a transaction |
+/// | 8 | event triggers, text search objects, members of extensions, options of role memberships, MAINTAIN |
 /// | 8 | requests for the wall clocks of nodes, and for the voters that lag |
 /// | 8 | columns with an enum default or a time zone that older rows lack; the request that waits for the users of a table |
 /// | 8 | ranges by length class in GiST and SP-GiST indexes; the descriptors of CREATE STATISTICS |

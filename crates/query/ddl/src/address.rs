@@ -10,7 +10,7 @@ use crate::relation::{columns, triggers};
 use crate::removal::cascade;
 use crate::routine::{cast, operator, signature};
 use crate::user_type::domain;
-use crate::{Editor, collation, command, extension, policy, statistics};
+use crate::{Editor, collation, command, event_trigger, extension, policy, statistics, text_search};
 
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<ObjectId> {
     let name = &object.name;
@@ -62,6 +62,10 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
         ObjectKind::Cast => cast::resolve(editor, object).map(ObjectId::Cast),
         ObjectKind::Collation => collation::named(editor, name).map(|found| ObjectId::Collation(found.oid)),
         ObjectKind::Statistics => statistics::named(editor, name).map(|found| ObjectId::Statistics(found.oid)),
+        ObjectKind::EventTrigger => event_trigger::named(editor, name).map(|found| ObjectId::EventTrigger(found.oid)),
+        ObjectKind::TextSearchConfiguration | ObjectKind::TextSearchDictionary => {
+            text_search::resolve(editor, object).map(|found| ObjectId::TextSearch(found.oid))
+        }
         ObjectKind::Publication => {
             let found = editor.catalog.require_publication(editor.database(), name.name.as_str());
             found.map(|publication| ObjectId::Publication(publication.oid))

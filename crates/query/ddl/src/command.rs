@@ -38,7 +38,12 @@ pub fn command_tag(statement: &Ddl) -> String {
         Ddl::AlterEnum(_) | Ddl::AlterComposite { .. } => "ALTER TYPE",
         Ddl::AlterDomain { .. } => "ALTER DOMAIN",
         Ddl::AlterRoutine { object, .. } => return with_kind("ALTER", object.kind),
-        Ddl::UpdateExtension { .. } => "ALTER EXTENSION",
+        Ddl::UpdateExtension { .. } | Ddl::AlterExtension { .. } => "ALTER EXTENSION",
+        Ddl::CreateEventTrigger(_) => "CREATE EVENT TRIGGER",
+        Ddl::CreateTextSearch { object, .. } => return with_kind("CREATE", object.kind),
+        Ddl::AlterEventTrigger { object, .. } | Ddl::AlterTextSearch { object, .. } => {
+            return with_kind("ALTER", object.kind);
+        }
         Ddl::RefreshCollationVersion(_) => "ALTER COLLATION",
         Ddl::DropRoutines(drop) => return with_kind("DROP", drop.kind),
         Ddl::Rename(rename) => return with_kind("ALTER", rename.object.kind),
@@ -129,7 +134,8 @@ pub fn keywords(kind: ObjectKind) -> &'static str {
         ObjectKind::Server => "SERVER",
         ObjectKind::ForeignDataWrapper => "FOREIGN DATA WRAPPER",
         ObjectKind::UserMapping => "USER MAPPING",
-        ObjectKind::TextSearch => "TEXT SEARCH CONFIGURATION",
+        ObjectKind::TextSearchDictionary => "TEXT SEARCH DICTIONARY",
+        ObjectKind::TextSearchConfiguration => "TEXT SEARCH CONFIGURATION",
         ObjectKind::Transform => "TRANSFORM",
         ObjectKind::LargeObject => "LARGE OBJECT",
     }

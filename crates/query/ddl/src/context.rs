@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Lsn, Principal, RoutineDescriptor, SearchPath, StandardBody, Table, TableUses};
+use catalog::{
+    Catalog, ColumnId, Lsn, ObjectId, Principal, RoutineDescriptor, SearchPath, StandardBody, Table, TableUses,
+};
 use catalog_store::UsedTables;
 use env::BoxFuture;
 use functions::Expr;
@@ -136,6 +138,15 @@ pub trait DdlHost: Send + Sync {
     /// Sends a notice to the client.
     fn notice(&self, notice: Notice);
 
+    /// True if event triggers will read [`DdlOutcome::report`].
+    fn wants_report(&self) -> bool;
+
+    /// Called before a table gets new storage. An error ends the statement.
+    fn before_rewrite(&self) -> SqlResult<()>;
+
+    /// The extension whose script is running.
+    fn creating_extension(&self) -> Option<Oid>;
+
     /// `Knobs::split_new_tables`.
     fn split_new_tables(&self) -> u32;
 
@@ -173,6 +184,38 @@ pub struct DdlOutcome {
     pub replaces_definitions: bool,
     /// The tables whose AFTER TRUNCATE triggers the caller must fire, once nested statements see `catalog`.
     pub truncated: Vec<Table>,
+    /// It is complete only if [`DdlHost::wants_report`].
+    pub report: Report,
+}
+
+/// What a statement has done, for event triggers.
+#[derive(Default)]
+pub struct Report {
+    pub commands: Vec<ReportedCommand>,
+    pub dropped: Vec<DroppedObject>,
+}
+
+/// A row of `pg_event_trigger_ddl_commands()`.
+pub struct ReportedCommand {
+    pub tag: String,
+    pub subject: Subject,
+}
+
+pub enum Subject {
+    Object(ObjectId),
+    /// The relation that holds the attributes of a composite type.
+    Attributes(Oid),
+    /// A change of privileges reports only the keyword for its objects.
+    Kind(String),
+}
+
+/// A row of `pg_event_trigger_dropped_objects()`.
+pub struct DroppedObject {
+    pub object: ObjectId,
+    /// The statement names it.
+    pub is_original: bool,
+    /// A normal dependency leads to it.
+    pub is_normal: bool,
 }
 
 /// Work to do if and when the transaction commits.

@@ -257,6 +257,7 @@ fn drop_database(editor: &mut Editor<'_>, database: Oid) {
         schemas.filter(|oid| !builtin::is_builtin_schema(*oid)).map(ObjectId::Schema).collect();
     let mut objects = contents(&editor.catalog, database);
     objects.extend(editor.catalog.extensions(database).into_iter().map(|it| ObjectId::Extension(it.oid)));
+    objects.extend(editor.catalog.event_triggers(database).into_iter().map(|it| ObjectId::EventTrigger(it.oid)));
     objects.extend(editor.catalog.casts(database).into_iter().map(|cast| ObjectId::Cast(cast.oid)));
     objects.extend(editor.catalog.publications(database).into_iter().map(|it| ObjectId::Publication(it.oid)));
     for object in objects.into_iter().chain(schemas) {

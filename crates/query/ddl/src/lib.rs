@@ -26,6 +26,7 @@ mod command;
 mod context;
 mod database;
 mod editor;
+mod event_trigger;
 mod extension;
 mod ids;
 mod index;
@@ -37,6 +38,7 @@ mod policy;
 mod publication;
 mod relation;
 mod removal;
+mod report;
 mod role;
 mod routine;
 mod schema;
@@ -45,6 +47,7 @@ mod settings;
 mod statistics;
 mod subscription;
 mod table;
+mod text_search;
 mod trigger;
 mod user_type;
 mod view;
@@ -55,8 +58,12 @@ use syntax::ast::{CreateSchema, Ddl};
 
 pub use self::access::authorize_before_locking;
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
-pub use self::context::{AfterCommit, DdlContext, DdlHost, DdlOutcome, Subscriber};
+pub use self::context::{
+    AfterCommit, DdlContext, DdlHost, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject, Subscriber,
+};
 use self::editor::Editor;
+pub use self::event_trigger::event_tag;
+pub use self::extension::{ExtensionStep, PLPGSQL};
 pub use self::ids::IdPool;
 pub use self::index::online::IndexStep;
 pub use self::locks::{Locking, locks_needed};
@@ -73,6 +80,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
         run(&mut editor, statement).await?;
         table::alter::restore_primary_indexes(&mut editor).await?;
         options::ttl::check_tables(&editor).await?;
+        object::extension_member::record(&mut editor, statement)?;
         editor.check_enclosing_statements(&command_tag(statement))?;
         let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
         editor.finish(tag).await
@@ -83,6 +91,15 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
 pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
     Box::pin(async move {
         let mut editor = Editor::with_newest_format(context).await;
+        step.run(&mut editor).await?;
+        editor.finish(String::new()).await
+    })
+}
+
+/// Runs one step of CREATE EXTENSION or ALTER EXTENSION … UPDATE.
+pub fn extension_step<'a>(context: DdlContext<'a>, step: &'a ExtensionStep) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::new(context);
         step.run(&mut editor).await?;
         editor.finish(String::new()).await
     })
@@ -108,7 +125,11 @@ pub fn discard_temporary(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<Ddl
 
 async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     access::authorize(editor, statement)?;
+    let baseline = editor.cx.host.wants_report().then(|| report::Baseline::of(editor, statement));
     dispatch(editor, statement).await?;
+    if let Some(baseline) = baseline {
+        baseline.report(editor, statement);
+    }
     access::complete(editor, statement).await
 }
 
@@ -125,8 +146,9 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::CreateSchema(create) => create_schema(editor, create).await,
         Ddl::CreateDatabase(create) => database::create(editor, create).await,
         Ddl::CreateRole(create) => role::create(editor, create).await,
-        Ddl::CreateExtension { name, if_not_exists, schema, version, .. } => {
-            extension::create(editor, name, *if_not_exists, schema.as_ref(), version.as_deref()).await
+        // The session runs these as `ExtensionStep`s and scripts.
+        Ddl::CreateExtension { .. } | Ddl::UpdateExtension { .. } => {
+            Err(SqlError::not_supported("an extension in this context"))
         }
         Ddl::CreateEnum { name, labels } => enumeration::create(editor, name, labels).await,
         Ddl::CreateComposite { name, attributes } => composite::create(editor, name, attributes).await,
@@ -141,7 +163,11 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::AlterEnum(alter) => enumeration::alter(editor, alter).await,
         Ddl::AlterComposite { name, changes } => composite::alter(editor, name, changes),
         Ddl::AlterDomain { name, change } => domain::alter(editor, name, change).await,
-        Ddl::UpdateExtension { name, version } => extension::update(editor, name, version.as_deref()),
+        Ddl::AlterExtension { name, adds, member } => object::extension_member::alter(editor, name, *adds, member),
+        Ddl::CreateEventTrigger(create) => event_trigger::create(editor, create).await,
+        Ddl::AlterEventTrigger { object, state } => event_trigger::set_state(editor, &object.name, *state),
+        Ddl::CreateTextSearch { object, definitions } => text_search::create(editor, object, definitions).await,
+        Ddl::AlterTextSearch { object, change } => text_search::alter(editor, object, change),
         Ddl::RefreshMaterializedView { name, concurrently, with_data } => {
             view::materialized::refresh(editor, name, *concurrently, *with_data).await
         }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, builtin};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{AlterRole, CreateRole, DropObjects, Name, RoleChange, RoleName, RoleOption, SetVariable};
+use syntax::ast::{
+    AlterRole, CreateRole, DropObjects, MembershipOptions, Name, RoleChange, RoleName, RoleOption, SetVariable,
+};
 use types::{Datum, Oid, SqlType};
 
 use crate::access::{membership, owned};
@@ -83,12 +85,18 @@ fn apply_memberships(editor: &mut Editor<'_>, role: &RoleDescriptor, options: &[
                 for group in groups {
                     let (group, member) = (find(editor, group)?, RoleName::Named(Name::new(&role.name, 0)));
                     membership::require_admin(editor, &group)?;
-                    membership::grant(editor, &[member], Membership { role: group.oid, admin: false, grantor })?;
+                    membership::grant(
+                        editor,
+                        &[member],
+                        Membership::new(group.oid, grantor),
+                        MembershipOptions::default(),
+                    )?;
                 }
             }
             RoleOption::Role(members) | RoleOption::Admin(members) => {
-                let admin = matches!(option, RoleOption::Admin(_));
-                membership::grant(editor, members, Membership { role: role.oid, admin, grantor })?;
+                let admin = matches!(option, RoleOption::Admin(_)).then_some(true);
+                let options = MembershipOptions { admin, ..MembershipOptions::default() };
+                membership::grant(editor, members, Membership::new(role.oid, grantor), options)?;
             }
             _ => {}
         }
@@ -133,11 +141,11 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> 
         }
         RoleChange::Members { revoke, members } => {
             membership::require_admin(editor, &role)?;
-            let added = Membership { role: role.oid, admin: false, grantor: editor.cx.user };
+            let (added, options) = (Membership::new(role.oid, editor.cx.user), MembershipOptions::default());
             if *revoke {
-                membership::revoke(editor, &role, members, false)
+                membership::revoke(editor, &role, members, options)
             } else {
-                membership::grant(editor, members, added)
+                membership::grant(editor, members, added, options)
             }
         }
         RoleChange::Set { database, variable } => set(editor, role, database.as_ref(), variable).await,

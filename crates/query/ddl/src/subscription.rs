@@ -40,6 +40,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSubscription) -> Sql
     if let Some((option, _)) = required.iter().find(|(_, value)| given.slot == Some(None) && value.is_none()) {
         return Err(options::syntax(format!("subscription with slot_name = NONE must also set {option} = false")));
     }
+    if editor.principal().inherited().contains(&catalog::builtin::roles::CREATE_SUBSCRIPTION) {
+        return Err(SqlError::not_supported("a subscription whose owner is not a superuser"));
+    }
     editor.require_superuser("create subscriptions")?;
     if editor.catalog.subscription(editor.database(), name).is_some() {
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("subscription \"{name}\" already exists")));

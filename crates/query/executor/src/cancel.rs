@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::time::Duration;
 
 use env::{Env, Mono};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use sqlstate::SqlError;
 
@@ -18,6 +19,12 @@ enum Request {
     None,
     Cancel,
     Terminate,
+    TransactionTimeout,
+}
+
+/// Stops the timer of `transaction_timeout` when dropped.
+pub struct TransactionTimer {
+    _running: oneshot::Sender<()>,
 }
 
 /// A session's cancellation token.
@@ -48,6 +55,20 @@ impl CancelToken {
     /// The running statement ends and so does the session (57P01), also when no statement is running.
     pub fn terminate(&self) {
         self.request(Request::Terminate);
+    }
+
+    /// Ends the session with 25P04 unless the result is dropped within `timeout`.
+    pub fn start_transaction_timer(self: &Arc<Self>, timeout: Duration, env: &Env) -> TransactionTimer {
+        let (_running, stopped) = oneshot::channel::<()>();
+        let (token, expiry) = (self.clone(), env.sleep(timeout));
+        env.spawn("transaction_timeout", async move {
+            tokio::select! {
+                biased;
+                _dropped = stopped => {}
+                () = expiry => token.request(Request::TransactionTimeout),
+            }
+        });
+        TransactionTimer { _running }
     }
 
     pub fn set_deadline(&self, deadline: Mono, env: &Env) {
@@ -87,7 +108,7 @@ impl CancelToken {
             0 if self.is_past_deadline() => Err(timed_out()),
             0 => Ok(()),
             1 => Err(SqlError::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")),
-            _ => Err(terminated()),
+            request => Err(terminated(request)),
         }
     }
 
@@ -98,8 +119,9 @@ impl CancelToken {
 
     /// Completes with the error once the session is to end.
     pub async fn terminated(&self) -> SqlError {
-        let is_terminated = || self.request.load(Ordering::Acquire) == Request::Terminate as u8;
-        self.until(|| is_terminated().then(terminated)).await
+        let request =
+            || Some(self.request.load(Ordering::Acquire)).filter(|request| *request >= Request::Terminate as u8);
+        self.until(|| request().map(terminated)).await
     }
 
     async fn until(&self, error: impl Fn() -> Option<SqlError>) -> SqlError {
@@ -119,8 +141,11 @@ pub fn timed_out() -> SqlError {
     SqlError::new(sqlstate::QUERY_CANCELED, "canceling statement due to statement timeout")
 }
 
-fn terminated() -> SqlError {
-    let mut error = SqlError::new(sqlstate::ADMIN_SHUTDOWN, "terminating connection due to administrator command");
+fn terminated(request: u8) -> SqlError {
+    let mut error = match request == Request::TransactionTimeout as u8 {
+        true => SqlError::new(sqlstate::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout"),
+        false => SqlError::new(sqlstate::ADMIN_SHUTDOWN, "terminating connection due to administrator command"),
+    };
     error.0.severity = sqlstate::Severity::Fatal;
     error
 }

@@ -50,7 +50,7 @@ pub mod write;
 
 pub use batch::{BATCH_ROWS, Batch, Rows};
 pub use batch::{datum_bytes, row_bytes};
-pub use cancel::{CancelToken, timed_out};
+pub use cancel::{CancelToken, TransactionTimer, timed_out};
 pub use context::{Context, HeldRows, Shared};
 pub use ctid::Ctids;
 pub use demand::Demand;

@@ -168,14 +168,17 @@ fn initial_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         relations.filter_map(|table| of_builtin(Securable::Relation(table.oid), class::RELATION, table.oid));
     let public =
         cx.catalog.schema(cx.database(), "public").map(|it| (class::SCHEMA, it.oid, catalog::public_schema_acl()));
-    let make = |(class, oid, items): (Oid, Oid, Vec<AclItem>)| {
-        row! { equal.relation; objoid: oid, classoid: class, objsubid: 0_i32, privtype: 'i', initprivs: acl_array(cx.catalog, &items) }
+    let make = |Address { class, object, .. }: Address, kind: char, items: &[AclItem]| {
+        row! { equal.relation; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
     };
-    relations
-        .chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG))
-        .chain(public)
-        .map(make)
-        .collect()
+    let initial = relations.chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG)).chain(public);
+    let mut rows: Vec<Row> = initial.map(|(class, oid, items)| make(Address::new(class, oid), 'i', &items)).collect();
+    let exists = |role: Oid| role == PUBLIC_ROLE || cx.catalog.role_by_oid(role).is_some();
+    for (object, items) in cx.catalog.extensions(cx.database()).into_iter().flat_map(|it| &it.initial_acls) {
+        let items: Vec<AclItem> = items.iter().copied().filter(|it| exists(it.grantee) && exists(it.grantor)).collect();
+        rows.push(make(address_of(object), 'e', &items));
+    }
+    rows
 }
 
 fn parameter_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

@@ -1,14 +1,15 @@
 //! PostgreSQL's addresses of objects: a system catalog, an OID and a column.
 
-use catalog::{Catalog, Deparser, ObjectId, RelationKind};
+use catalog::{Catalog, Deparser, ObjectId, RelationKind, TextSearchKind};
+use types::text_search::Template;
 use types::{Oid, SqlType};
 
 use crate::attribute::default_oid;
 use crate::plpgsql;
-use crate::rewrite::view_of_rule;
+use crate::rewrite::{rule_oid, view_of_rule};
 
 /// The OIDs of the system catalogs, as `classid` has them.
-pub(crate) mod class {
+pub mod class {
     use types::Oid;
 
     pub const TYPE: Oid = Oid(1247);
@@ -30,6 +31,10 @@ pub(crate) mod class {
     pub const POLICY: Oid = Oid(3256);
     pub const STATISTICS: Oid = Oid(3381);
     pub const COLLATION: Oid = Oid(3456);
+    pub const EVENT_TRIGGER: Oid = Oid(3466);
+    pub const TEXT_SEARCH_DICTIONARY: Oid = Oid(3600);
+    pub const TEXT_SEARCH_CONFIGURATION: Oid = Oid(3602);
+    pub const TEXT_SEARCH_TEMPLATE: Oid = Oid(3764);
     pub const SUBSCRIPTION: Oid = Oid(6100);
     pub const PUBLICATION: Oid = Oid(6104);
     pub const PUBLISHED_TABLE: Oid = Oid(6106);
@@ -45,7 +50,7 @@ pub struct Address {
 }
 
 impl Address {
-    pub(super) fn new(class: Oid, object: Oid) -> Address {
+    pub fn new(class: Oid, object: Oid) -> Address {
         Address { class, object, column: 0 }
     }
 
@@ -75,6 +80,11 @@ impl Address {
             ObjectId::OperatorClass(_) => class::OPERATOR_CLASS,
             ObjectId::Cast(_) => class::CAST,
             ObjectId::Collation(_) => class::COLLATION,
+            ObjectId::EventTrigger(_) => class::EVENT_TRIGGER,
+            ObjectId::TextSearch(oid) => match catalog.text_search_kind(oid) {
+                Some(TextSearchKind::Configuration) => class::TEXT_SEARCH_CONFIGURATION,
+                _ => class::TEXT_SEARCH_DICTIONARY,
+            },
             ObjectId::Statistics(_) => class::STATISTICS,
             ObjectId::Subscription(_) => class::SUBSCRIPTION,
             ObjectId::Publication(_) => class::PUBLICATION,
@@ -86,24 +96,57 @@ impl Address {
         Address::new(class, object.oid())
     }
 
+    /// The entry of `pg_class`, also for a composite type.
+    pub fn of_relation(relation: Oid) -> Address {
+        Address::new(class::RELATION, relation)
+    }
+
+    /// The objects that PostgreSQL keeps apart, and that are one with `object` here: row and array types, multiranges, the
+    /// relation of a composite type, and the rule of a view.
+    pub fn companions(catalog: &Catalog, object: ObjectId) -> Vec<Address> {
+        let (mut addresses, mut types) = (Vec::new(), Vec::new());
+        let relation = catalog.table(object.oid()).filter(|_| matches!(object, ObjectId::Relation(_)));
+        if let Some(relation) = relation {
+            addresses.push(Address::of_relation(relation.oid));
+            types.extend(relation.row_type());
+        } else if let ObjectId::Type(oid) = object {
+            types.push(oid);
+            types.extend(catalog.user_type(oid).and_then(|ty| ty.multirange()).map(|(multirange, _)| multirange));
+        }
+        let with_arrays =
+            types.into_iter().flat_map(|ty| [Some(ty), SqlType::from(ty).array().map(|it| it.oid)]).flatten();
+        addresses.extend(with_arrays.map(|ty| Address::new(class::TYPE, ty)));
+        addresses
+            .extend(relation.filter(|it| it.query().is_some()).map(|it| Address::new(class::RULE, rule_oid(it.oid))));
+        addresses.retain(|address| *address != Address::of(catalog, object));
+        addresses
+    }
+
     /// `pg_describe_object`; `None` if there is no such object.
     pub fn describe(self, deparser: Deparser<'_>) -> Option<String> {
-        let Address { class, object: oid, column } = self;
         if let Some((_, description)) = plpgsql_members().find(|(member, _)| *member == self) {
             return Some(description);
         }
-        let catalog = deparser.catalog;
-        let object = match class {
-            class::RULE => {
-                return Some(format!(
-                    "rule _RETURN on {}",
-                    Address::new(class::RELATION, view_of_rule(oid)).describe(deparser)?
-                ));
+        let (catalog, oid) = (deparser.catalog, self.object);
+        Some(match self.class {
+            class::RULE => format!("rule _RETURN on {}", Address::of_relation(view_of_rule(oid)).describe(deparser)?),
+            class::ROLE => format!("role {}", catalog.role_by_oid(oid)?.name),
+            class::DATABASE => format!("database {}", catalog.database_by_oid(oid)?.name),
+            class::TYPE => format!("type {}", deparser.registered_name(SqlType::REGTYPE, oid)?),
+            class::TEXT_SEARCH_TEMPLATE => {
+                format!("text search template {}", Template::ALL.into_iter().find(|it| it.oid() == oid)?.name())
             }
-            class::ROLE => return Some(format!("role {}", catalog.role_by_oid(oid)?.name)),
-            class::DATABASE => return Some(format!("database {}", catalog.database_by_oid(oid)?.name)),
-            class::TYPE => return Some(format!("type {}", deparser.registered_name(SqlType::REGTYPE, oid)?)),
-            class::DEFAULT => catalog.relations(deparser.path.database).into_iter().find_map(|table| {
+            _ => deparser.try_describe(self.locate(catalog, deparser.path.database)?)?,
+        })
+    }
+
+    /// The inverse of [`Address::of`]. The object need not exist.
+    pub(super) fn locate(self, catalog: &Catalog, database: Oid) -> Option<ObjectId> {
+        let Address { class, object: oid, column } = self;
+        Some(match class {
+            class::TYPE => ObjectId::Type(oid),
+            class::TEXT_SEARCH_CONFIGURATION | class::TEXT_SEARCH_DICTIONARY => ObjectId::TextSearch(oid),
+            class::DEFAULT => catalog.relations(database).into_iter().find_map(|table| {
                 let found = table.visible_columns().find(|column| default_oid(table.oid, column.attnum) == oid)?;
                 Some(ObjectId::Default { table: table.oid, column: found.id })
             })?,
@@ -118,8 +161,7 @@ impl Address {
             class::OPERATOR_CLASS => ObjectId::OperatorClass(oid),
             class::COLLATION => ObjectId::Collation(oid),
             _ => catalog.object(oid).filter(|object| Address::of(catalog, *object).class == class)?,
-        };
-        deparser.try_describe(object)
+        })
     }
 }
 

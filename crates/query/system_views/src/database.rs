@@ -1,9 +1,8 @@
-//! `pg_database`, `pg_extension`, `pg_available_extensions`.
+//! `pg_database` and `pg_extension`.
 
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::{DatabaseDescriptor, ExtensionDescriptor};
-use types::extensions::{self, Extension};
-use types::{Datum, Oid, Row};
+use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::plpgsql::EXTENSION as PLPGSQL;
@@ -13,9 +12,6 @@ use crate::row::{Equal, row};
 pub(super) const UTF8: i32 = 6;
 /// `pg_default`.
 const TABLESPACE: Oid = Oid(1663);
-/// The extension that every database has.
-const PLPGSQL_EXTENSION: Extension =
-    Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language" };
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |database: &DatabaseDescriptor| {
@@ -43,62 +39,31 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 /// The extension that exists without CREATE EXTENSION.
 fn plpgsql(database: Oid) -> ExtensionDescriptor {
-    ExtensionDescriptor { oid: PLPGSQL, database, name: "plpgsql".into(), schema: PG_CATALOG, version: "1.0".into() }
+    ExtensionDescriptor {
+        oid: PLPGSQL,
+        database,
+        name: "plpgsql".into(),
+        schema: PG_CATALOG,
+        version: "1.0".into(),
+        has_fixed_schema: true,
+        ..ExtensionDescriptor::default()
+    }
 }
 
 pub(super) fn extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |extension: &ExtensionDescriptor| {
+        let (relations, conditions): (Vec<Oid>, Vec<String>) = extension.dumped.iter().cloned().unzip();
         row! { equal.relation;
             oid: extension.oid,
             extname: &extension.name,
-            extowner: ROOT,
+            extowner: extension.owner.unwrap_or(ROOT),
             extnamespace: extension.schema,
-            extrelocatable: extension.oid != PLPGSQL,
+            extrelocatable: !extension.has_fixed_schema,
             extversion: &extension.version,
+            extconfig: (!relations.is_empty()).then_some(relations),
+            extcondition: (!conditions.is_empty()).then_some(conditions),
         }
     };
     let own = cx.catalog.extensions(cx.database());
     std::iter::once(make(&plpgsql(cx.database()))).chain(own.into_iter().map(|extension| make(extension))).collect()
-}
-
-pub(super) fn available_extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |(extension, is_installed): (&Extension, bool)| {
-        row! { equal.relation;
-            name: extension.name,
-            default_version: extension.version,
-            installed_version: is_installed.then_some(extension.version),
-            comment: extension.comment,
-        }
-    };
-    available(cx).map(make).collect()
-}
-
-pub(super) fn extension_versions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |(extension, is_installed): (&Extension, bool)| {
-        let is_plpgsql = extension.name == PLPGSQL_EXTENSION.name;
-        row! { equal.relation;
-            name: extension.name,
-            version: extension.version,
-            installed: is_installed,
-            superuser: true,
-            trusted: true,
-            relocatable: !is_plpgsql,
-            schema: is_plpgsql.then_some("pg_catalog"),
-            comment: extension.comment,
-        }
-    };
-    available(cx).map(make).collect()
-}
-
-/// The rows of the function `pg_available_extensions()`.
-pub fn extension_files() -> Vec<Row> {
-    let all = [&PLPGSQL_EXTENSION].into_iter().chain(extensions::ALL.iter());
-    all.map(|extension| [extension.name, extension.version, extension.comment].map(Datum::text).into()).collect()
-}
-
-/// Each extension, and whether it is created in this database.
-fn available(cx: &VirtualContext<'_>) -> impl Iterator<Item = (&'static Extension, bool)> {
-    let others =
-        extensions::ALL.iter().map(|extension| (extension, cx.extension_schema(Some(extension.name)).is_some()));
-    [(&PLPGSQL_EXTENSION, true)].into_iter().chain(others)
 }

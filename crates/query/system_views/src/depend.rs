@@ -29,6 +29,11 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     if equal.text("deptype").is_none_or(|kind| kind == "e") && equal.oid("objid").is_none_or(is_built_in) {
         edges.extend(extension_members(cx));
     }
+    for extension in catalog.extensions(cx.database()) {
+        let this = Address::new(class::EXTENSION, extension.oid);
+        edges.extend(extension.members.iter().map(|member| (Address::of(catalog, *member), this, 'e')));
+        edges.extend(extension.requires.iter().map(|required| (this, Address::new(class::EXTENSION, *required), 'n')));
+    }
     let make = |(dependent, referenced, kind): Edge| {
         row! { equal.relation;
             classid: dependent.class,
@@ -78,6 +83,10 @@ fn is_built_in(oid: Oid) -> bool {
 
 fn translate(catalog: &Catalog, edge: Dependency) -> Option<Edge> {
     let Dependency { referenced, dependent, kind } = edge;
+    // These rows come from the descriptor of the extension.
+    if let ObjectId::Extension(_) = referenced {
+        return None;
+    }
     let table = catalog.table(dependent.descriptor().1);
     let is_type = matches!(referenced, ObjectId::Type(_) | ObjectId::Collation(_));
     let address = match dependent {
@@ -132,6 +141,9 @@ fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
         for member in ObjectId::members_of(&extension.name) {
             let companion = match member {
                 ObjectId::Type(oid) => array_edge(oid).map(|(array, ..)| array),
+                ObjectId::TextSearch(_) => {
+                    Some(Address::new(class::TEXT_SEARCH_TEMPLATE, types::text_search::Template::Unaccent.oid()))
+                }
                 ObjectId::OperatorClass(oid) => Some(Address::new(class::OPERATOR_FAMILY, oid)),
                 _ => None,
             };

@@ -16,7 +16,6 @@ const TABLESPACE: &str = include_str!("../data/tablespace.tsv");
 /// These list objects, activities and statistics that Cairn does not have.
 const EMPTY: &[&str] = &[
     "pg_conversion",
-    "pg_event_trigger",
     "pg_file_settings",
     "pg_foreign_data_wrapper",
     "pg_foreign_server",

@@ -16,6 +16,7 @@ mod depend;
 mod description;
 mod extended_statistics;
 mod fixed;
+mod identity;
 mod index;
 mod information_schema;
 mod lookup_lists;
@@ -47,11 +48,11 @@ use types::{Datum, Oid, Row};
 use self::row::Equal;
 
 pub use access::acl_array;
-pub use address::Address;
+pub use address::{Address, class as address_class};
 pub use context::{ViewHost, VirtualContext};
-pub use database::extension_files;
 pub use description::{description, shared_description};
 pub use fixed::{language_oids, tablespace_oids};
+pub use identity::Identity;
 pub use node_tree::NodeTree;
 pub use publication::listed_columns_and_filter;
 pub use rewrite::view_of_rule;
@@ -131,11 +132,11 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_opfamily" => operator::families(cx, equal),
         "pg_collation" => collation::rows(cx, equal),
         "pg_trigger" => trigger::rows(cx, equal),
-        "pg_ts_config" => text_search::configurations(equal),
-        "pg_ts_config_map" => text_search::mappings(equal),
-        "pg_ts_dict" => text_search::dictionaries(equal),
+        "pg_ts_config" => text_search::configurations(cx, equal),
+        "pg_ts_config_map" => text_search::mappings(cx, equal),
+        "pg_ts_dict" => text_search::dictionaries(cx, equal),
         "pg_ts_parser" => text_search::parsers(equal),
-        "pg_ts_template" => text_search::templates(equal),
+        "pg_ts_template" => text_search::templates(cx, equal),
         "pg_partitioned_table" => partition::partitioned_tables(cx, equal),
         "pg_inherits" => partition::inherits(cx, equal),
         "pg_matviews" => view::materialized_views(cx, equal),
@@ -145,8 +146,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_shdescription" => description::shared_rows(cx, equal),
         "pg_database" => database::rows(cx, equal),
         "pg_extension" => database::extensions(cx, equal),
-        "pg_available_extensions" => database::available_extensions(cx, equal),
-        "pg_available_extension_versions" => database::extension_versions(cx, equal),
+        "pg_event_trigger" => trigger::event_triggers(cx, equal),
         "pg_authid" => role::authid(cx, equal),
         "pg_roles" => role::roles(cx, equal),
         "pg_user" => role::users(cx, equal),

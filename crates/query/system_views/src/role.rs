@@ -124,6 +124,8 @@ pub(super) fn members(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
                 member: role.oid,
                 grantor: membership.grantor,
                 admin_option: membership.admin,
+                inherit_option: membership.is_inherited_by(role),
+                set_option: !membership.forbids_set,
             }
         };
         role.member_of.iter().map(make).collect::<Vec<_>>()

@@ -1,7 +1,7 @@
-//! `pg_trigger`. Foreign keys are not implemented by triggers, so there are no internal ones.
+//! `pg_trigger` and `pg_event_trigger`. Foreign keys are not implemented by triggers, so there are no internal ones.
 
 use catalog::virtual_relations::VirtualRelation;
-use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerFiring, TriggerTiming};
+use catalog::{EventTriggerDescriptor, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use types::{Datum, Oid, Row};
 
 use crate::VirtualContext;
@@ -31,12 +31,7 @@ fn one(relation: &VirtualRelation, table: &Table, trigger: &TriggerDescriptor) -
         tgname: &trigger.name,
         tgfoid: trigger.function,
         tgtype: type_bits(trigger),
-        tgenabled: match trigger.firing {
-            TriggerFiring::Origin => 'O',
-            TriggerFiring::Replica => 'R',
-            TriggerFiring::Always => 'A',
-            TriggerFiring::Disabled => 'D',
-        },
+        tgenabled: trigger.firing.letter(),
         tgisinternal: false,
         tgconstrrelid: trigger.referenced_table.unwrap_or_default(),
         tgconstrindid: Oid(0),
@@ -66,4 +61,19 @@ fn type_bits(trigger: &TriggerDescriptor) -> i16 {
         TriggerEvent::Truncate => 1 << 5,
     };
     trigger.events.iter().map(event).fold(i16::from(trigger.for_each_row) | timing, |bits, bit: i16| bits | bit)
+}
+
+pub(super) fn event_triggers(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |trigger: &EventTriggerDescriptor| {
+        row! { equal.relation;
+            oid: trigger.oid,
+            evtname: &trigger.name,
+            evtevent: trigger.event.name(),
+            evtowner: trigger.owner,
+            evtfoid: trigger.function,
+            evtenabled: trigger.firing.letter(),
+            evttags: (!trigger.tags.is_empty()).then(|| trigger.tags.clone()),
+        }
+    };
+    cx.catalog.event_triggers(cx.database()).into_iter().map(|trigger| make(trigger)).collect()
 }

@@ -15,6 +15,11 @@ pub trait Definitions: Send + Sync {
     /// search path does not find it.
     fn type_name(&self, oid: Oid) -> Option<String>;
 
+    /// A user-defined text search configuration or dictionary.
+    fn text_search(&self, _oid: Oid) -> Option<Arc<crate::text_search::Definition>> {
+        None
+    }
+
     /// PostgreSQL's `format_type`: [`crate::format_type`] for all types.
     fn format_type(&self, oid: Oid, typmod: Option<i32>) -> String {
         let ty = SqlType::from(oid);

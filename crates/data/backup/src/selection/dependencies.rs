@@ -56,7 +56,7 @@ pub(super) fn require_extensions(oids: &mut Renumbering<'_>, member: &Descriptor
     Ok(())
 }
 
-/// The types and collations that must be mapped before the object can be compared. They form no cycle.
+/// The types, collations and dictionaries that must be mapped before the object can be compared. They form no cycle.
 fn signature(descriptor: &Descriptor) -> Vec<Oid> {
     match descriptor {
         Descriptor::Relation(table) => {
@@ -67,6 +67,9 @@ fn signature(descriptor: &Descriptor) -> Vec<Oid> {
             TypeDefinition::Domain(domain) => vec![domain.base.oid],
             TypeDefinition::Range(range) => vec![range.subtype],
         },
+        Descriptor::TextSearch(object) => {
+            object.definition.mappings().iter().flat_map(|(_, dictionaries)| dictionaries).copied().collect()
+        }
         Descriptor::Routine(routine) => routine_types(routine),
         Descriptor::Operator(operator) => operator.left.into_iter().chain([operator.right, operator.result]).collect(),
         _ => Vec::new(),
@@ -103,6 +106,7 @@ fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
             (wanted.is_icu, &wanted.locale, wanted.deterministic)
                 == (existing.is_icu, &existing.locale, existing.deterministic)
         }
+        (Descriptor::TextSearch(wanted), Descriptor::TextSearch(existing)) => wanted.definition == existing.definition,
         _ => signature(wanted) == signature(existing),
     }
 }

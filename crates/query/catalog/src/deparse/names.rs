@@ -4,7 +4,7 @@ use functions::{ExprDefinitions, Function};
 use types::{Collation, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
-use crate::descriptor::{ColumnId, ObjectId, OperatorClass, TableDescriptor};
+use crate::descriptor::{ColumnId, ObjectId, OperatorClass, TableDescriptor, TextSearchKind};
 use crate::quote::quote_ident;
 
 /// An operator, built in or not.
@@ -120,6 +120,14 @@ impl<'a> Deparser<'a> {
         })
     }
 
+    fn text_search_name(self, oid: Oid) -> Option<String> {
+        let object = self.catalog.text_search(self.path.database, oid)?;
+        Some(match self.catalog.is_text_search_visible(self.path, &object) {
+            true => quote_ident(&object.name),
+            false => self.catalog.qualified_name(object.schema, &object.name),
+        })
+    }
+
     pub fn operator_class_name(self, class: &OperatorClass) -> String {
         let schema = self.catalog.builtin_schema(self.path.database, class.extension);
         match schema.filter(|schema| !self.path.schemas.contains(schema)) {
@@ -160,6 +168,9 @@ impl<'a> Deparser<'a> {
                 })
             }
             SqlType::REGOPERATOR => self.operator_signature(oid),
+            SqlType::REGCONFIG | SqlType::REGDICTIONARY => self
+                .text_search_name(oid)
+                .filter(|_| catalog.text_search_kind(oid) == TextSearchKind::of_type(kind.base())),
             SqlType::REGCOLLATION => self.collation_name(oid),
             SqlType::REGNAMESPACE => catalog.schema_by_oid(oid).map(|schema| quote_ident(&schema.name)),
             SqlType::REGROLE => catalog.role_by_oid(oid).map(|role| quote_ident(&role.name)),
@@ -209,6 +220,10 @@ impl<'a> Deparser<'a> {
             ObjectId::OperatorClass(oid) => {
                 let class = OperatorClass::by_oid(oid)?;
                 format!("operator class {} for access method {}", self.operator_class_name(class), class.method.name())
+            }
+            ObjectId::EventTrigger(oid) => format!("event trigger {}", catalog.event_trigger_by_oid(oid)?.name),
+            ObjectId::TextSearch(oid) => {
+                format!("{} {}", catalog.text_search_kind(oid)?.name(), self.text_search_name(oid)?)
             }
             ObjectId::Collation(oid) => format!("collation {}", self.collation_name(oid)?),
             ObjectId::Statistics(oid) => format!("statistics object {}", self.statistics_name(oid)?),

@@ -12,7 +12,7 @@ pub const PUBLIC_ROLE: Oid = Oid(0);
 pub struct Privileges(pub(crate) u32);
 
 /// The keyword and the `aclitem` letter of each privilege, by its bit.
-const NAMES: [(&str, char); 14] = [
+const NAMES: [(&str, char); 15] = [
     ("INSERT", 'a'),
     ("SELECT", 'r'),
     ("UPDATE", 'w'),
@@ -27,6 +27,7 @@ const NAMES: [(&str, char); 14] = [
     ("CONNECT", 'c'),
     ("SET", 's'),
     ("ALTER SYSTEM", 'A'),
+    ("MAINTAIN", 'm'),
 ];
 
 impl Privileges {
@@ -46,6 +47,7 @@ impl Privileges {
     pub const CONNECT: Privileges = Privileges(1 << 11);
     pub const SET: Privileges = Privileges(1 << 12);
     pub const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
+    pub const MAINTAIN: Privileges = Privileges(1 << 14);
 
     /// The privilege with this keyword, in any case.
     pub fn named(keyword: &str) -> Option<Privileges> {
@@ -198,6 +200,11 @@ impl AclClass {
             AclClass::Tablespace => P::CREATE,
             AclClass::Parameter => P::SET | P::ALTER_SYSTEM,
         }
+    }
+
+    /// The privileges that can be granted by name. MAINTAIN is not part of ALL, which means what it does in PostgreSQL 15.
+    pub fn valid(self) -> Privileges {
+        if self == AclClass::Table { self.all() | Privileges::MAINTAIN } else { self.all() }
     }
 
     /// What PUBLIC has on a new object.

@@ -1,4 +1,4 @@
-//! Databases, schemas, extensions and comments.
+//! Databases, schemas and comments.
 
 use types::Oid;
 
@@ -99,15 +99,6 @@ impl SchemaDescriptor {
 
 /// CREATE SCHEMA rejects names that begin with `pg_`, so no permanent schema has this prefix.
 const TEMPORARY_PREFIX: &str = "pg_temp_";
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct ExtensionDescriptor {
-    pub oid: Oid,
-    pub database: Oid,
-    pub name: String,
-    pub schema: Oid,
-    pub version: String,
-}
 
 /// The comments on an object and its columns. They are stored apart from the object, so that COMMENT invalidates no plan.
 #[derive(Clone, Debug, PartialEq)]

@@ -19,13 +19,15 @@ pub enum DescriptorKind {
     Publication = 12,
     Subscription = 13,
     Statistics = 14,
+    EventTrigger = 20,
+    TextSearch = 21,
 }
 
 /// Identifies a descriptor.
 pub type DescriptorId = (DescriptorKind, Oid);
 
 impl DescriptorKind {
-    pub const ALL: [DescriptorKind; 14] = [
+    pub const ALL: [DescriptorKind; 16] = [
         DescriptorKind::Role,
         DescriptorKind::Database,
         DescriptorKind::Schema,
@@ -40,6 +42,8 @@ impl DescriptorKind {
         DescriptorKind::Publication,
         DescriptorKind::Subscription,
         DescriptorKind::Statistics,
+        DescriptorKind::EventTrigger,
+        DescriptorKind::TextSearch,
     ];
 
     pub fn from_code(code: u64) -> Option<DescriptorKind> {

@@ -32,7 +32,13 @@ impl Descriptor {
             | Descriptor::Cast(_)
             | Descriptor::Collation(_) => Some(USER_OBJECTS_SINCE),
             Descriptor::Publication(_) | Descriptor::Subscription(_) => Some(V6),
-            Descriptor::Statistics(_) => Some(V8),
+            Descriptor::Statistics(_) | Descriptor::EventTrigger(_) | Descriptor::TextSearch(_) => Some(V8),
+            Descriptor::Extension(it) if it.owner.is_some() || !it.members.is_empty() || !it.requires.is_empty() => {
+                Some(V8)
+            }
+            Descriptor::Role(role) if role.member_of.iter().any(|it| it.inherit.is_some() || it.forbids_set) => {
+                Some(V8)
+            }
             Descriptor::Database(_)
             | Descriptor::Schema(_)
             | Descriptor::Role(_)

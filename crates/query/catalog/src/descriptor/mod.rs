@@ -8,6 +8,8 @@ mod column;
 mod column_id;
 mod constraint;
 mod database;
+mod event_trigger;
+mod extension;
 mod index;
 mod index_method;
 mod kind;
@@ -27,6 +29,7 @@ mod statistics;
 mod stored_expr;
 mod stored_query;
 mod subscription;
+mod text_search;
 mod trigger;
 mod user_type;
 
@@ -39,6 +42,8 @@ pub use self::column::*;
 pub use self::column_id::*;
 pub use self::constraint::*;
 pub use self::database::*;
+pub use self::event_trigger::*;
+pub use self::extension::*;
 pub use self::index::*;
 pub use self::index_method::*;
 pub use self::kind::*;
@@ -55,6 +60,7 @@ pub use self::statistics::*;
 pub use self::stored_expr::*;
 pub use self::stored_query::*;
 pub use self::subscription::*;
+pub use self::text_search::*;
 pub use self::trigger::*;
 pub use self::user_type::*;
 
@@ -72,6 +78,8 @@ pub enum Descriptor {
     Operator(Arc<OperatorDescriptor>),
     Cast(Arc<CastDescriptor>),
     Collation(Arc<CollationDescriptor>),
+    EventTrigger(Arc<EventTriggerDescriptor>),
+    TextSearch(Arc<TextSearchDescriptor>),
     Statistics(Arc<StatisticsDescriptor>),
     Publication(Arc<PublicationDescriptor>),
     Subscription(Arc<SubscriptionDescriptor>),
@@ -106,6 +114,21 @@ pub enum NameClass {
     Subscription = 12,
     /// The parent is a schema.
     Statistics = 13,
+    /// The parent is a database.
+    EventTrigger = 20,
+    /// The parent is a schema.
+    TextSearchConfiguration = 21,
+    /// The parent is a schema.
+    TextSearchDictionary = 22,
+}
+
+impl From<TextSearchKind> for NameClass {
+    fn from(kind: TextSearchKind) -> NameClass {
+        match kind {
+            TextSearchKind::Configuration => NameClass::TextSearchConfiguration,
+            TextSearchKind::Dictionary => NameClass::TextSearchDictionary,
+        }
+    }
 }
 
 /// A name that a descriptor occupies.
@@ -131,6 +154,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => (DescriptorKind::Operator, operator.oid),
             Descriptor::Cast(cast) => (DescriptorKind::Cast, cast.oid),
             Descriptor::Collation(collation) => (DescriptorKind::Collation, collation.oid),
+            Descriptor::EventTrigger(trigger) => (DescriptorKind::EventTrigger, trigger.oid),
+            Descriptor::TextSearch(object) => (DescriptorKind::TextSearch, object.oid),
             Descriptor::Statistics(statistics) => (DescriptorKind::Statistics, statistics.oid),
             Descriptor::Publication(publication) => (DescriptorKind::Publication, publication.oid),
             Descriptor::Subscription(subscription) => (DescriptorKind::Subscription, subscription.oid),
@@ -154,6 +179,7 @@ impl Descriptor {
             Descriptor::Routine(routine) => Some(routine.schema),
             Descriptor::Operator(operator) => Some(operator.schema),
             Descriptor::Collation(collation) => Some(collation.schema),
+            Descriptor::TextSearch(object) => Some(object.schema),
             Descriptor::Statistics(statistics) => Some(statistics.schema),
             Descriptor::Database(_)
             | Descriptor::Schema(_)
@@ -161,6 +187,7 @@ impl Descriptor {
             | Descriptor::Comment(_)
             | Descriptor::Publication(_)
             | Descriptor::Subscription(_)
+            | Descriptor::EventTrigger(_)
             | Descriptor::Cast(_) => None,
         }
     }
@@ -170,6 +197,7 @@ impl Descriptor {
         match self {
             Descriptor::Schema(schema) => Some(schema.database),
             Descriptor::Cast(cast) => Some(cast.database),
+            Descriptor::EventTrigger(trigger) => Some(trigger.database),
             Descriptor::Publication(publication) => Some(publication.database),
             Descriptor::Subscription(subscription) => Some(subscription.database),
             _ => None,
@@ -186,10 +214,13 @@ impl Descriptor {
             Descriptor::Routine(routine) => Some(routine.owner),
             Descriptor::Operator(operator) => Some(operator.owner),
             Descriptor::Collation(collation) => Some(collation.owner),
+            Descriptor::EventTrigger(trigger) => Some(trigger.owner),
+            Descriptor::TextSearch(object) => Some(object.owner),
+            Descriptor::Extension(extension) => extension.owner,
             Descriptor::Statistics(statistics) => Some(statistics.owner),
             Descriptor::Publication(publication) => Some(publication.owner),
             Descriptor::Subscription(subscription) => Some(subscription.owner),
-            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Extension(_) | Descriptor::Cast(_) => None,
+            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Cast(_) => None,
         }
     }
 
@@ -220,6 +251,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => own(NameClass::Operator, operator.schema, &operator.name),
             Descriptor::Cast(cast) => own(NameClass::Cast, cast.database, &CastDescriptor::key(cast.from, cast.to)),
             Descriptor::Collation(collation) => own(NameClass::Collation, collation.schema, &collation.name),
+            Descriptor::EventTrigger(it) => own(NameClass::EventTrigger, it.database, &it.name),
+            Descriptor::TextSearch(it) => own(NameClass::from(it.kind()), it.schema, &it.name),
             Descriptor::Statistics(statistics) => own(NameClass::Statistics, statistics.schema, &statistics.name),
             Descriptor::Publication(it) => own(NameClass::Publication, it.database, &it.name),
             Descriptor::Subscription(it) => own(NameClass::Subscription, it.database, &it.name),
@@ -244,6 +277,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => Arc::as_ptr(operator).cast(),
             Descriptor::Cast(cast) => Arc::as_ptr(cast).cast(),
             Descriptor::Collation(collation) => Arc::as_ptr(collation).cast(),
+            Descriptor::EventTrigger(trigger) => Arc::as_ptr(trigger).cast(),
+            Descriptor::TextSearch(object) => Arc::as_ptr(object).cast(),
             Descriptor::Statistics(statistics) => Arc::as_ptr(statistics).cast(),
             Descriptor::Publication(publication) => Arc::as_ptr(publication).cast(),
             Descriptor::Subscription(subscription) => Arc::as_ptr(subscription).cast(),
@@ -291,6 +326,8 @@ variants! {
     Operator: OperatorDescriptor,
     Cast: CastDescriptor,
     Collation: CollationDescriptor,
+    EventTrigger: EventTriggerDescriptor,
+    TextSearch: TextSearchDescriptor,
     Statistics: StatisticsDescriptor,
     Publication: PublicationDescriptor,
     Subscription: SubscriptionDescriptor,

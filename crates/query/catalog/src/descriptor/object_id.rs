@@ -1,5 +1,6 @@
 //! The identity of anything that can be dropped or depended on.
 
+use types::text_search::UNACCENT_DICTIONARY;
 use types::{FunctionId, Oid, SqlType, UserTypeId, UserTypeKind, operators};
 
 use super::{ColumnId, DescriptorId, DescriptorKind, OperatorClass};
@@ -58,6 +59,9 @@ pub enum ObjectId {
     },
     Subscription(Oid),
     Statistics(Oid),
+    EventTrigger(Oid),
+    /// A text search configuration or dictionary.
+    TextSearch(Oid),
     Collation(Oid),
 }
 
@@ -91,6 +95,11 @@ impl ObjectId {
         (collation.0 >= FIRST_USER_OID).then_some(ObjectId::Collation(collation))
     }
 
+    /// `None` for one of PostgreSQL's own configurations and dictionaries.
+    pub fn of_text_search(object: Oid) -> Option<ObjectId> {
+        Some(ObjectId::TextSearch(object)).filter(|object| object.can_be_dropped())
+    }
+
     /// `None` for a system relation.
     pub fn of_relation(relation: Oid) -> Option<ObjectId> {
         (relation.0 >= FIRST_USER_OID).then_some(ObjectId::Relation(relation))
@@ -103,6 +112,7 @@ impl ObjectId {
             ObjectId::Routine(oid) => functions::by_id(FunctionId(oid.0))?.extension,
             ObjectId::Operator(oid) => operators::by_oid(oid)?.extension,
             ObjectId::OperatorClass(oid) => OperatorClass::by_oid(oid)?.extension,
+            ObjectId::TextSearch(UNACCENT_DICTIONARY) => Some("unaccent"),
             _ => None,
         }
     }
@@ -117,6 +127,7 @@ impl ObjectId {
             .chain(functions)
             .chain(operators)
             .chain(classes)
+            .chain([ObjectId::TextSearch(UNACCENT_DICTIONARY)])
             .filter(|object| object.extension() == Some(extension))
             .collect()
     }
@@ -142,6 +153,8 @@ impl ObjectId {
             ObjectId::Operator(oid) | ObjectId::OperatorClass(oid) => (DescriptorKind::Operator, oid),
             ObjectId::Cast(oid) => (DescriptorKind::Cast, oid),
             ObjectId::Collation(oid) => (DescriptorKind::Collation, oid),
+            ObjectId::EventTrigger(oid) => (DescriptorKind::EventTrigger, oid),
+            ObjectId::TextSearch(oid) => (DescriptorKind::TextSearch, oid),
             ObjectId::Statistics(oid) => (DescriptorKind::Statistics, oid),
             ObjectId::Publication(oid) | ObjectId::PublicationMember { publication: oid, .. } => {
                 (DescriptorKind::Publication, oid)

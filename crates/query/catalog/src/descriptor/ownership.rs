@@ -57,10 +57,13 @@ impl Descriptor {
             Descriptor::Type(ty) => with_acl!(ty),
             Descriptor::Operator(operator) => (&mut Arc::make_mut(operator).owner, None),
             Descriptor::Collation(collation) => (&mut Arc::make_mut(collation).owner, None),
+            Descriptor::EventTrigger(trigger) => (&mut Arc::make_mut(trigger).owner, None),
+            Descriptor::TextSearch(object) => (&mut Arc::make_mut(object).owner, None),
+            Descriptor::Extension(extension) => (Arc::make_mut(extension).owner.as_mut()?, None),
             Descriptor::Statistics(statistics) => (&mut Arc::make_mut(statistics).owner, None),
             Descriptor::Publication(publication) => (&mut Arc::make_mut(publication).owner, None),
             Descriptor::Subscription(subscription) => (&mut Arc::make_mut(subscription).owner, None),
-            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Extension(_) | Descriptor::Cast(_) => {
+            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Cast(_) => {
                 return None;
             }
         })

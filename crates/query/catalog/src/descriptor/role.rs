@@ -57,4 +57,20 @@ pub struct Membership {
     pub role: Oid,
     pub admin: bool,
     pub grantor: Oid,
+    /// `WITH INHERIT`. `None` follows the member's attribute INHERIT, as in PostgreSQL 15.
+    pub inherit: Option<bool>,
+    /// `WITH SET FALSE`.
+    pub forbids_set: bool,
+}
+
+impl Membership {
+    /// A membership without options.
+    pub fn new(role: Oid, grantor: Oid) -> Membership {
+        Membership { role, admin: false, grantor, inherit: None, forbids_set: false }
+    }
+
+    /// True if `member` has the privileges of the role without SET ROLE.
+    pub fn is_inherited_by(&self, member: &RoleDescriptor) -> bool {
+        self.inherit.unwrap_or(member.inherit)
+    }
 }

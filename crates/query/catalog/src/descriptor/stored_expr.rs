@@ -214,6 +214,9 @@ impl ObjectId {
             out.extend(ObjectId::of_type(expr.ty().oid));
         }
         out.extend(match expr {
+            Expr::Const { value: Datum::Oid(oid), ty: SqlType::REGCONFIG | SqlType::REGDICTIONARY } => {
+                ObjectId::of_text_search(Oid(*oid))
+            }
             Expr::Routine { routine, .. } => Some(ObjectId::Routine(routine.oid)),
             Expr::CheckDomain { domain, .. } => Some(ObjectId::Type(domain.oid)),
             Expr::Collate { ty, .. } => ObjectId::of_collation(ty.collation.oid()),

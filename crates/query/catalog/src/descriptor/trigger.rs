@@ -109,11 +109,28 @@ impl TriggerDescriptor {
 
     /// `is_replica` is true if `session_replication_role` is `replica`.
     pub fn is_enabled(&self, is_replica: bool) -> bool {
-        match self.firing {
+        self.firing.is_enabled(is_replica)
+    }
+}
+
+impl TriggerFiring {
+    /// `is_replica` is true if `session_replication_role` is `replica`.
+    pub fn is_enabled(self, is_replica: bool) -> bool {
+        match self {
             TriggerFiring::Origin => !is_replica,
             TriggerFiring::Replica => is_replica,
             TriggerFiring::Always => true,
             TriggerFiring::Disabled => false,
+        }
+    }
+
+    /// `pg_trigger.tgenabled`.
+    pub fn letter(self) -> char {
+        match self {
+            TriggerFiring::Origin => 'O',
+            TriggerFiring::Replica => 'R',
+            TriggerFiring::Always => 'A',
+            TriggerFiring::Disabled => 'D',
         }
     }
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use functions::Expr;
 use types::casts::CastContext;
+use types::text_search::{Definition as TextSearchDefinition, Template};
 use types::{KeyFormat, Oid};
 
 use self::record::{Record, Value, codes, fields, put_field, read_field, record, variants};
@@ -40,6 +41,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => operator.write(&mut out),
             Descriptor::Cast(cast) => cast.write(&mut out),
             Descriptor::Collation(collation) => collation.write(&mut out),
+            Descriptor::EventTrigger(trigger) => trigger.write(&mut out),
+            Descriptor::TextSearch(object) => object.write(&mut out),
             Descriptor::Statistics(statistics) => statistics.write(&mut out),
             Descriptor::Publication(publication) => publication.write(&mut out),
             Descriptor::Subscription(subscription) => subscription.write(&mut out),
@@ -62,6 +65,8 @@ impl Descriptor {
             DescriptorKind::Operator => OperatorDescriptor::read(body)?.into(),
             DescriptorKind::Cast => CastDescriptor::read(body)?.into(),
             DescriptorKind::Collation => CollationDescriptor::read(body)?.into(),
+            DescriptorKind::EventTrigger => EventTriggerDescriptor::read(body)?.into(),
+            DescriptorKind::TextSearch => TextSearchDescriptor::read(body)?.into(),
             DescriptorKind::Statistics => StatisticsDescriptor::read(body)?.into(),
             DescriptorKind::Publication => PublicationDescriptor::read(body)?.into(),
             DescriptorKind::Subscription => SubscriptionDescriptor::read(body)?.into(),
@@ -80,9 +85,14 @@ record!(RoleDescriptor {
     1 oid, 2 name, 3 superuser, 4 inherit, 5 create_role, 6 create_db, 7 login, 8 replication, 9 bypass_rls,
     10 connection_limit, 11 password, 12 valid_until, 13 member_of, 14 settings, 15 builtin_acls,
 });
-record!(Membership { 1 role, 2 admin, 3 grantor });
+record!(Membership { 1 role, 2 admin, 3 grantor, 4 inherit, 5 forbids_set });
 record!(CommentDescriptor { 1 object, 2 texts });
-record!(ExtensionDescriptor { 1 oid, 2 database, 3 name, 4 schema, 5 version });
+record!(ExtensionDescriptor {
+    1 oid, 2 database, 3 name, 4 schema, 5 version, 6 owner, 7 has_fixed_schema, 8 requires, 9 pins, 10 members, 11 dumped,
+    12 initial_acls,
+});
+record!(EventTriggerDescriptor { 1 oid, 2 database, 3 name, 4 owner, 5 event, 6 function, 7 firing, 8 tags });
+codes!(DatabaseEvent { 1 CommandStart, 2 CommandEnd, 3 Drop, 4 TableRewrite, 5 Login });
 
 // ---- privileges ----
 
@@ -279,6 +289,8 @@ variants!(ObjectId {
     16 Policy { 1 table: table, 2 policy: policy }, 17 Publication { 1 0: oid },
     18 PublicationMember { 1 publication: publication, 2 member: member }, 19 Subscription { 1 0: oid },
     20 Statistics { 1 0: oid },
+    30 EventTrigger { 1 0: oid },
+    31 TextSearch { 1 0: oid },
 });
 
 // ---- types, routines, operators and casts ----
@@ -309,6 +321,15 @@ record!(OperatorDescriptor {
 record!(CastDescriptor { 1 oid, 2 database, 3 from, 4 to, 5 context, 6 conversion });
 codes!(CastContext { 1 Implicit, 2 Assignment, 3 Explicit });
 variants!(CastConversion { 1 Function { 1 0: oid }, 2 InOut {}, 3 Binary {} });
+
+// ---- text search ----
+
+record!(TextSearchDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 definition });
+variants!(TextSearchDefinition {
+    1 Configuration { 1 0: mappings },
+    2 Dictionary { 1 template: template, 2 options: options },
+});
+codes!(Template { 1 Simple, 2 Snowball, 3 Unaccent });
 
 // ---- logical replication ----
 

@@ -233,6 +233,10 @@ impl Definitions for CatalogDefinitions<'_> {
         })
     }
 
+    fn text_search(&self, oid: Oid) -> Option<Arc<types::text_search::Definition>> {
+        Some(self.catalog.text_search(self.path.database, oid)?.definition.clone())
+    }
+
     fn type_name(&self, oid: Oid) -> Option<String> {
         let (schema, name) = self.catalog.type_identity(self.path.database, oid)?;
         if self.catalog.resolve_type(self.path, None, &name) == Some(oid) {

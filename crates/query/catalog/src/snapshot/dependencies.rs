@@ -64,14 +64,19 @@ impl Catalog {
     }
 
     /// The definitions that decide what a write to the table stores, at any depth: types, relations that serve as row types,
-    /// routines, operators and collations. Policies do not count, because they only decide whether it may.
+    /// routines, operators, collations and text search objects. Policies do not count, because they only decide whether it may.
     pub fn definitions_used_by(&self, table: &Table) -> BTreeSet<DescriptorId> {
         self.reachable_from(table, |edge, is_row_type| match (edge.dependent, edge.referenced) {
             _ if is_type_of_values(edge) => true,
             (ObjectId::Policy { .. }, _) => false,
-            (_, ObjectId::Type(_) | ObjectId::Routine(_) | ObjectId::Operator(_) | ObjectId::Collation(_)) => {
-                !is_row_type
-            }
+            (
+                _,
+                ObjectId::Type(_)
+                | ObjectId::Routine(_)
+                | ObjectId::Operator(_)
+                | ObjectId::Collation(_)
+                | ObjectId::TextSearch(_),
+            ) => !is_row_type,
             _ => false,
         })
     }

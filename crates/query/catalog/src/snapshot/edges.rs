@@ -1,6 +1,7 @@
 //! The edges of the dependency graph. They are not stored: each descriptor implies its own.
 
 use types::Oid;
+use types::text_search::{Definition, Template, UNACCENT_DICTIONARY};
 
 use crate::descriptor::DependencyKind::{Auto, Internal, Normal};
 use crate::descriptor::*;
@@ -14,7 +15,9 @@ pub(super) fn edges_of(descriptor: &Descriptor) -> Vec<Dependency> {
         Descriptor::Routine(routine) => edges.routine(routine),
         Descriptor::Operator(operator) => edges.operator(operator),
         Descriptor::Cast(cast) => edges.cast(cast),
-        Descriptor::Extension(extension) => ObjectId::Extension(extension.oid),
+        Descriptor::Extension(extension) => edges.extension(extension),
+        Descriptor::EventTrigger(trigger) => edges.event_trigger(trigger),
+        Descriptor::TextSearch(object) => edges.text_search(object),
         Descriptor::Collation(collation) => ObjectId::Collation(collation.oid),
         Descriptor::Statistics(statistics) => edges.statistics(statistics),
         Descriptor::Publication(publication) => edges.publication(publication),
@@ -218,6 +221,30 @@ impl Edges {
         let this = ObjectId::Operator(operator.oid);
         self.add_types(this, operator.left.into_iter().chain([operator.right, operator.result]));
         self.add_functions(this, [operator.function]);
+        this
+    }
+
+    fn extension(&mut self, extension: &ExtensionDescriptor) -> ObjectId {
+        let this = ObjectId::Extension(extension.oid);
+        self.add(this, Normal, extension.requires.iter().copied().map(ObjectId::Extension));
+        extension.members.iter().for_each(|member| self.add(*member, Internal, [this]));
+        this
+    }
+
+    fn event_trigger(&mut self, trigger: &EventTriggerDescriptor) -> ObjectId {
+        let this = ObjectId::EventTrigger(trigger.oid);
+        self.add_functions(this, [trigger.function]);
+        this
+    }
+
+    fn text_search(&mut self, object: &TextSearchDescriptor) -> ObjectId {
+        let this = ObjectId::TextSearch(object.oid);
+        let dictionaries = object.definition.mappings().iter().flat_map(|(_, dictionaries)| dictionaries);
+        self.add(this, Normal, dictionaries.copied().filter_map(ObjectId::of_text_search));
+        // The extension's dictionary stands for its template.
+        if matches!(*object.definition, Definition::Dictionary { template: Template::Unaccent, .. }) {
+            self.add(this, Normal, [ObjectId::TextSearch(UNACCENT_DICTIONARY)]);
+        }
         this
     }
 

@@ -189,6 +189,8 @@ impl Catalog {
             ObjectId::Operator,
             ObjectId::Cast,
             ObjectId::Collation,
+            ObjectId::EventTrigger,
+            ObjectId::TextSearch,
             ObjectId::Statistics,
             ObjectId::Publication,
             ObjectId::Subscription,
@@ -364,7 +366,7 @@ impl Catalog {
         self.find_children(NameClass::Cast, database)
     }
 
-    // ---- roles, comments and extensions ----
+    // ---- roles, comments, extensions and event triggers ----
 
     pub fn role(&self, name: &str) -> Option<&Arc<RoleDescriptor>> {
         let predefined = || builtin::roles::all().iter().find(|role| role.name == name);
@@ -407,5 +409,32 @@ impl Catalog {
     /// Sorted by name.
     pub fn extensions(&self, database: Oid) -> Vec<&Arc<ExtensionDescriptor>> {
         self.find_children(NameClass::Extension, database)
+    }
+
+    /// The role that may alter and drop an extension.
+    pub fn extension_owner(&self, extension: &ExtensionDescriptor) -> Oid {
+        let of_database = || self.database_by_oid(extension.database).map(|database| database.owner);
+        extension.owner.or_else(of_database).unwrap_or(builtin::ROOT)
+    }
+
+    /// The extension of which a user object is a member.
+    pub fn extension_of(&self, dependent: ObjectId) -> Option<&Arc<ExtensionDescriptor>> {
+        self.extensions(self.database_of(dependent)?).into_iter().find(|extension| {
+            let referenced = ObjectId::Extension(extension.oid);
+            self.objects.dependencies.contains(&Dependency { referenced, dependent, kind: DependencyKind::Internal })
+        })
+    }
+
+    pub fn event_trigger(&self, database: Oid, name: &str) -> Option<&Arc<EventTriggerDescriptor>> {
+        self.find_named(NameClass::EventTrigger, database, name)
+    }
+
+    pub fn event_trigger_by_oid(&self, oid: Oid) -> Option<&Arc<EventTriggerDescriptor>> {
+        self.find(oid)
+    }
+
+    /// Sorted by name, which is the order in which they fire.
+    pub fn event_triggers(&self, database: Oid) -> Vec<&Arc<EventTriggerDescriptor>> {
+        self.find_children(NameClass::EventTrigger, database)
     }
 }

@@ -25,6 +25,7 @@ mod search_path;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod text_search;
 
 use std::sync::{Arc, LazyLock};
 

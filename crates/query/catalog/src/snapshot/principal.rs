@@ -28,7 +28,7 @@ impl Catalog {
         let descriptor = self.role_by_oid(role).map(|role| &**role);
         let mut principal = Principal { catalog: self, database, role, descriptor, inherited: smallvec![role] };
         if !principal.is_superuser() {
-            principal.inherited = principal.reachable(|role| role.inherit);
+            principal.inherited = principal.reachable(Membership::is_inherited_by);
         }
         principal
     }
@@ -50,16 +50,17 @@ impl<'a> Principal<'a> {
         self.descriptor.is_some_and(|role| role.superuser || attribute(role))
     }
 
-    /// The role and its groups at any depth, reached through members that pass `follows`.
-    fn reachable(&self, follows: impl Fn(&RoleDescriptor) -> bool) -> Roles {
+    /// The role and its groups at any depth, reached through memberships that pass `follows`.
+    fn reachable(&self, follows: impl Fn(&Membership, &RoleDescriptor) -> bool) -> Roles {
         let database_owner = self.catalog.database_by_oid(self.database).map(|database| database.owner);
         let mut found: Roles = smallvec![self.role];
         let mut next = 0;
         while let Some(member) = found.get(next).copied() {
             next += 1;
-            let Some(member) = self.catalog.role_by_oid(member).filter(|member| follows(member)) else { continue };
-            let implicit = (database_owner == Some(member.oid)).then_some(roles::DATABASE_OWNER);
-            for group in member.member_of.iter().map(|membership| membership.role).chain(implicit) {
+            let Some(member) = self.catalog.role_by_oid(member) else { continue };
+            let implicit =
+                (database_owner == Some(member.oid)).then(|| Membership::new(roles::DATABASE_OWNER, builtin::ROOT));
+            for group in member.member_of.iter().chain(&implicit).filter(|it| follows(it, member)).map(|it| it.role) {
                 if !found.contains(&group) {
                     found.push(group);
                 }
@@ -70,7 +71,7 @@ impl<'a> Principal<'a> {
 
     /// The role and all roles that it is a member of, whether it inherits from them or not.
     pub fn memberships(&self) -> impl Iterator<Item = Oid> + use<> {
-        self.reachable(|_| true).into_iter()
+        self.reachable(|_, _| true).into_iter()
     }
 
     /// The role and the roles from which it inherits. Only the role itself if it is a superuser.
@@ -84,6 +85,11 @@ impl<'a> Principal<'a> {
     }
 
     /// True if the role may SET ROLE to `role`.
+    pub fn may_set_role(&self, role: Oid) -> bool {
+        self.is_superuser() || self.reachable(|membership, _| !membership.forbids_set).contains(&role)
+    }
+
+    /// True if the role is a member of `role` at any depth, with any options.
     pub fn is_member_of(&self, role: Oid) -> bool {
         self.has_privileges_of(role) || self.memberships().any(|group| group == role)
     }
@@ -107,9 +113,18 @@ impl<'a> Principal<'a> {
     pub fn privileges(&self, object: &Securable) -> Privileges {
         let Some(protection) = self.catalog.protection(self.database, object) else { return Privileges::NONE };
         if self.is_superuser() {
-            return protection.class.all();
+            return protection.class.valid();
         }
-        (self.granted_by(&protection.items()).0 | self.implicit_privileges(object)) & protection.class.all()
+        let mut held = self.granted_by(&protection.items()).0 | self.implicit_privileges(object);
+        if self.has_privileges_of(protection.owner) || self.has_privileges_of(roles::MAINTAIN) {
+            held |= Privileges::MAINTAIN;
+        }
+        held & protection.class.valid()
+    }
+
+    /// True if the role may run VACUUM, ANALYZE, CLUSTER, REINDEX and REFRESH on the relation.
+    pub fn may_maintain(&self, table: &TableDescriptor) -> bool {
+        self.has_privileges_of(table.owner) || self.has(&Securable::Relation(table.oid), Privileges::MAINTAIN)
     }
 
     /// The privileges that come from predefined roles, and those on the session's temporary schema.
@@ -134,7 +149,7 @@ impl<'a> Principal<'a> {
     /// The privileges that the role may grant on an object. An owner may grant even those that it has revoked from itself.
     pub fn grant_options(&self, object: &Securable) -> Privileges {
         match self.catalog.protection(self.database, object) {
-            Some(protection) if self.has_privileges_of(protection.owner) => protection.class.all(),
+            Some(protection) if self.has_privileges_of(protection.owner) => protection.class.valid(),
             Some(protection) => self.granted_by(&protection.items()).1,
             None => Privileges::NONE,
         }

@@ -53,7 +53,11 @@ impl Check<'_, '_> {
             Ddl::CreateSequence(create) => self.sequence_options(&create.options),
             Ddl::CreateSchema(create) => self.create_schema(create),
             Ddl::CreateDatabase(create) => self.create_database(create),
-            Ddl::CreateExtension { name, .. } => self.create_extension(name.as_str()),
+            Ddl::CreateEventTrigger(create) => {
+                let message = format!("permission denied to create event trigger \"{}\"", create.name);
+                Err(SqlError::permission_denied(message).with_hint("Must be superuser to create an event trigger."))
+            }
+            Ddl::AlterEventTrigger { object, .. } | Ddl::AlterTextSearch { object, .. } => self.own(object).map(drop),
             Ddl::CreateRoutine(create) => self.routine_options(&create.options),
             Ddl::CreateCast(create) => self.own_cast(&create.source, &create.target),
             Ddl::CreateTrigger(create) => {
@@ -70,13 +74,14 @@ impl Check<'_, '_> {
             | Ddl::AlterComposite { name, .. }
             | Ddl::AlterDomain { name, .. } => self.own_type(name).map(drop),
             Ddl::AlterRoutine { object, options } => self.own(object).and_then(|_| self.routine_options(options)),
-            Ddl::UpdateExtension { name, .. } => {
-                self.own_named(ObjectKind::Extension, &ObjectName::unqualified(name.clone()))
+            Ddl::AlterExtension { name, member, .. } => {
+                self.own_named(ObjectKind::Extension, &ObjectName::unqualified(name.clone()))?;
+                self.own(member).map(drop)
             }
             Ddl::CreateStatistics(create) => self.own_relation(&create.table).map(drop),
             Ddl::AlterStatistics { name, .. } => self.own_named(ObjectKind::Statistics, name),
             Ddl::RefreshCollationVersion(name) => self.own_named(ObjectKind::Collation, name),
-            Ddl::RefreshMaterializedView { name, .. } => self.own_relation(name).map(drop),
+            Ddl::RefreshMaterializedView { name, .. } => self.maintain(name),
             Ddl::Rename(rename) => self.rename(&rename.object),
             Ddl::SetSchema { object, schema, .. } => match (self.own(object)?, editor.schema_named(schema.as_str())) {
                 (Some(_), Ok(schema)) => editor.require_create(schema),
@@ -93,7 +98,8 @@ impl Check<'_, '_> {
             Ddl::DropRoutines(drop) => drop.objects.iter().try_for_each(|object| self.drop(object)),
             Ddl::Truncate(truncate) => self.truncate(truncate),
             Ddl::Reindex(Reindex { kind, name, .. }) => match kind {
-                ReindexKind::Index | ReindexKind::Table => self.own_relation(name).map(drop),
+                ReindexKind::Index | ReindexKind::Table => self.maintain(name),
+                _ if editor.principal().has_privileges_of(builtin::roles::MAINTAIN) => Ok(()),
                 ReindexKind::Schema => self.own_named(ObjectKind::Schema, name),
                 ReindexKind::Database | ReindexKind::System => self.own_database(name.name.as_str()),
             },
@@ -107,11 +113,14 @@ impl Check<'_, '_> {
             | Ddl::CreateDomain(_)
             | Ddl::CreateAggregate(_)
             | Ddl::CreateOperator { .. }
+            | Ddl::CreateTextSearch { .. }
             | Ddl::CreateCollation(_) => Ok(()),
             // These have rules of their own.
             Ddl::CreateRole(_)
             | Ddl::AlterRole(_)
             | Ddl::Access(_)
+            | Ddl::CreateExtension { .. }
+            | Ddl::UpdateExtension { .. }
             | Ddl::CreatePublication(_)
             | Ddl::AlterPublication { .. }
             | Ddl::CreateSubscription(_)
@@ -132,6 +141,14 @@ impl Check<'_, '_> {
         let kind = if table.name == name.name.text { table.kind_name() } else { "index" };
         self.0.require_owner(table.owner, || format!("{kind} {}", name.name))?;
         Ok(Some(table))
+    }
+
+    /// Requires MAINTAIN, which the owner has.
+    fn maintain(self, name: &ObjectName) -> SqlResult<()> {
+        match self.table_behind(name)? {
+            Some(table) if self.0.principal().may_maintain(&table) => Ok(()),
+            _ => self.own_relation(name).map(drop),
+        }
     }
 
     fn own_database(self, name: &str) -> SqlResult<()> {
@@ -187,8 +204,7 @@ impl Check<'_, '_> {
         let Some(id) = found(address::resolve(editor, object))? else { return Ok(None) };
         let descriptor = editor.descriptor(id.descriptor());
         let owner = match &descriptor {
-            // An extension is built in and has no owner of its own.
-            Some(Descriptor::Extension(_)) => editor.catalog.database_by_oid(editor.database()).map(|it| it.owner),
+            Some(Descriptor::Extension(extension)) => Some(editor.catalog.extension_owner(extension)),
             other => other.as_ref().and_then(Descriptor::owner),
         };
         let kind = if object.member.is_some() {
@@ -380,17 +396,6 @@ impl Check<'_, '_> {
             }
             _ => Ok(()),
         }
-    }
-
-    /// All extensions are built in, and so are trusted.
-    fn create_extension(self, name: &str) -> SqlResult<()> {
-        if name == crate::extension::PLPGSQL || self.0.catalog.extension(self.0.database(), name).is_some() {
-            return Ok(());
-        }
-        self.require_create_in_database().map_err(|_| {
-            SqlError::permission_denied(format!("permission denied to create extension \"{name}\""))
-                .with_hint("Must have CREATE privilege on current database to create this extension.")
-        })
     }
 
     fn routine_options(self, options: &[RoutineOption]) -> SqlResult<()> {

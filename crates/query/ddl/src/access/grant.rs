@@ -29,7 +29,7 @@ impl<'a> Change<'a> {
     pub fn resolve(editor: &mut Editor<'_>, written: &'a PrivilegeChange, class: AclClass) -> SqlResult<Change<'a>> {
         let grantees = written.grantees.iter().map(|grantee| grantee_oid(editor, grantee)).collect::<SqlResult<_>>()?;
         let (mut on_object, mut on_columns) = (Privileges::NONE, Vec::new());
-        let allowed = if class == AclClass::Table { class.all() | AclClass::Sequence.all() } else { class.all() };
+        let allowed = if class == AclClass::Table { class.valid() | AclClass::Sequence.all() } else { class.all() };
         for privilege in &written.privileges {
             let named =
                 privilege.name.as_ref().map_or(Ok(AclClass::Column.all()), |name| privilege_named(name.as_str()))?;
@@ -51,8 +51,8 @@ impl<'a> Change<'a> {
 
     /// The privileges on a whole object of this class. Fails for one that the class does not have.
     pub fn on_object(&self, class: AclClass, kind: &str) -> SqlResult<Privileges> {
-        let privileges = self.on_object.unwrap_or(class.all());
-        check_valid(privileges, class.all(), kind).map(|()| privileges)
+        let privileges = self.on_object.unwrap_or(if self.written.revoke { class.valid() } else { class.all() });
+        check_valid(privileges, class.valid(), kind).map(|()| privileges)
     }
 
     /// Grants or revokes `privileges` for each grantee.

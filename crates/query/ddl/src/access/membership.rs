@@ -2,7 +2,7 @@
 
 use catalog::{DescriptorKind, Membership, RoleDescriptor, builtin};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{MembershipChange, RoleName};
+use syntax::ast::{MembershipChange, MembershipOptions, RoleName};
 use types::Oid;
 
 use crate::Editor;
@@ -14,13 +14,13 @@ pub fn run(editor: &mut Editor<'_>, change: &MembershipChange) -> SqlResult<()> 
         let group = roles::find(editor, group)?;
         require_admin(editor, &group)?;
         if change.revoke {
-            revoke(editor, &group, &change.members, change.admin_option)?;
+            revoke(editor, &group, &change.members, change.options)?;
             continue;
         }
         if grantor != editor.cx.user {
             editor.require_superuser("set grantor")?;
         }
-        grant(editor, &change.members, Membership { role: group.oid, admin: change.admin_option, grantor })?;
+        grant(editor, &change.members, Membership::new(group.oid, grantor), change.options)?;
     }
     Ok(())
 }
@@ -37,24 +37,39 @@ pub fn require_admin(editor: &Editor<'_>, group: &RoleDescriptor) -> SqlResult<(
     Err(SqlError::permission_denied(format!("must have admin option on role \"{}\"", group.name)))
 }
 
-pub fn grant(editor: &mut Editor<'_>, members: &[RoleName], membership: Membership) -> SqlResult<()> {
+/// A role that is a member already keeps the options that are not named.
+pub fn grant(
+    editor: &mut Editor<'_>,
+    members: &[RoleName],
+    membership: Membership,
+    options: MembershipOptions,
+) -> SqlResult<()> {
     editor.rely_on((DescriptorKind::Role, membership.role));
     for member in members {
         let mut member = RoleDescriptor::clone(&*roles::find(editor, member)?);
         check_may_join(editor, &member, membership.role)?;
         match member.member_of.iter_mut().find(|known| known.role == membership.role) {
-            Some(known) if known.admin >= membership.admin => {
+            Some(known) if with_options(*known, options) == *known => {
                 let group = editor.role_name(membership.role);
                 let message = format!("role \"{}\" is already a member of role \"{group}\"", member.name);
                 editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
                 continue;
             }
-            Some(known) => *known = membership,
-            None => member.member_of.push(membership),
+            Some(known) => *known = Membership { grantor: membership.grantor, ..with_options(*known, options) },
+            None => member.member_of.push(with_options(membership, options)),
         }
         editor.save(member);
     }
     Ok(())
+}
+
+fn with_options(old: Membership, options: MembershipOptions) -> Membership {
+    Membership {
+        admin: options.admin.unwrap_or(old.admin),
+        inherit: options.inherit.or(old.inherit),
+        forbids_set: options.set.map_or(old.forbids_set, |may_set| !may_set),
+        ..old
+    }
 }
 
 fn check_may_join(editor: &Editor<'_>, member: &RoleDescriptor, group: Oid) -> SqlResult<()> {
@@ -71,12 +86,12 @@ fn check_may_join(editor: &Editor<'_>, member: &RoleDescriptor, group: Oid) -> S
     Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, message))
 }
 
-/// With `admin_only`, the members keep their membership and lose its ADMIN OPTION.
+/// If an option is named, the members keep their membership and lose only that option.
 pub fn revoke(
     editor: &mut Editor<'_>,
     group: &RoleDescriptor,
     members: &[RoleName],
-    admin_only: bool,
+    options: MembershipOptions,
 ) -> SqlResult<()> {
     for member in members {
         let mut member = RoleDescriptor::clone(&*roles::find(editor, member)?);
@@ -86,8 +101,8 @@ pub fn revoke(
             continue;
         };
         roles::check_not_predefined(&member, "Cannot alter reserved roles.")?;
-        if admin_only {
-            member.member_of[position].admin = false;
+        if options != MembershipOptions::default() {
+            member.member_of[position] = with_options(member.member_of[position], options);
         } else {
             member.member_of.remove(position);
         }

@@ -21,6 +21,16 @@ pub use self::authorize::{authorize, authorize_before_locking};
 use crate::{Editor, policy};
 
 pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {
+    // REVOKE ALL on an older node would leave the privilege in place.
+    if let Access::Grant { change, .. } | Access::DefaultPrivileges { change, .. } = statement
+        && change
+            .privileges
+            .iter()
+            .filter_map(|it| it.name.as_ref())
+            .any(|name| Privileges::named(name.as_str()) == Some(Privileges::MAINTAIN))
+    {
+        editor.require_version(catalog::cluster_version::V8, "the privilege MAINTAIN").await?;
+    }
     match statement {
         Access::Grant { change, objects, grantor } => grant::run(editor, change, objects, grantor.as_ref()).await,
         Access::Membership(change) => membership::run(editor, change),
@@ -75,10 +85,12 @@ impl Editor<'_> {
 
     /// Fails unless the current role could SET ROLE to `role`.
     pub fn require_member(&self, role: Oid) -> SqlResult<()> {
-        match self.principal().is_member_of(role) {
-            true => Ok(()),
-            false => Err(SqlError::permission_denied(format!("must be member of role \"{}\"", self.role_name(role)))),
+        let principal = self.principal();
+        if principal.may_set_role(role) {
+            return Ok(());
         }
+        let need = if principal.is_member_of(role) { "able to SET ROLE" } else { "member of role" };
+        Err(SqlError::permission_denied(format!("must be {need} \"{}\"", self.role_name(role))))
     }
 
     /// Fails with `must be superuser to …`.

@@ -37,15 +37,16 @@ pub fn check_needs_no_superuser(editor: &Editor<'_>, descriptor: &Descriptor, ow
     let by_superuser = editor.principal().is_superuser();
     let (kind, name, variety) = match descriptor {
         _ if editor.catalog.is_superuser(owner) => return Ok(()),
-        Descriptor::Subscription(subscription) => ("subscription", &subscription.name, ""),
-        Descriptor::Publication(it) if it.all_tables && !by_superuser => ("publication", &it.name, "FOR ALL TABLES "),
+        Descriptor::Subscription(subscription) => ("subscription", &subscription.name, "a"),
+        Descriptor::EventTrigger(trigger) => ("event trigger", &trigger.name, "an"),
+        Descriptor::Publication(it) if it.all_tables && !by_superuser => ("publication", &it.name, "a FOR ALL TABLES"),
         Descriptor::Publication(it) if !it.schemas.is_empty() && !by_superuser => {
-            ("publication", &it.name, "FOR TABLES IN SCHEMA ")
+            ("publication", &it.name, "a FOR TABLES IN SCHEMA")
         }
         _ => return Ok(()),
     };
     Err(SqlError::permission_denied(format!("permission denied to change owner of {kind} \"{name}\""))
-        .with_hint(format!("The owner of a {variety}{kind} must be a superuser.")))
+        .with_hint(format!("The owner of {variety} {kind} must be a superuser.")))
 }
 
 /// A transfer may only achieve what dropping the object and creating it as the new owner would.

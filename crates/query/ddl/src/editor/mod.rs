@@ -27,7 +27,7 @@ use syntax::ast::DropBehavior;
 use txn::{LockMode, LockSpec, LockWait};
 use types::{KeyFormat, Oid};
 
-use crate::{AfterCommit, DdlContext, DdlOutcome};
+use crate::{AfterCommit, DdlContext, DdlOutcome, Report};
 
 pub struct Editor<'a> {
     pub cx: DdlContext<'a>,
@@ -39,6 +39,8 @@ pub struct Editor<'a> {
     pub unfinished: Vec<Oid>,
     /// See [`DdlOutcome::truncated`].
     pub truncated: Vec<Table>,
+    /// See [`DdlOutcome::report`].
+    pub report: Report,
     /// The number of rows that the statement stored from a query, for its command tag.
     pub selected: Option<u64>,
     /// The earlier descriptors of the tables whose primary key the statement has dropped.
@@ -77,6 +79,7 @@ impl<'a> Editor<'a> {
             cx,
             unfinished: Vec::new(),
             truncated: Vec::new(),
+            report: Report::default(),
             selected: None,
             lost_primary_key: Vec::new(),
             saved: BTreeSet::new(),
@@ -169,6 +172,27 @@ impl<'a> Editor<'a> {
 
     pub fn is_temporary(&self, object: ObjectId) -> bool {
         self.descriptor(object.descriptor()).is_some_and(|descriptor| self.catalog.is_temporary(&descriptor))
+    }
+
+    /// The objects with descriptors of their own that `before` lacks, apart from the temporary schema.
+    pub fn created_since(&self, before: &Catalog) -> Vec<ObjectId> {
+        let is_new =
+            |id: &&DescriptorId| before.get(id.0, id.1).is_none() && Some(id.1) != self.catalog.temporary_schema();
+        self.edited.iter().filter(is_new).filter_map(|id| self.object_of(*id)).collect()
+    }
+
+    /// The objects of [`Editor::saved`].
+    pub fn saved_objects(&self) -> Vec<ObjectId> {
+        self.saved.iter().filter_map(|id| self.object_of(*id)).collect()
+    }
+
+    /// The objects whose descriptors the statement has saved.
+    pub fn edited_objects(&self) -> Vec<ObjectId> {
+        self.edited.iter().filter_map(|id| self.object_of(*id)).collect()
+    }
+
+    fn object_of(&self, id: DescriptorId) -> Option<ObjectId> {
+        self.catalog.object(id.1).filter(|object| object.descriptor() == id)
     }
 
     /// Adds or replaces a descriptor, and locks the objects on which it has come to depend.
@@ -292,6 +316,7 @@ impl<'a> Editor<'a> {
 
     /// Gives a table or materialized view new, empty storage.
     pub async fn replace_storage(&mut self, table: &mut TableDescriptor) -> SqlResult<()> {
+        self.cx.host.before_rewrite()?;
         if let RelationKind::Table { storage } = &table.kind {
             self.cx.txn.note_replaced_table(table_span(*storage));
         }
@@ -429,13 +454,14 @@ impl<'a> Editor<'a> {
                 replaces_definitions = true;
             }
         }
-        let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
+        let Editor { catalog, after_commit, unfinished, truncated, report, .. } = self;
         Ok(DdlOutcome {
             tag,
             catalog: Arc::new(catalog),
             after_commit,
             unfinished,
             truncated,
+            report,
             locks,
             replaces_definitions,
         })

@@ -2,6 +2,7 @@
 
 pub mod comment;
 pub mod drop;
+pub mod extension_member;
 pub mod owner;
 pub mod rename;
 pub mod set_schema;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{
     CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, StatisticsDescriptor,
-    SubscriptionDescriptor, Table, TableDescriptor, TypeDescriptor,
+    SubscriptionDescriptor, Table, TableDescriptor, TextSearchDescriptor, TypeDescriptor,
 };
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectKind, Rename};
@@ -14,7 +14,9 @@ use crate::editor::lookup;
 use crate::relation::{checks, columns, inheritance};
 use crate::routine::signature;
 use crate::user_type::domain;
-use crate::{Editor, address, collation, database, publication, role, schema, statistics, trigger};
+use crate::{
+    Editor, address, collation, database, event_trigger, publication, role, schema, statistics, text_search, trigger,
+};
 
 pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
     let (object, to) = (&rename.object, rename.to.as_str());
@@ -56,6 +58,10 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         (_, Some(Descriptor::Statistics(old))) => {
             statistics::save_moved(editor, StatisticsDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
         }
+        (_, Some(Descriptor::TextSearch(old))) => {
+            text_search::save_moved(editor, TextSearchDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
+        }
+        (_, Some(Descriptor::EventTrigger(old))) => event_trigger::rename(editor, &old, to),
         (_, Some(Descriptor::Publication(old))) => publication::rename(editor, &old, to),
         (_, Some(Descriptor::Subscription(old))) => subscription(editor, &old, to),
         _ => Err(SqlError::not_supported(format!("renaming {}", editor.describe(id)))),

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use catalog::{
     CollationDescriptor, Descriptor, ExtensionDescriptor, ObjectId, OperatorDescriptor, RelationKind,
-    RoutineDescriptor, SequenceDescriptor, StatisticsDescriptor, Table, TableDescriptor, TypeDescriptor, builtin,
+    RoutineDescriptor, SequenceDescriptor, StatisticsDescriptor, Table, TableDescriptor, TextSearchDescriptor,
+    TypeDescriptor, builtin,
 };
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectReference};
@@ -12,7 +13,7 @@ use types::Oid;
 
 use crate::editor::lookup::in_schema;
 use crate::routine::{operator, signature};
-use crate::{Editor, address, collation, statistics};
+use crate::{Editor, address, collation, statistics, text_search};
 
 pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: bool, to: &Name) -> SqlResult<()> {
     let Some(id) = address::resolve_for_alter(editor, object, if_exists)? else { return Ok(()) };
@@ -35,6 +36,10 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
         let message = format!("permission denied for schema {to}");
         return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
+    move_object(editor, id, descriptor, schema, to)
+}
+
+fn move_object(editor: &mut Editor<'_>, id: ObjectId, descriptor: Descriptor, schema: Oid, to: &Name) -> SqlResult<()> {
     if descriptor.schema() == Some(schema) {
         return Ok(());
     }
@@ -60,9 +65,49 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
             operator::check_free(editor, &moved).map_err(|error| in_schema(error, to.as_str()))?;
             editor.save(moved);
         }
-        Descriptor::Extension(old) => editor.save(ExtensionDescriptor { schema, ..Arc::unwrap_or_clone(old) }),
+        Descriptor::Extension(old) => return move_extension(editor, &old, schema, to),
+        Descriptor::TextSearch(old) => {
+            return text_search::save_moved(editor, TextSearchDescriptor { schema, ..Arc::unwrap_or_clone(old) });
+        }
         _ => return Err(SqlError::not_supported(format!("changing the schema of {}", editor.describe(id)))),
     }
+    Ok(())
+}
+
+/// The members move with it.
+fn move_extension(editor: &mut Editor<'_>, extension: &ExtensionDescriptor, schema: Oid, to: &Name) -> SqlResult<()> {
+    let name = &extension.name;
+    let fixed =
+        || SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" does not support SET SCHEMA"));
+    if extension.members.contains(&ObjectId::Schema(schema)) {
+        let message =
+            format!("cannot move extension \"{name}\" into schema \"{to}\" because the extension contains the schema");
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    if extension.has_fixed_schema {
+        return Err(fixed());
+    }
+    if let Some(other) =
+        editor.catalog.extensions(extension.database).into_iter().find(|it| it.pins.contains(&extension.oid))
+    {
+        return Err(fixed().with_detail(format!("Extension \"{}\" requests no relocation of it.", other.name)));
+    }
+    for &member in &extension.members {
+        let Some(descriptor) = editor.descriptor(member.descriptor()).filter(|it| it.schema().is_some()) else {
+            continue;
+        };
+        let kind = editor.catalog.table(member.oid()).map(|relation| &relation.kind);
+        if matches!(kind, Some(RelationKind::Sequence(SequenceDescriptor { owned_by: Some(_), .. }))) {
+            continue;
+        }
+        if descriptor.schema() != Some(extension.schema) {
+            let (member, home) = (editor.describe(member), editor.schema_name(extension.schema));
+            return Err(fixed().with_detail(format!("{member} is not in the extension's schema \"{home}\"")));
+        }
+        editor.require_owner(descriptor.owner().unwrap_or(builtin::ROOT), || editor.describe(member))?;
+        move_object(editor, member, descriptor, schema, to)?;
+    }
+    editor.save(ExtensionDescriptor { schema, ..extension.clone() });
     Ok(())
 }
 

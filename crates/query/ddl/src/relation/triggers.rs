@@ -62,16 +62,20 @@ pub fn set_state(
     };
     let mut table = TableDescriptor::clone(table);
     for trigger in table.triggers.iter_mut().filter(|trigger| only.is_none_or(|only| only == trigger.oid)) {
-        trigger.firing = match state {
-            TriggerState::Origin => TriggerFiring::Origin,
-            TriggerState::Replica => TriggerFiring::Replica,
-            TriggerState::Always => TriggerFiring::Always,
-            TriggerState::Disabled => TriggerFiring::Disabled,
-        };
+        trigger.firing = firing(state);
     }
     if matches!(selection, TriggerSelection::All) {
         table.foreign_keys_disabled = state == TriggerState::Disabled;
     }
     editor.save_table(table);
     Ok(())
+}
+
+pub fn firing(state: TriggerState) -> TriggerFiring {
+    match state {
+        TriggerState::Origin => TriggerFiring::Origin,
+        TriggerState::Replica => TriggerFiring::Replica,
+        TriggerState::Always => TriggerFiring::Always,
+        TriggerState::Disabled => TriggerFiring::Disabled,
+    }
 }

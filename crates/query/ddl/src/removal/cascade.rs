@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, Table};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
+use types::Oid;
 
-use crate::Editor;
 use crate::relation::{partitions, row_type};
 use crate::removal::remove;
+use crate::{DroppedObject, Editor};
 
 /// The number of objects that a DETAIL lists.
 const REPORTED_MAX: usize = 100;
@@ -17,6 +18,12 @@ const REPORTED_MAX: usize = 100;
 pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
     let closure = Closure::of(editor, roots)?;
     report(editor, &closure, roots, behavior)?;
+    let is_listed =
+        |object: &&ObjectId| !matches!(object, ObjectId::Column { .. }) || !closure.contains_table_of(**object);
+    for &object in closure.order.iter().rev().filter(is_listed) {
+        let (is_original, is_normal) = (closure.roots.contains(&object), closure.normal.contains(&object));
+        editor.report.dropped.push(DroppedObject { object, is_original, is_normal });
+    }
     for &object in &closure.order {
         if !editor.is_temporary(object) {
             editor.dropped.insert(object, behavior);
@@ -54,13 +61,20 @@ struct Closure {
     causes: BTreeMap<ObjectId, Option<ObjectId>>,
     /// The objects that need no CASCADE: roots, and automatic or internal dependents.
     implicit: BTreeSet<ObjectId>,
+    roots: BTreeSet<ObjectId>,
+    /// The objects to which a normal dependency leads.
+    normal: BTreeSet<ObjectId>,
+    /// The extension whose script is running, and which therefore lets its members go.
+    updated: Option<Oid>,
 }
 
 impl Closure {
     fn of(editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<Closure> {
-        let mut closure = Closure { implicit: roots.iter().copied().collect(), ..Closure::default() };
+        let (named, updated): (BTreeSet<ObjectId>, _) =
+            (roots.iter().copied().collect(), editor.cx.host.creating_extension());
+        let mut closure = Closure { implicit: named.clone(), roots: named, updated, ..Closure::default() };
         for &root in roots {
-            match owners(&editor.catalog, root).first() {
+            match closure.extension_of(&editor.catalog, root).as_ref().or(owners(&editor.catalog, root).first()) {
                 Some(owner) if !closure.implicit.contains(owner) => {
                     return Err(required_by(&editor.describe(root), &editor.describe(*owner)));
                 }
@@ -78,7 +92,7 @@ impl Closure {
         let is_inherited =
             |owner: &ObjectId| !matches!(object, ObjectId::Relation(_)) && owner.descriptor() != object.descriptor();
         let owner = owners(catalog, object).into_iter().find(|owner| !is_inherited(owner) && !self.contains(*owner));
-        if let Some(owner) = owner {
+        if let Some(owner) = self.extension_of(catalog, object).filter(|it| !self.contains(*it)).or(owner) {
             self.visit(catalog, owner, cause);
             return self.visit(catalog, object, cause);
         }
@@ -87,10 +101,15 @@ impl Closure {
             if edge.kind != DependencyKind::Normal || is_copied_key(catalog, edge.dependent) {
                 self.implicit.insert(edge.dependent);
             }
+            self.normal.extend((edge.kind == DependencyKind::Normal).then_some(edge.dependent));
             // Chains of views can be arbitrarily long.
             stacker::maybe_grow(64 << 10, 1 << 20, || self.visit(catalog, edge.dependent, Some(object)));
         }
         self.order.push(object);
+    }
+
+    fn extension_of(&self, catalog: &Catalog, member: ObjectId) -> Option<ObjectId> {
+        catalog.extension_of(member).filter(|it| Some(it.oid) != self.updated).map(|it| ObjectId::Extension(it.oid))
     }
 
     fn contains(&self, object: ObjectId) -> bool {

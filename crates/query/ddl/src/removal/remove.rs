@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{
-    ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, IndexDescriptor, ObjectId,
-    PublicationDescriptor, Table, TableDescriptor, TypeDefinition, TypeDescriptor,
+    ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, ExtensionDescriptor, IndexDescriptor,
+    ObjectId, PublicationDescriptor, Table, TableDescriptor, TypeDefinition, TypeDescriptor,
 };
 use keyspace::IndexId;
 use types::Oid;
@@ -39,6 +39,14 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
         }
     }
     let dropped: BTreeSet<DescriptorId> = whole.iter().copied().collect();
+    for &object in objects {
+        let remaining =
+            editor.catalog.extension_of(object).filter(|it| !dropped.contains(&(DescriptorKind::Extension, it.oid)));
+        if let Some(mut extension) = remaining.map(|it| ExtensionDescriptor::clone(it)) {
+            extension.remove_member(object);
+            editor.save(extension);
+        }
+    }
     for id in whole {
         if let Some(Descriptor::Relation(table)) = editor.descriptor(id) {
             unlink(editor, &table, |other| !dropped.contains(&(DescriptorKind::Relation, other)));

@@ -94,7 +94,15 @@ fn check_pseudo_types(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlRe
     };
     let (results, arguments): (&[SqlType], &[SqlType]) = match is_sql {
         true => (&[SqlType::RECORD, SqlType::VOID], &[]),
-        false => (&[SqlType::RECORD, SqlType::VOID, SqlType::from(signature::TRIGGER_TYPE)], &[SqlType::RECORD]),
+        false => (
+            &[
+                SqlType::RECORD,
+                SqlType::VOID,
+                SqlType::from(signature::TRIGGER_TYPE),
+                SqlType::from(catalog::EVENT_TRIGGER_TYPE),
+            ],
+            &[SqlType::RECORD],
+        ),
     };
     let (state, language) = if is_sql {
         (sqlstate::INVALID_FUNCTION_DEFINITION, "SQL")

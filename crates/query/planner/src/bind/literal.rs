@@ -104,6 +104,10 @@ impl Binder<'_> {
         {
             return Ok(Some(Datum::Oid(oid.0)));
         }
+        // As a constant, a configuration can match the key of an expression index.
+        if let Some(oid) = self.text_search_named(text, ty) {
+            return Ok(Some(Datum::Oid(oid.0)));
+        }
         if let Some(session) = &self.environment.session {
             return Ok(Some(Datum::parse(text, ty, session)?));
         }
@@ -130,6 +134,14 @@ impl Binder<'_> {
                 Err(_) => Ok(None),
             }
         }
+    }
+
+    /// The object that a `regconfig` or `regdictionary` literal names.
+    fn text_search_named(&self, text: &str, ty: SqlType) -> Option<Oid> {
+        let kind = catalog::TextSearchKind::of_type(ty)?;
+        let mut parts = split_name(text).ok().filter(|parts| parts.len() <= 2)?;
+        let (name, schema) = (parts.pop()?, parts.pop());
+        Some(self.catalog().resolve_text_search(self.environment.path, kind, schema.as_deref(), &name)?.oid)
     }
 
     /// The relation that a `regclass` literal names. Earlier releases stored sequences in defaults by their OID.

@@ -45,7 +45,8 @@ pub enum ObjectKind {
     Server,
     ForeignDataWrapper,
     UserMapping,
-    TextSearch,
+    TextSearchConfiguration,
+    TextSearchDictionary,
     Transform,
     LargeObject,
 }

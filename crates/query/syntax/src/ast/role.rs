@@ -125,11 +125,19 @@ pub enum GrantObjects {
 #[derive(Clone, Debug)]
 pub struct MembershipChange {
     pub revoke: bool,
-    /// WITH ADMIN OPTION, or REVOKE ADMIN OPTION FOR.
-    pub admin_option: bool,
+    /// `REVOKE … OPTION FOR` has one option, which is false.
+    pub options: MembershipOptions,
     pub groups: Vec<RoleName>,
     pub members: Vec<RoleName>,
     pub grantor: Option<RoleName>,
+}
+
+/// The options that a GRANT or REVOKE of roles names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MembershipOptions {
+    pub admin: Option<bool>,
+    pub inherit: Option<bool>,
+    pub set: Option<bool>,
 }
 
 /// The clauses that CREATE POLICY and ALTER POLICY share.

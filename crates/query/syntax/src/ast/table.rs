@@ -87,6 +87,8 @@ pub struct CreateTableAs<Query = SourceQuery> {
     pub if_not_exists: bool,
     pub persistence: Persistence,
     pub materialized: bool,
+    /// It was written as SELECT INTO.
+    pub is_select_into: bool,
     pub columns: Vec<Name>,
     pub storage: TableStorage,
     pub query: Query,
@@ -95,8 +97,28 @@ pub struct CreateTableAs<Query = SourceQuery> {
 
 impl<Query> CreateTableAs<Query> {
     pub fn with_query<Other>(self, query: Other) -> CreateTableAs<Other> {
-        let CreateTableAs { name, if_not_exists, persistence, materialized, columns, storage, with_data, .. } = self;
-        CreateTableAs { name, if_not_exists, persistence, materialized, columns, storage, query, with_data }
+        let CreateTableAs {
+            name,
+            if_not_exists,
+            persistence,
+            materialized,
+            is_select_into,
+            columns,
+            storage,
+            with_data,
+            ..
+        } = self;
+        CreateTableAs {
+            name,
+            if_not_exists,
+            persistence,
+            materialized,
+            is_select_into,
+            columns,
+            storage,
+            query,
+            with_data,
+        }
     }
 }
 

@@ -68,3 +68,12 @@ pub enum TriggerState {
     Always,
     Disabled,
 }
+
+#[derive(Clone, Debug)]
+pub struct CreateEventTrigger {
+    pub name: Name,
+    pub event: Name,
+    /// `WHEN variable IN (values) AND …`
+    pub filters: Vec<(Name, Vec<String>)>,
+    pub function: ObjectName,
+}

@@ -74,9 +74,9 @@ fn tables_named(
 
 /// Any one of these privileges permits the mode.
 fn privileges_for(mode: LockMode) -> Privileges {
-    let any_mode = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
+    let any_mode = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE | Privileges::MAINTAIN;
     match mode {
-        LockMode::AccessShare => Privileges::SELECT,
+        LockMode::AccessShare => Privileges::SELECT | Privileges::MAINTAIN,
         LockMode::RowExclusive => any_mode | Privileges::INSERT,
         _ => any_mode,
     }

@@ -94,7 +94,8 @@ async fn check_tables(cx: &StatementContext, names: &[ObjectName]) -> SqlResult<
 
 async fn check_cluster_target(cx: &StatementContext, name: &ObjectName) -> SqlResult<()> {
     let catalog = snapshot::begin_statement(cx).await?.catalog;
-    require_owner(cx, &catalog, &cx.find_table(&catalog, name)?)
+    let table = cx.find_table(&catalog, name)?;
+    if cx.principal(&catalog).may_maintain(&table) { Ok(()) } else { require_owner(cx, &catalog, &table) }
 }
 
 fn require_owner(cx: &StatementContext, catalog: &Catalog, table: &Table) -> SqlResult<()> {

@@ -8,7 +8,9 @@ mod copy;
 mod create_as_execute;
 mod cursor;
 mod discard;
+mod event_triggers;
 mod explain;
+mod extension;
 mod fields;
 mod job;
 mod lock_table;
@@ -33,6 +35,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, JobStatement, Statement, Utility};
 use types::{Datum, Row, SqlType};
 
+pub use self::event_triggers::fire_login_triggers;
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;
 use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
@@ -91,6 +94,9 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,
         Ddl::Reindex(reindex) if reindex.concurrently => online_index::rebuild(cx, statement, command).await?,
         Ddl::Drop(drop) if drop.concurrently => online_index::remove(cx, statement, command).await?,
+        Ddl::CreateExtension { .. } | Ddl::UpdateExtension { .. } => {
+            Box::pin(extension::run(cx, statement, command)).await?
+        }
         Ddl::CreateTableAsExecute(create) => create_as_execute::run(cx, create, command).await?,
         _ if subscription::handles(statement) => Box::pin(subscription::run(cx, statement, command)).await?,
         _ => schema_change::run(cx, schema_change::Change::Statement(statement), Some(command), None).await?.tag,

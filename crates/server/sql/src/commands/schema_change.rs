@@ -1,12 +1,13 @@
 //! Runs a DDL statement: takes its table locks, lends [`crate::ddl`] the executor, and keeps the changed catalog.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use catalog::{Catalog, Lsn, Principal, Table, TableUses};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
-use ddl::{DdlContext, DdlHost, DdlOutcome, IndexStep, Locking, Subscriber};
+use ddl::{DdlContext, DdlHost, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, Subscriber};
 use env::BoxFuture;
 use executor::{Context, PlanRef, Profile, Scope};
 use functions::Expr;
@@ -18,8 +19,9 @@ use planner::statistics::TableStatistics;
 use sqlstate::{Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
 use txn::{Isolation, Transaction};
-use types::{Datum, EvalContext, Oid, Row, SqlType};
+use types::{Datum, EvalContext, Oid, Row, SqlType, Volatility};
 
+use super::event_triggers::Events;
 use super::{constraints, placement_warning, schema_locks, variable};
 use crate::statement::locks::lock_for_query;
 use crate::statement::retry::{Attempt, Unit, retry};
@@ -31,6 +33,7 @@ use crate::{routines, settings};
 pub enum Change<'a> {
     Statement(&'a Ddl),
     IndexStep(IndexStep),
+    ExtensionStep(&'a ExtensionStep),
     /// The ON COMMIT actions of temporary tables.
     EndTransaction,
     DiscardTemporary,
@@ -40,6 +43,8 @@ pub struct Changed {
     pub tag: String,
     /// See [`DdlOutcome::unfinished`].
     pub unfinished: Vec<Oid>,
+    before: Arc<Catalog>,
+    report: Report,
 }
 
 /// The last plan that a schema change ran, with its figures, for EXPLAIN ANALYZE.
@@ -52,7 +57,69 @@ pub async fn run(
     command: Option<Command<'_>>,
     analysis: Option<&Analysis>,
 ) -> SqlResult<Changed> {
-    let mut snapshot = snapshot::begin_statement(cx).await?;
+    let snapshot = snapshot::begin_statement(cx).await?;
+    let work = Work { change, command, analysis, wants_report: false, stops_at_rewrite: None };
+    if let (Change::Statement(statement), Some(_)) = (change, command)
+        && let Some(events) = Events::of(cx, &snapshot.catalog, statement)
+    {
+        return Box::pin(run_with_events(cx, statement, &events, Work { wants_report: true, ..work })).await;
+    }
+    apply(cx, snapshot, work).await
+}
+
+/// The context for the parts of a DDL statement that runs other statements. Its caller has begun the statement.
+pub async fn compound(cx: &StatementContext, statement: &Ddl) -> SqlResult<StatementContext> {
+    transaction::require_read_write(cx, &ddl::command_tag(statement))?;
+    transaction::materialize_portals(cx).await?;
+    cx.nested(Volatility::Volatile)
+}
+
+async fn run_with_events(
+    cx: &StatementContext,
+    statement: &Ddl,
+    events: &Events,
+    work: Work<'_>,
+) -> SqlResult<Changed> {
+    let cx = &compound(cx, statement).await?;
+    events.start(cx).await?;
+    let changed = match apply_unless_rewriting(cx, statement, events, work).await? {
+        Some(changed) => changed,
+        None => Box::pin(apply(cx, snapshot::begin_statement(cx).await?, work)).await?,
+    };
+    events.end(cx, &changed.before, &changed.report).await?;
+    Ok(changed)
+}
+
+/// If `table_rewrite` triggers wait for the statement, runs it until it would rewrite a table. It is then rolled back, and
+/// the triggers fire. They thus run before any row is copied, and the next attempt sees what they have written.
+async fn apply_unless_rewriting(
+    cx: &StatementContext,
+    statement: &Ddl,
+    events: &Events,
+    work: Work<'_>,
+) -> SqlResult<Option<Changed>> {
+    let (Ddl::AlterTable(alter), Some(reasons)) = (statement, events.rewrite_reasons(cx, statement)) else {
+        return Ok(None);
+    };
+    let (subtransaction, has_stopped) = (cx.begin_subtransaction().await?, AtomicBool::new(false));
+    let snapshot = snapshot::begin_statement(cx).await?;
+    let result = Box::pin(apply(cx, snapshot, Work { stops_at_rewrite: Some(&has_stopped), ..work })).await;
+    if !has_stopped.load(Ordering::Relaxed) {
+        return result.map(Some);
+    }
+    subtransaction.rollback().await?;
+    let catalog = cx.catalog();
+    let root = cx.find_table(&catalog, &alter.name)?;
+    for table in catalog.partition_tree(&root) {
+        if table.stores_rows() {
+            events.rewrite(cx, table.oid, reasons).await?;
+        }
+    }
+    Ok(None)
+}
+
+async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Work<'_>) -> SqlResult<Changed> {
+    let Work { change, command, .. } = work;
     let statement = match change {
         Change::Statement(statement) => Some(statement),
         _ => None,
@@ -78,7 +145,7 @@ pub async fn run(
         snapshot.reads = open.txn.snapshot();
         cx.session().set_catalog(Some(snapshot.catalog.clone()));
     }
-    let mut attempt = Execute { change, command, analysis, first: None };
+    let mut attempt = Execute { work, first: None };
     if let Some(statement) = statement {
         attempt.authorize(cx, &snapshot)?;
         let needed = |catalog: &Catalog| ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
@@ -106,7 +173,7 @@ pub async fn run(
         let ctx = snapshot::begin_statement(cx).await?.executor(cx);
         cx.guard(executor::write::fire_truncate_triggers(&ctx, table, TriggerTiming::After)).await?;
     }
-    Ok(Changed { tag: outcome.tag, unfinished: outcome.unfinished })
+    Ok(Changed { tag: outcome.tag, unfinished: outcome.unfinished, before, report: outcome.report })
 }
 
 fn audit_event(statement: &Ddl) -> audit::Event {
@@ -141,23 +208,32 @@ async fn shown_at_snapshot(
     Ok(Arc::new(changed.shown_at(&then)))
 }
 
-struct Execute<'a> {
+/// A change, and how it is observed.
+#[derive(Clone, Copy)]
+struct Work<'a> {
     change: Change<'a>,
     command: Option<Command<'a>>,
     analysis: Option<&'a Analysis>,
+    wants_report: bool,
+    /// Makes the change fail before it rewrites a table, and is set then.
+    stops_at_rewrite: Option<&'a AtomicBool>,
+}
+
+struct Execute<'a> {
+    work: Work<'a>,
     first: Option<StatementSnapshot>,
 }
 
 impl<'a> Execute<'a> {
     fn host(&self, cx: &'a StatementContext, snapshot: &StatementSnapshot) -> Host<'a> {
         let mut ctx = snapshot.executor(cx);
-        ctx.params = self.command.map(|command| command.params.to_vec()).unwrap_or_default();
-        Host { cx, ctx, prepared: self.command.map(|command| &**command.prepared), analysis: self.analysis }
+        ctx.params = self.work.command.map(|command| command.params.to_vec()).unwrap_or_default();
+        Host { cx, ctx, prepared: self.work.command.map(|command| &**command.prepared), work: self.work }
     }
 
     /// See [`ddl::authorize_before_locking`].
     fn authorize(&self, cx: &'a StatementContext, snapshot: &StatementSnapshot) -> SqlResult<Option<Oid>> {
-        let Change::Statement(statement) = self.change else { return Ok(None) };
+        let Change::Statement(statement) = self.work.change else { return Ok(None) };
         let (host, path) = (self.host(cx, snapshot), cx.search_path(&snapshot.catalog));
         ddl::authorize_before_locking(host.context(snapshot, &path), statement)
     }
@@ -176,9 +252,10 @@ impl Attempt for Execute<'_> {
         let context = host.context(&snapshot, &path);
         let _editing = snapshot.open.txn.edit_catalog();
         let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
-        let outcome = match self.change {
+        let outcome = match self.work.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
             Change::IndexStep(step) => cx.guard(ddl::index_step(context, step)).await?,
+            Change::ExtensionStep(step) => cx.guard(ddl::extension_step(context, step)).await?,
             Change::EndTransaction => cx.guard(ddl::end_transaction(context)).await?,
             Change::DiscardTemporary => cx.guard(ddl::discard_temporary(context)).await?,
         };
@@ -190,7 +267,7 @@ struct Host<'a> {
     cx: &'a StatementContext,
     ctx: Context,
     prepared: Option<&'a Prepared>,
-    analysis: Option<&'a Analysis>,
+    work: Work<'a>,
 }
 
 impl Host<'_> {
@@ -221,7 +298,7 @@ impl DdlHost for Host<'_> {
         each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
     ) -> BoxFuture<'a, SqlResult<u64>> {
         let (ctx, plan) = (self.ctx.with_catalog(catalog.clone()), PlanRef::new(plan.clone()));
-        let scope = self.analysis.map_or_else(Scope::default, |analysis| {
+        let scope = self.work.analysis.map_or_else(Scope::default, |analysis| {
             Scope::profiled(&analysis.lock().insert((plan.clone(), Profile::default())).1)
         });
         Box::pin(async move {
@@ -355,6 +432,20 @@ impl DdlHost for Host<'_> {
 
     fn notice(&self, notice: Notice) {
         self.cx.notice(notice);
+    }
+
+    fn wants_report(&self) -> bool {
+        self.work.wants_report
+    }
+
+    fn before_rewrite(&self) -> SqlResult<()> {
+        let Some(has_stopped) = self.work.stops_at_rewrite else { return Ok(()) };
+        has_stopped.store(true, Ordering::Relaxed);
+        Err(SqlError::new(sqlstate::INTERNAL_ERROR, "the table_rewrite triggers have not fired yet"))
+    }
+
+    fn creating_extension(&self) -> Option<Oid> {
+        self.cx.state().ddl.script.get().map(|script| script.extension)
     }
 
     fn split_new_tables(&self) -> u32 {

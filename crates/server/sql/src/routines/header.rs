@@ -1,6 +1,6 @@
 //! The variables that a PL/pgSQL function has before its first block.
 
-use catalog::RoutineDescriptor;
+use catalog::{EVENT_TRIGGER_TYPE, RoutineDescriptor};
 use syntax::plpgsql::{Header, ResultKind};
 use types::{Oid, SqlType};
 
@@ -36,10 +36,13 @@ pub(super) fn of_routine(routine: &RoutineDescriptor) -> Header {
     if routine.result == TRIGGER {
         variables.extend(TRIGGER_VARIABLES.map(|name| vec![name.to_owned()]));
     }
+    if routine.result == EVENT_TRIGGER_TYPE {
+        variables.extend(["tg_event", "tg_tag"].map(|name| vec![name.to_owned()]));
+    }
     let result = match routine.outputs().next() {
         _ if is_procedure(routine) => ResultKind::Procedure,
         Some(_) => ResultKind::OutParameters,
-        None if routine.result == SqlType::VOID.oid => ResultKind::Void,
+        None if [SqlType::VOID.oid, EVENT_TRIGGER_TYPE].contains(&routine.result) => ResultKind::Void,
         None => ResultKind::Value,
     };
     Header { name: routine.name.clone(), variables, result, returns_set: routine.returns_set }

@@ -24,7 +24,7 @@ use types::{Datum, Oid, Row, SqlType};
 use self::cache::find;
 pub use self::plpgsql::run_do_block;
 use self::signature::Signature;
-pub use self::trigger::call_trigger;
+pub use self::trigger::{call_event_trigger, call_trigger};
 pub use self::validate::{check_body, standard_body};
 use crate::statement::StatementContext;
 

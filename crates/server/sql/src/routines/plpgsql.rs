@@ -26,7 +26,7 @@ pub(super) async fn call(
     signature: Signature,
     args: Vec<Datum>,
 ) -> SqlResult<RoutineResult> {
-    if routine.result == header::TRIGGER {
+    if [header::TRIGGER, catalog::EVENT_TRIGGER_TYPE].contains(&routine.result) {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers"));
     }
     let program = program(&cx, routine, None)?;

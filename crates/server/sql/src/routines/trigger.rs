@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::Language;
+use catalog::{EventTriggerDescriptor, Language};
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use executor::write::TriggerCall;
 use planner::bind::NamedRelation;
@@ -32,6 +32,25 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
         Datum::Record(row) => Ok(Some(row.to_vec())),
         _ => Ok(None),
     }
+}
+
+/// `tag` is the value of `TG_TAG`.
+pub async fn call_event_trigger(cx: &StatementContext, trigger: &EventTriggerDescriptor, tag: &str) -> SqlResult<()> {
+    let routine = find(cx, trigger.function)?;
+    if routine.language != Language::PlPgSql {
+        return Err(SqlError::not_supported(format!(
+            "an event trigger function in language {}",
+            routine.language.name()
+        )));
+    }
+    let cx = cx.nested(routine.volatility)?;
+    let _settings = cx.enter_routine(&routine)?;
+    let program = program(&cx, &routine, None)?;
+    let variables =
+        Vec::from([trigger.event.name(), tag].map(|text| Value { datum: Datum::text(text), ty: SqlType::TEXT }));
+    let result = ResultSpec { kind: ResultKind::Procedure, ty: SqlType::VOID, outputs: Vec::new() };
+    let runtime = StatementRuntime::new(cx, Vec::new());
+    GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await.map(drop)
 }
 
 fn key(call: &TriggerCall<'_>) -> TriggerKey {

@@ -131,6 +131,12 @@ fn check_plpgsql_routine(catalog: &Catalog, path: &SearchPath, routine: &Routine
         )
         .with_hint("The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."));
     }
+    if routine.result == catalog::EVENT_TRIGGER_TYPE && !routine.parameters.is_empty() {
+        return Err(SqlError::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "event trigger functions cannot have declared arguments",
+        ));
+    }
     let function = syntax::plpgsql::parse(&routine.source, &header::of_routine(routine))?;
     check_plpgsql(catalog, path, &function, &routine.source).map(|()| function)
 }

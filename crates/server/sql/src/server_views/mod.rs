@@ -3,6 +3,7 @@
 
 mod cairn;
 mod context;
+mod extensions;
 mod locks;
 mod monitoring;
 mod progress;
@@ -71,6 +72,9 @@ impl ViewHost for ServerViews<'_> {
     ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>> {
         let started_at = self.server.map(|server| server.started_at);
         Box::pin(async move {
+            if let Some(rows) = extensions::rows(cx, self.server, &equal.relation.table.name).await? {
+                return Ok(Some(rows));
+            }
             rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal, started_at).await
         })
     }

@@ -12,6 +12,7 @@ use txn::{LockHandle, Transaction};
 use super::Modes;
 use super::activity::{Activity, Phase};
 use super::advisory::AdvisoryLocks;
+use super::ddl_scope::DdlScope;
 use super::random::SeededRandom;
 use super::sequence::SessionSequences;
 use super::shared_snapshot::SharedSnapshot;
@@ -39,6 +40,7 @@ pub(crate) struct SessionState {
     pub random: SeededRandom,
     pub fast_paths: FastPaths,
     pub memory: SessionMemory,
+    pub ddl: DdlScope,
     inner: Mutex<Inner>,
     open: Mutex<Option<OpenTransaction>>,
 }
@@ -126,6 +128,7 @@ impl SessionState {
             advisory: Arc::default(),
             cancel: CancelToken::new(),
             random: SeededRandom::default(),
+            ddl: DdlScope::default(),
             fast_paths: inner.settings.fast_paths().clone(),
             memory,
             inner: Mutex::new(inner),

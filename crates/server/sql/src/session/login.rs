@@ -8,10 +8,10 @@ use env::BoxFuture;
 use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::{Reported, Session, fatal};
-use crate::commands::Dispatcher;
+use crate::commands::{Dispatcher, fire_login_triggers};
 use crate::services::{Server, SessionState, peers};
 use crate::settings::{ClusterValues, Identity, Settings};
-use crate::statement::SessionContext;
+use crate::statement::{Placement, SessionContext};
 
 /// A client's StartupMessage, after authentication.
 #[derive(Clone, Debug, Default)]
@@ -98,6 +98,9 @@ impl Server {
             };
             if !startup.is_job {
                 check_connection_limits(self, role, found).await.map_err(fatal)?;
+                if !catalog.event_triggers(found.oid).is_empty() {
+                    fire_login_triggers(&session.statement_context(Placement::default())).await.map_err(fatal)?;
+                }
             }
             Ok(session)
         })
@@ -116,12 +119,14 @@ impl Server {
         let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
         let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
         let reserved = startup.max_connections.map_or(0, reserved_sessions).to_string();
+        let socket = self.directories().socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default();
         let fixed: [(&str, &str); _] = [
             ("max_connections", &max_connections),
             ("superuser_reserved_connections", &reserved),
             ("server_version", &version),
             ("ssl", if startup.has_tls { "on" } else { "off" }),
             ("statement_memory", &statement_kb),
+            ("unix_socket_directories", &socket),
         ];
         let mut client = Vec::new();
         for (name, value) in &startup.settings {

@@ -154,6 +154,7 @@ impl Session {
         if !state.has_news(reported.generation) {
             return Ok(());
         }
+        transaction::update_timer(&self.context);
         for notice in state.take_notices() {
             out.notice(&notice)?;
         }

@@ -26,6 +26,13 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
         "pg_sleep" | SLEEP_FOR | SLEEP_UNTIL => Box::pin(sleep(session, &args[0])),
         "pg_export_snapshot" => Box::pin(async move { export_snapshot(session, ctx) }),
         "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" => Box::pin(blockers(session, args)),
+        "pg_available_extensions" => Box::pin(async move { session.server.available_extensions().await.map(records) }),
+        "pg_available_extension_versions" => {
+            Box::pin(async move { session.server.available_extension_versions().await.map(records) })
+        }
+        "pg_extension_update_paths" => {
+            Box::pin(async move { session.server.extension_update_paths(super::text(&args[0])).await.map(records) })
+        }
         "pg_cancel_backend" => Box::pin(send_signal(session, Signal::Cancel, args)),
         "pg_terminate_backend" => Box::pin(send_signal(session, Signal::Terminate, args)),
         _ if source.starts_with("pg_stat_get_") => return super::counters::call(ctx, source, args),
@@ -137,6 +144,11 @@ async fn advisory(session: &Functions, source: &str, args: &[Datum]) -> SqlResul
     let wanted = Wanted { name, is_shared, scope, wait };
     let is_held = state.advisory.lock(server, wanted, state.active().lock_timeout, state.txn()).await?;
     Ok(if wait { void() } else { Datum::Bool(is_held) })
+}
+
+/// The result of a set-returning function.
+fn records(rows: Vec<types::Row>) -> Datum {
+    Datum::array(SqlType::RECORD, rows.into_iter().map(Datum::tuple).collect())
 }
 
 fn void() -> Datum {

@@ -2,6 +2,7 @@
 //!
 //! An OID of no object gives NULL, as in PostgreSQL, so that a catalog query does not fail because of a concurrent DROP.
 
+mod addresses;
 mod administration;
 mod definitions;
 mod index_properties;
@@ -14,7 +15,7 @@ use catalog::quote::split_name;
 use catalog::{Deparser, OperatorClass, RelationKind};
 use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
-use system_views::Address;
+
 use system_views::row::ToDatum;
 use types::{Datum, FunctionId, Oid, Row, SqlType};
 
@@ -44,10 +45,10 @@ impl Functions {
                 let found = i16::try_from(integer(args[1])).ok().and_then(|sub| self.description(first, sub));
                 self.comment(found, Some("pg_class"))
             }
-            "pg_describe_object" => {
-                let address = Address { class: first, object: Oid(oid(args[1])), column: integer(args[2]) as i32 };
-                present(address.describe(self.deparser()), Datum::text)
-            }
+            "pg_describe_object" => present(addresses::in_arguments(args).describe(self.deparser()), Datum::text),
+            "pg_identify_object" => self.identify_object(addresses::in_arguments(args)),
+            "pg_identify_object_as_address" => self.identify_as_address(addresses::in_arguments(args)),
+            "pg_get_object_address" => self.object_address(text(args[0]), args[1], args[2])?,
             "pg_get_statisticsobjdef_expressions" => self.deparser().statistics_expressions(first).to_datum(),
             "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
             "pg_sequence_parameters" => self.sequence_parameters(first)?,
@@ -115,6 +116,9 @@ impl Functions {
             "collation" => {
                 let is_found = |name| catalog.resolve_collation(path, None, name).is_some_and(|found| found.oid == oid);
                 Some(catalog.collation(oid).is_none_or(|collation| is_found(&collation.name)))
+            }
+            "ts_config" | "ts_dict" => {
+                catalog.text_search(path.database, oid).map(|object| catalog.is_text_search_visible(path, &object))
             }
             "statistics_obj" => {
                 catalog.statistics_object(oid).map(|object| catalog.is_statistics_visible(path, object))

@@ -18,6 +18,10 @@ impl Definitions for Functions {
         self.scoped().user_type(oid)
     }
 
+    fn text_search(&self, oid: Oid) -> Option<Arc<types::text_search::Definition>> {
+        self.scoped().text_search(oid)
+    }
+
     fn type_name(&self, oid: Oid) -> Option<String> {
         self.scoped().type_name(oid)
     }

@@ -5,6 +5,7 @@
 pub mod blocking;
 mod catalog_info;
 mod counters;
+mod ddl_scope;
 mod definitions;
 mod monitoring;
 mod sequence;
@@ -133,6 +134,9 @@ impl Functions {
             return Ok(Vec::new());
         }
         self.state.require_client()?;
+        if let Some(rows) = self.event_rows(entry.source) {
+            return rows;
+        }
         let rows = self.call_catalog_set(entry.source, args);
         rows.ok_or_else(|| SqlError::not_supported(format!("function {}", entry.name)))
     }
@@ -283,6 +287,9 @@ impl Environment for Functions {
                 self.principal().require(&Securable::Routine(Oid(oid(args[0]))), Privileges::EXECUTE)?;
                 Datum::Bool(true)
             }
+            "pg_event_trigger_table_rewrite_oid" => Datum::Oid(self.table_rewrite(entry.name)?.0.0),
+            "pg_event_trigger_table_rewrite_reason" => Datum::Int4(self.table_rewrite(entry.name)?.1),
+            "pg_extension_config_dump" => self.dump_with_extension(Oid(oid(args[0])), text(args[1]))?,
             "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),
             "inet_server_addr" | "inet_server_port" => Datum::Null,

@@ -13,6 +13,8 @@ use super::{Settings, Value, split_identifiers};
 pub(crate) struct Active {
     pub statement_timeout: Option<Duration>,
     pub lock_timeout: Option<Duration>,
+    pub transaction_timeout: Option<Duration>,
+    pub event_triggers: bool,
     /// Bytes that a statement may hold.
     pub statement_memory: usize,
     pub idle_in_transaction: Option<Duration>,
@@ -62,6 +64,8 @@ impl Active {
         Active {
             statement_timeout: None,
             lock_timeout: None,
+            transaction_timeout: None,
+            event_triggers: true,
             statement_memory: usize::MAX,
             idle_in_transaction: None,
             idle_session: None,
@@ -98,6 +102,8 @@ impl Active {
         Active {
             statement_timeout: limit(IDS.statement_timeout),
             lock_timeout: limit(IDS.lock_timeout),
+            transaction_timeout: limit(IDS.transaction_timeout),
+            event_triggers: flag(IDS.event_triggers),
             statement_memory: (number(IDS.statement_memory) as usize) << 10,
             idle_in_transaction: limit(IDS.idle_in_transaction),
             idle_session: limit(IDS.idle_session),

@@ -54,7 +54,7 @@ impl Settings {
             return Err(SqlError::permission_denied(message));
         }
         let message = match value.and_then(Value::identity) {
-            Some(to) if id == IDS.role && !catalog.principal(database, session_user.oid).is_member_of(to.oid) => {
+            Some(to) if id == IDS.role && !catalog.principal(database, session_user.oid).may_set_role(to.oid) => {
                 format!("permission denied to set role \"{}\"", to.name)
             }
             Some(to) if id != IDS.role && to.oid != login && !catalog.is_superuser(login) => {

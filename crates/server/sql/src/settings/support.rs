@@ -24,7 +24,6 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
         | "session_preload_libraries"
         | "standard_conforming_strings"
         | "timezone_abbreviations"
-        | "transaction_timeout"
         | "transform_null_equals"
         | "zero_damaged_pages" => text == definition.boot,
         "backslash_quote" => text != "off",

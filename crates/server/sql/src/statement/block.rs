@@ -41,6 +41,8 @@ pub struct Block {
     pub began_at: i64,
     pub after_commit: Vec<AfterCommit>,
     pub audit: Vec<audit::Entry>,
+    /// The timer of `transaction_timeout`.
+    pub timer: Option<executor::TransactionTimer>,
     pub notifications: Pending,
     pub deferred: Arc<DeferredChecks>,
     open: Option<Open>,
@@ -140,6 +142,7 @@ impl Block {
             began_at,
             after_commit: Vec::new(),
             audit: Vec::new(),
+            timer: None,
             notifications: Pending::default(),
             deferred: Arc::default(),
             open: None,

@@ -27,7 +27,7 @@ pub struct Restriction {
 
 /// Restores the session's settings when dropped.
 #[must_use]
-pub(super) struct PreservedSettings {
+pub struct PreservedSettings {
     session: Arc<SessionContext>,
     settings: Layers,
 }
@@ -39,7 +39,7 @@ impl Drop for PreservedSettings {
 }
 
 impl StatementContext {
-    pub(super) fn preserve_settings(&self) -> PreservedSettings {
+    pub fn preserve_settings(&self) -> PreservedSettings {
         PreservedSettings { session: self.session.clone(), settings: self.state().settings(|settings| settings.mark()) }
     }
 

@@ -55,7 +55,7 @@ impl StatementContext {
     }
 
     /// Makes `role` the current role until the guard is dropped. SET ROLE fails meanwhile.
-    pub(super) fn act_as(&self, role: Oid) -> SettingsGuard {
+    pub fn act_as(&self, role: Oid) -> SettingsGuard {
         let name = self.catalog().role_by_oid(role).map(|role| role.name.as_str().into()).unwrap_or_default();
         let outer = self.state().settings(|settings| settings.replace_definer(Some(Identity { oid: role, name })));
         SettingsGuard { state: self.session.state.clone(), overridden: Vec::new(), definer: Some(outer) }

@@ -17,10 +17,25 @@ pub fn ensure_block(session: &SessionContext) {
 
 /// Opens a block, with the session's default modes unless others are given.
 pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
-    let (settings, defaults) = session.state.settings(|settings| (settings.mark(), Modes::of(settings.active())));
+    let (settings, defaults, timeout) =
+        session.state.settings(|it| (it.mark(), Modes::of(it.active()), it.active().transaction_timeout));
     let state = &mut *session.transaction();
     let (modes, catalog) = (modes.unwrap_or(defaults), state.catalog.clone());
-    state.block = Some(Block::new(explicit, modes, settings, catalog, session.server.now_micros()));
+    let block = state.block.insert(Block::new(explicit, modes, settings, catalog, session.server.now_micros()));
+    block.timer =
+        timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
+}
+
+/// Follows a change of `transaction_timeout` within a block. As in PostgreSQL, a running timer is stopped but never moved.
+pub fn update_timer(session: &SessionContext) {
+    let timeout = session.state.active().transaction_timeout;
+    session.block(|block| match timeout {
+        Some(timeout) if block.timer.is_none() && !block.failed => {
+            block.timer = Some(session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
+        }
+        Some(_) => {}
+        None => block.timer = None,
+    });
 }
 
 /// Rolls back and closes the block, if there is one.
@@ -61,6 +76,7 @@ pub async fn fail(session: &SessionContext) {
         }
     } else {
         session.portals.close_in_block();
+        session.block(|block| block.timer = None);
         if let Some(open) = session.block(Block::take_open).flatten() {
             open.rollback().await;
         }

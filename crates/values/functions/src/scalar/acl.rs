@@ -17,7 +17,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 pub(crate) const SET_FUNCTIONS: SetTable = &[("aclexplode", explode)];
 
 /// In the order in which PostgreSQL lists them.
-const PRIVILEGES: [(char, &str); 14] = [
+const PRIVILEGES: [(char, &str); 15] = [
     ('a', "INSERT"),
     ('r', "SELECT"),
     ('w', "UPDATE"),
@@ -32,6 +32,7 @@ const PRIVILEGES: [(char, &str); 14] = [
     ('c', "CONNECT"),
     ('s', "SET"),
     ('A', "ALTER SYSTEM"),
+    ('m', "MAINTAIN"),
 ];
 
 fn letter_of(privilege: &str) -> SqlResult<char> {

@@ -31,6 +31,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => operator.remap(map),
             Descriptor::Cast(cast) => cast.remap(map),
             Descriptor::Collation(collation) => collation.remap(map),
+            Descriptor::EventTrigger(trigger) => trigger.remap(map),
+            Descriptor::TextSearch(object) => object.remap(map),
             Descriptor::Statistics(statistics) => statistics.remap(map),
             Descriptor::Publication(publication) => publication.remap(map),
             Descriptor::Subscription(subscription) => subscription.remap(map),

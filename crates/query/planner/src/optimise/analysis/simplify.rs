@@ -253,7 +253,7 @@ fn all_constant(expr: &Expr) -> bool {
 /// Whether the result depends on the operands alone, and not on settings, the catalog or the clock.
 fn is_foldable(expr: &Expr) -> bool {
     match expr {
-        // All text search configurations are built in. As constants they can match the key of an expression index.
+        // This folds the name of a built-in configuration, which can then match the key of an expression index.
         Expr::Cast { arg, ty, .. } if *ty == SqlType::REGCONFIG => is_plain(arg.ty()),
         // Text forms of times and of floating point depend on settings, those of reg* types on the catalog.
         Expr::Cast { arg, ty, .. } => {

@@ -122,7 +122,8 @@ impl Parser<'_> {
             return Ok(ddl(Ddl::UpdateExtension { name, version }));
         }
         if self.is_one_of(&[Kw::Add, Kw::Drop]) {
-            return Ok(self.skip_unsupported("ALTER EXTENSION ... ADD or DROP"));
+            let adds = self.either(Kw::Add, Kw::Drop)?;
+            return Ok(ddl(Ddl::AlterExtension { name, adds, member: self.object_reference()? }));
         }
         self.expect_kws(&[Kw::Set, Kw::Schema])?;
         let object = ObjectReference::new(ObjectKind::Extension, ObjectName::unqualified(name));

@@ -11,7 +11,8 @@ impl Parser<'_> {
     pub(crate) fn grant(&mut self) -> SyntaxResult<Statement> {
         let revoke = self.either(Kw::Revoke, Kw::Grant)?;
         let start = self.mark();
-        if !(revoke && self.is(Kw::Admin) && self.is_at(1, Kw::Option)) {
+        let revokes_role_option = revoke && !self.is(Kw::Grant) && self.is_at(1, Kw::Option) && self.is_at(2, Kw::For);
+        if !revokes_role_option {
             let mut change = self.privileges(revoke)?;
             if self.take_kw(Kw::On) {
                 let objects = self.grant_objects()?;
@@ -29,14 +30,33 @@ impl Parser<'_> {
     }
 
     fn membership_change(&mut self, revoke: bool) -> SyntaxResult<MembershipChange> {
-        let revokes_option = revoke && self.take_kws(&[Kw::Admin, Kw::Option, Kw::For]);
+        let mut options = MembershipOptions::default();
+        if revoke && self.is_at(1, Kw::Option) {
+            *self.membership_option(&mut options)? = Some(false);
+            self.expect_kws(&[Kw::Option, Kw::For])?;
+        }
         let groups = self.list(|parser| parser.name().map(RoleName::Named))?;
         self.expect_kw(if revoke { Kw::From } else { Kw::To })?;
         let members = self.list(Self::role)?;
-        let admin_option = revokes_option || !revoke && self.take_kws(&[Kw::With, Kw::Admin, Kw::Option]);
+        let mut has_option = !revoke && self.take_kw(Kw::With);
+        while has_option {
+            let option = self.membership_option(&mut options)?;
+            *option = Some(self.take_kw(Kw::Option) || self.either(Kw::True, Kw::False)?);
+            has_option = self.take(TokenKind::Comma);
+        }
         let grantor = self.granted_by()?;
         self.revoke_behavior(revoke);
-        Ok(MembershipChange { revoke, admin_option, groups, members, grantor })
+        Ok(MembershipChange { revoke, options, groups, members, grantor })
+    }
+
+    fn membership_option<'o>(&mut self, options: &'o mut MembershipOptions) -> SyntaxResult<&'o mut Option<bool>> {
+        let name = self.label()?;
+        match name.as_str() {
+            "admin" => Ok(&mut options.admin),
+            "inherit" => Ok(&mut options.inherit),
+            "set" => Ok(&mut options.set),
+            other => Err(self.error_at(format!("unrecognized role option \"{other}\""), name.at)),
+        }
     }
 
     /// The part between GRANT or REVOKE and ON.

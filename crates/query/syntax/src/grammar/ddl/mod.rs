@@ -4,6 +4,7 @@ mod alter_table;
 mod constraint;
 mod database;
 mod definition;
+mod event_trigger;
 mod grant;
 mod index;
 mod object;
@@ -16,6 +17,7 @@ mod sequence;
 mod statistics;
 mod subscription;
 mod table;
+mod text_search;
 mod trigger;
 mod user_type;
 mod view;
@@ -62,6 +64,8 @@ impl Parser<'_> {
             Kw::Collation => self.create_collation().map(ddl),
             Kw::Statistics => self.create_statistics(),
             Kw::Policy => self.create_policy(),
+            Kw::Event => self.create_event_trigger().map(ddl),
+            Kw::Text => self.create_text_search().map(ddl),
             Kw::Publication => self.create_publication().map(ddl),
             Kw::Subscription => self.create_subscription().map(ddl),
             Kw::Language | Kw::Trusted | Kw::Procedural => self.create_language(or_replace),
@@ -87,13 +91,11 @@ impl Parser<'_> {
             Kw::Conversion | Kw::Default => "CREATE CONVERSION",
             Kw::Operator => "CREATE OPERATOR CLASS or FAMILY",
             Kw::Tablespace => "CREATE TABLESPACE",
-            Kw::Event => "CREATE EVENT TRIGGER",
             Kw::Access => "CREATE ACCESS METHOD",
             Kw::Server => "CREATE SERVER",
             Kw::Foreign if self.is_at(1, Kw::Data) => "CREATE FOREIGN DATA WRAPPER",
             Kw::Foreign => "CREATE FOREIGN TABLE",
             Kw::User => "CREATE USER MAPPING",
-            Kw::Text => "CREATE TEXT SEARCH",
             Kw::Transform => "CREATE TRANSFORM",
             Kw::Assertion => "CREATE ASSERTION",
             _ => return Err(self.unexpected()),
@@ -131,7 +133,8 @@ impl Parser<'_> {
             Kw::Policy => self.alter_policy(),
             Kw::Publication => self.alter_publication(),
             Kw::Subscription => self.alter_subscription(),
-            Kw::Text => Ok(self.skip_unsupported("ALTER TEXT SEARCH")),
+            Kw::Text => self.alter_text_search(),
+            Kw::Event => self.alter_event_trigger(),
             Kw::Large => Ok(self.skip_unsupported("ALTER LARGE OBJECT")),
             Kw::Rule
             | Kw::Conversion
@@ -139,7 +142,6 @@ impl Parser<'_> {
             | Kw::Language
             | Kw::Procedural
             | Kw::Tablespace
-            | Kw::Event
             | Kw::Server
             | Kw::Foreign
             | Kw::User => {

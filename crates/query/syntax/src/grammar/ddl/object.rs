@@ -25,7 +25,6 @@ impl Parser<'_> {
                 return Ok(self.skip_unsupported("DROP OPERATOR CLASS or FAMILY"));
             }
             ObjectKind::Transform => return Ok(self.skip_unsupported("DROP TRANSFORM")),
-            ObjectKind::TextSearch => return Ok(self.skip_unsupported("DROP TEXT SEARCH")),
             _ => {}
         }
         let concurrently = kind == ObjectKind::Index && self.take_kw(Kw::Concurrently);
@@ -128,10 +127,7 @@ impl Parser<'_> {
             }
             Kw::Server => ObjectKind::Server,
             Kw::Transform => ObjectKind::Transform,
-            Kw::Text => {
-                self.expect_kws(&[Kw::Text, Kw::Search])?;
-                ObjectKind::TextSearch
-            }
+            Kw::Text => return self.text_search_kind(),
             Kw::Large => {
                 self.advance();
                 ObjectKind::LargeObject

@@ -92,7 +92,17 @@ impl Parser<'_> {
         query: Query,
     ) -> SyntaxResult<CreateTableAs<Query>> {
         let with_data = self.with_data()?;
-        Ok(CreateTableAs { name, if_not_exists, persistence, materialized: false, columns, storage, query, with_data })
+        Ok(CreateTableAs {
+            name,
+            if_not_exists,
+            persistence,
+            materialized: false,
+            is_select_into: false,
+            columns,
+            storage,
+            query,
+            with_data,
+        })
     }
 
     pub(crate) fn with_data(&mut self) -> SyntaxResult<bool> {
@@ -162,6 +172,7 @@ impl Parser<'_> {
         let text = self.text_from(start).to_owned();
         let Statement::Query(query) = statement else { return statement };
         let create = CreateTableAs {
+            is_select_into: true,
             name,
             if_not_exists: false,
             persistence,

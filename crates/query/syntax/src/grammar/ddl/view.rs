@@ -53,6 +53,7 @@ impl Parser<'_> {
             if_not_exists,
             persistence: Persistence::Permanent,
             materialized: true,
+            is_select_into: false,
             columns,
             storage,
             query,

@@ -86,9 +86,9 @@ async fn analyze(
 fn may_process(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor, options: Options) -> bool {
     let (database, verb) = (cx.state().database.oid, if options.is_vacuum { "vacuum" } else { "analyze" });
     let principal = cx.principal(catalog);
-    let mut owners = catalog.database_by_oid(database).map(|database| database.owner).into_iter().chain([table.owner]);
+    let owns_database = catalog.database_by_oid(database).is_some_and(|it| principal.has_privileges_of(it.owner));
     let reason = match table.kind {
-        _ if !owners.any(|owner| principal.has_privileges_of(owner)) => {
+        _ if !owns_database && !principal.may_maintain(table) => {
             format!("only table or database owner can {verb} it")
         }
         RelationKind::View { .. } | RelationKind::Sequence(_) | RelationKind::Composite => {

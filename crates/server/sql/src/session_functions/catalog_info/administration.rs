@@ -45,11 +45,11 @@ impl Functions {
         }))
     }
 
-    /// The set-returning functions behind two system views; `None` if `source` is another function.
+    /// The set-returning function behind `pg_settings`; `None` if `source` is another function.
     pub(super) fn call_administrative_set(&self, source: &str) -> Option<Vec<Row>> {
         match source {
             "show_all_settings" => Some(server_views::all_settings(self.server.views(), self.state.id)),
-            "pg_available_extensions" => Some(system_views::extension_files()),
+
             _ => None,
         }
     }

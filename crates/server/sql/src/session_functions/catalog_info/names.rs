@@ -1,7 +1,7 @@
 //! Input and output of the `reg*` types, under the session's search path.
 
-use catalog::Named;
 use catalog::quote::split_name;
+use catalog::{Named, TextSearchKind};
 use functions::ExprDefinitions;
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
@@ -70,6 +70,9 @@ impl Functions {
             }
             SqlType::REGNAMESPACE => catalog.schema(path.database, &name).map(|schema| schema.oid),
             SqlType::REGROLE => catalog.role(&name).map(|role| role.oid),
+            SqlType::REGCONFIG | SqlType::REGDICTIONARY => TextSearchKind::of_type(kind)
+                .and_then(|kind| catalog.resolve_text_search(path, kind, schema, &name))
+                .map(|found| found.oid),
             SqlType::REGCOLLATION => {
                 let built_in = Collation::by_name(&name).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
                 built_in

@@ -25,7 +25,8 @@ impl Wanted {
             let (name, with_option) = split_option(item, &[GRANT_OPTION]);
             // RULE is an obsolete privilege that no role has.
             let obsolete = (name == "RULE" && class == AclClass::Table).then_some(Privileges::NONE);
-            let privilege = Privileges::named(&name).or(obsolete).filter(|privilege| class.all().contains(*privilege));
+            let privilege =
+                Privileges::named(&name).or(obsolete).filter(|privilege| class.valid().contains(*privilege));
             *(if with_option { &mut wanted.grantable } else { &mut wanted.held }) |=
                 privilege.ok_or_else(|| unrecognized(item))?;
         }
@@ -147,8 +148,9 @@ impl Functions {
         for item in text(args[1]).split(',') {
             let (name, with_option) = split_option(item, &[GRANT_OPTION, " WITH ADMIN OPTION"]);
             holds |= match name.as_str() {
-                "MEMBER" | "USAGE" if with_option => member.is_admin_of(group),
+                "MEMBER" | "USAGE" | "SET" if with_option => member.is_admin_of(group),
                 "MEMBER" => member.is_member_of(group),
+                "SET" => member.may_set_role(group),
                 "USAGE" => member.has_privileges_of(group),
                 _ => return Err(unrecognized(item)),
             };

@@ -1,88 +1,72 @@
 //! Text search configurations: how tokens become lexemes.
 
-use std::sync::LazyLock;
+use std::borrow::Cow;
+use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
 use types::modules::text_search::lexeme;
 use types::modules::text_search::query::{Node, Operator, Term};
 use types::modules::text_search::vector::{Entry, Position, TsVector};
-use types::table::{Rows, StaticMap};
-use types::text_search::{self, Configuration};
-use types::{EvalContext, letter_case};
+use types::text_search::{self, Definition};
+use types::{EvalContext, Oid, SqlType};
 
+use super::dictionary::{self, Dictionary, Outcome};
 use super::parser::{Token, tokenize};
-use super::stemmer::Stemmer;
-
-/// PostgreSQL does not stem longer words.
-const STEMMED_BYTES_MAX: usize = 1000;
-
-/// The sorted stop words of each language.
-static STOP_WORDS: LazyLock<StaticMap<&str, Vec<&str>>> = LazyLock::new(|| {
-    let language = |mut row: types::table::Fields| {
-        let (name, mut words) = (row.text(), row.text().split(' ').collect::<Vec<_>>());
-        words.sort_unstable();
-        (name, words)
-    };
-    Rows::of(include_str!("../../../data/stop_words.tsv")).map(language).collect()
-});
 
 pub(super) struct Config {
-    name: &'static str,
-    /// `None` in the configuration `simple`.
-    stemmer: Option<Stemmer>,
-    stop_words: &'static [&'static str],
-    ascii_is_english: bool,
+    definition: Arc<Definition>,
+    /// Each dictionary that the mappings name.
+    dictionaries: Vec<(Oid, Dictionary)>,
 }
 
 /// The value of `default_text_search_config`.
-pub(super) fn current(ctx: &EvalContext<'_>) -> SqlResult<&'static Configuration> {
+pub(super) fn current(ctx: &EvalContext<'_>) -> SqlResult<Oid> {
     let name = ctx.environment.setting("default_text_search_config");
-    let name = name.as_deref().unwrap_or("english");
-    text_search::configuration_named(name).ok_or_else(|| {
+    let name = name.as_deref().unwrap_or("pg_catalog.english");
+    let found = match name.strip_prefix("pg_catalog.").and_then(text_search::configuration_named) {
+        Some(built_in) => Some(built_in.oid),
+        None => ctx.environment.oid_of_name(SqlType::REGCONFIG, name)?.map(Oid),
+    };
+    found.ok_or_else(|| {
         SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search configuration \"{name}\" does not exist"))
     })
 }
 
 impl Config {
-    pub fn new(configuration: &Configuration) -> Config {
-        let name = configuration.name;
-        let stop_words = STOP_WORDS.get(name).map_or(&[][..], |words| words);
-        Config { name, stemmer: Stemmer::of(name), stop_words, ascii_is_english: configuration.ascii_is_english() }
-    }
-
-    /// The dictionary of the configuration. `None` for a stop word.
-    pub fn stem(&self, word: &str) -> Option<String> {
-        let word = letter_case::lower(word);
-        match &self.stemmer {
-            _ if word.is_empty() || self.stop_words.binary_search(&&word[..]).is_ok() => None,
-            Some(stemmer) if word.len() <= STEMMED_BYTES_MAX => Some(stemmer.stem(&word).into_owned()),
-            _ => Some(word),
+    pub fn by_oid(oid: Oid, ctx: &EvalContext<'_>) -> SqlResult<Config> {
+        let definition = dictionary::definition(oid, ctx).filter(|it| matches!(**it, Definition::Configuration(_)));
+        let definition = definition.ok_or_else(|| dictionary::missing("configuration", oid))?;
+        let mut dictionaries: Vec<(Oid, Dictionary)> = Vec::new();
+        for &oid in definition.mappings().iter().flat_map(|(_, oids)| oids) {
+            if dictionaries.iter().all(|(known, _)| *known != oid) {
+                dictionaries.push((oid, Dictionary::by_oid(oid, ctx)?));
+            }
         }
+        Ok(Config { definition, dictionaries })
     }
 
-    fn takes_as_english(&self, token: Token<'_>) -> bool {
-        self.ascii_is_english && token.kind.is_word() && token.text.is_ascii()
-    }
-
-    /// The configuration whose dictionary receives the token.
-    pub fn dictionary(&self, token: Token<'_>) -> Option<&'static Configuration> {
-        text_search::configuration_named(match token.kind {
-            kind if kind.is_ignored() => return None,
-            _ if self.takes_as_english(token) => "english",
-            kind if kind.is_word() => self.name,
-            _ => "simple",
-        })
+    /// The dictionaries that receive the token, in their order.
+    pub fn dictionaries(&self, token: Token<'_>) -> impl Iterator<Item = &(Oid, Dictionary)> {
+        let mapped = self.definition.mappings().iter().find(|(kind, _)| *kind == token.kind as i32);
+        let oids = mapped.into_iter().flat_map(|(_, oids)| oids);
+        oids.filter_map(|oid| self.dictionaries.iter().find(|(known, _)| known == oid))
     }
 
     /// The outer `None` is a token that takes no position; the inner one is a stop word, which does.
     pub fn lexeme(&self, token: Token<'_>) -> Option<Option<String>> {
-        interrupt::checkpoint();
-        match token.kind {
-            _ if token.kind.is_ignored() || token.text.len() > lexeme::BYTES_MAX => None,
-            _ if self.takes_as_english(token) => Some(Config::new(self.dictionary(token)?).stem(token.text)),
-            kind if kind.is_word() => Some(self.stem(token.text)),
-            _ => Some(Some(letter_case::lower(token.text))),
+        let mut text = Cow::Borrowed(token.text);
+        for (_, dictionary) in self.dictionaries(token) {
+            interrupt::checkpoint();
+            if text.len() > lexeme::BYTES_MAX {
+                break;
+            }
+            match dictionary.lexize(&text) {
+                Some(Outcome::Filtered(filtered)) => text = Cow::Owned(filtered),
+                Some(outcome) => return Some(outcome.into_text()),
+                None => {}
+            }
         }
+        None
     }
 
     /// The lexeme at each position of the text.

@@ -7,10 +7,11 @@ use types::modules::text_search::lexeme::{self, WEIGHT_LETTERS};
 use types::modules::text_search::query::{Node, Operator, Term, TsQuery};
 use types::modules::text_search::query_text;
 use types::modules::text_search::vector::{Entry, EntryRef, Position, TsVector};
-use types::text_search::{self, Configuration};
-use types::{ArrayValue, Datum, Jsonb, SqlType};
+use types::text_search;
+use types::{ArrayValue, Datum, Jsonb, Oid, SqlType};
 
 use super::config::{self, Config};
+use super::dictionary::{Dictionary, Outcome};
 use super::headline::{Options, headline};
 use super::{Rewriter, parser};
 use crate::native::{Call, Rows, SetTable, Table, rows, scalar};
@@ -103,15 +104,11 @@ pub(super) const CONVERSIONS: Table = &[
     ("ts_headline_jsonb_opt", json_headline),
     ("ts_headline_jsonb_byid", json_headline),
     ("ts_headline_jsonb_byid_opt", json_headline),
-    scalar!("get_current_ts_config", |call; | OidArg(config::current(call.ctx)?.oid.0)),
-    scalar!("ts_lexize", |dictionary: OidArg, word: &str| {
-        if dictionary.0 == text_search::UNACCENT_DICTIONARY.0 {
-            let plain = Some(crate::unaccent::unaccent(word)).filter(|plain| plain != word);
-            return Ok(plain.map_or(Datum::Null, |plain| Datum::array(SqlType::TEXT, vec![Datum::text(plain)])));
-        }
-        let config = config_where("dictionary", dictionary, |entry| entry.dictionary_oid.0)?;
-        Datum::array(SqlType::TEXT, config.stem(word).into_iter().map(Datum::text).collect())
+    scalar!("get_current_ts_config", |call; | OidArg(config::current(call.ctx)?.0)),
+    scalar!("ts_lexize", |call; dictionary: OidArg, word: &str| {
+        Dictionary::by_oid(Oid(dictionary.0), call.ctx)?.lexize(word).map_or(Datum::Null, Outcome::into_array)
     }),
+    ("unaccent_dict", unaccent),
 ];
 
 pub(super) const SET_FUNCTIONS: SetTable = &[
@@ -123,6 +120,14 @@ pub(super) const SET_FUNCTIONS: SetTable = &[
     ("ts_token_type_byname", token_types),
     ("ts_token_type_byid", token_types),
 ];
+
+/// `unaccent([dictionary,] text)`.
+fn unaccent(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
+    let text = <&str>::from_datum(args[args.len() - 1])?;
+    let Datum::Oid(dictionary) = args[0] else { return Ok(Datum::text(crate::unaccent::unaccent(text))) };
+    let changed = Dictionary::by_oid(Oid(*dictionary), call.ctx)?.lexize(text).and_then(Outcome::into_text);
+    Ok(Datum::text(changed.as_deref().unwrap_or(text)))
+}
 
 fn tokens(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     check_parser(args[0])?;
@@ -141,11 +146,12 @@ fn debug(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let (config, args) = configured(call, args)?;
     let row = |token: parser::Token<'_>| {
         let (alias, description) = parser::KIND_NAMES[token.kind as usize - 1];
-        let dictionary = config.dictionary(token).map(|entry| Datum::Oid(entry.dictionary_oid.0));
-        let lexemes = config
-            .lexeme(token)
-            .map(|lexeme| Datum::array(SqlType::TEXT, lexeme.map(Datum::text).into_iter().collect()));
-        let dictionaries = Datum::array(SqlType::REGDICTIONARY, dictionary.iter().cloned().collect());
+        let first = config
+            .dictionaries(token)
+            .find_map(|(oid, it)| Some((Datum::Oid(oid.0), it.lexize(token.text)?.into_array())));
+        let (dictionary, lexemes) = first.unzip();
+        let oids = config.dictionaries(token).map(|(oid, _)| Datum::Oid(oid.0));
+        let dictionaries = Datum::array(SqlType::REGDICTIONARY, oids.collect());
         let texts = [alias, description, token.text].map(Datum::text);
         texts.into_iter().chain([dictionaries, dictionary.unwrap_or_default(), lexemes.unwrap_or_default()]).collect()
     };
@@ -154,7 +160,7 @@ fn debug(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
 
 /// Accepts the name or the OID of the only parser.
 fn check_parser(parser: &Datum) -> SqlResult<()> {
-    const DEFAULT_PARSER: u32 = 3722;
+    const DEFAULT_PARSER: u32 = text_search::DEFAULT_PARSER.0;
     let shown = match parser {
         Datum::Oid(DEFAULT_PARSER) => return Ok(()),
         Datum::Oid(oid) => format!("with OID {oid}"),
@@ -166,17 +172,11 @@ fn check_parser(parser: &Datum) -> SqlResult<()> {
     Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search parser {shown} does not exist")))
 }
 
-fn config_where(kind: &str, oid: OidArg, oid_of: fn(&Configuration) -> u32) -> SqlResult<Config> {
-    let missing =
-        || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search {kind} with OID {} does not exist", oid.0));
-    text_search::configurations().iter().find(|entry| oid_of(entry) == oid.0).map(Config::new).ok_or_else(missing)
-}
-
 /// The configuration that the first argument names or else the default one, and the other arguments.
 fn configured<'a, 'b>(call: &Call<'_>, args: &'a [&'b Datum]) -> SqlResult<(Config, &'a [&'b Datum])> {
     match args {
-        [Datum::Oid(oid), rest @ ..] => Ok((config_where("configuration", OidArg(*oid), |entry| entry.oid.0)?, rest)),
-        _ => Ok((Config::new(config::current(call.ctx)?), args)),
+        [Datum::Oid(oid), rest @ ..] => Ok((Config::by_oid(Oid(*oid), call.ctx)?, rest)),
+        _ => Ok((Config::by_oid(config::current(call.ctx)?, call.ctx)?, args)),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Full-text search: the functions of tsvector and tsquery, the parser, Snowball dictionaries, ranking and headlines.
 
 mod config;
+mod dictionary;
 mod functions;
 mod headline;
 mod parser;
@@ -9,6 +10,8 @@ mod rewrite;
 mod statistics;
 mod stemmer;
 
+pub use dictionary::Dictionary;
+pub use parser::token_type;
 pub use rewrite::Rewriter;
 pub use statistics::LexemeCounts;
 

@@ -70,20 +70,19 @@ impl Kind {
         matches!(self, Kind::Url | Kind::NumCompound | Kind::AsciiCompound | Kind::Compound)
     }
 
-    /// No dictionary receives tokens of these kinds.
+    /// The built-in configurations pass tokens of these kinds to no dictionary.
     pub fn is_ignored(self) -> bool {
         matches!(self, Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity)
-    }
-
-    /// Tokens of letters only, which go to the stemmer.
-    pub fn is_word(self) -> bool {
-        use Kind::*;
-        matches!(self, AsciiWord | Word | Part | AsciiPart | AsciiCompound | Compound)
     }
 
     pub fn is_number(self) -> bool {
         matches!(self, Kind::Scientific | Kind::Version | Kind::Float | Kind::Int | Kind::Uint)
     }
+}
+
+/// The id of the token type with this alias.
+pub fn token_type(alias: &str) -> Option<i32> {
+    (1..).zip(KIND_NAMES).find(|(_, (name, _))| *name == alias).map(|(id, _)| id)
 }
 
 pub(super) fn tokenize(text: &str) -> Vec<Token<'_>> {
