@@ -72,7 +72,8 @@ impl Cluster {
         Cluster::start_with_versions(host, options, VERSIONS).await
     }
 
-    pub(crate) async fn start_with_versions(
+    /// As [`Cluster::start_on`], with nodes that act as a build that supports `versions`.
+    pub async fn start_with_versions(
         host: Arc<dyn Host>,
         options: ClusterOptions,
         versions: Versions,

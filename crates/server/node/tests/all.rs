@@ -6,6 +6,7 @@ mod catalog_cache;
 mod clearing;
 mod cluster;
 mod formation;
+mod forwarding;
 mod fuzz_targets;
 mod healing;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
@@ -15,6 +16,8 @@ mod key_formats;
 mod local_cluster;
 mod on_disk;
 mod processes;
+mod regions;
 mod retention;
 mod round_trips;
 mod shuffles;
+mod sql_client;

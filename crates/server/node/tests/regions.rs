@@ -1,0 +1,92 @@
+//! A primary region of three nodes, and one node in another region.
+
+use std::time::Duration;
+
+use env::Knobs;
+use node::{Cluster, ClusterOptions, Disk};
+use tokio::time::{Instant, sleep};
+use tokio_postgres::Client;
+
+use crate::cluster::{key, limited, start_in_virtual_time};
+use crate::sql_client::{connect, requests, run};
+
+/// The founder, which is in no region.
+const REMOTE: usize = 0;
+const STALE: &str = "SELECT n FROM t AS OF SYSTEM TIME with_max_staleness('4s') WHERE id = 1";
+
+/// Returns a client in the primary region, and one outside it.
+async fn start() -> (Cluster, Client, Client) {
+    let mut cluster =
+        start_in_virtual_time(ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() }).await;
+    cluster.set_locality("region=eu".parse().unwrap());
+    for _ in 0..3 {
+        cluster.grow().await.unwrap();
+    }
+    let (near, far) = (connect(cluster.node(1)).await, connect(cluster.node(REMOTE)).await);
+    let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0); CREATE ROLE app; GRANT ALL ON t TO app";
+    near.batch_execute(schema).await.unwrap();
+    assert_eq!(run(&near, "ALTER SYSTEM SET cairn.primary_region = 'mars'").await, "22023");
+    near.batch_execute("ALTER SYSTEM SET cairn.primary_region = 'eu'").await.unwrap();
+    until_placed(&near, "voters <@ '{2,3,4}' AND cardinality(voters) = 3 AND cardinality(replicas) = 4").await;
+    (cluster, near, far)
+}
+
+async fn until_placed(client: &Client, condition: &str) {
+    limited(condition, async {
+        while run(client, &format!("SELECT bool_and({condition}) FROM cairn.ranges")).await != "t" {
+            sleep(Duration::from_millis(500)).await;
+        }
+    })
+    .await;
+    sleep(Duration::from_secs(2)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_read_sends_no_request_and_keeps_its_bound() {
+    let (cluster, near, far) = start().await;
+    far.batch_execute("SET ROLE app").await.unwrap();
+    assert_eq!(run(&far, STALE).await, "0");
+    for second in 1..=8 {
+        near.batch_execute("UPDATE t SET n = n + 1 WHERE id = 1").await.unwrap();
+        sleep(Duration::from_millis(1_003)).await;
+        let (row, sent) = requests(&cluster, REMOTE, far.query_one(STALE, &[])).await;
+        assert_eq!(sent, [""; 0]);
+        assert!(row.unwrap().get::<_, i32>(0) >= second - 3);
+    }
+    assert_eq!(run(&far, &STALE.replace("4s", "1ms")).await, "8");
+    for bound in ["'-1s'", "'0s'", "NULL"] {
+        assert_eq!(run(&far, &STALE.replace("'4s'", bound)).await, "22023");
+    }
+    assert_eq!(run(&far, "BEGIN AS OF SYSTEM TIME with_max_staleness('4s'); DELETE FROM t").await, "25006");
+    far.batch_execute("ROLLBACK; SET statement_timeout = '1s'").await.unwrap();
+
+    // Neither side waits for the other, until the bound has passed.
+    sleep(Duration::from_secs(2)).await;
+    cluster.network().isolate(&[cluster.address(REMOTE)]);
+    let began = Instant::now();
+    assert_eq!([run(&near, "UPDATE t SET n = 9 WHERE id = 1").await, run(&far, STALE).await], ["1 rows", "8"]);
+    assert_eq!(began.elapsed(), Duration::ZERO, "virtual time passes only in a wait");
+    sleep(Duration::from_secs(4)).await;
+    assert_eq!([run(&far, STALE).await, run(&far, &STALE.replace("4s", "1min")).await], ["57014", "8"]);
+
+    cluster.network().heal();
+    near.batch_execute("REVOKE ALL ON t FROM app").await.unwrap();
+    sleep(Duration::from_secs(4)).await;
+    assert_eq!(run(&far, STALE).await, "42501");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ranges_with_non_voters_merge_and_another_region_takes_over() {
+    let (mut cluster, near, far) = start().await;
+    drop(far);
+    cluster.node(1).txn().split_at(key("m")).await.unwrap();
+    cluster.node(1).merge(&key("a")).await.unwrap();
+
+    cluster.stop(REMOTE).await;
+    cluster.set_locality("region=us".parse().unwrap());
+    cluster.restart(REMOTE).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    near.batch_execute("ALTER SYSTEM SET cairn.primary_region = 'us'").await.unwrap();
+    until_placed(&near, "leader = 1 AND cardinality(voters) = 3 AND cardinality(replicas) = 4").await;
+    assert_eq!(run(&near, "UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n").await, "1");
+}

@@ -1,0 +1,72 @@
+//! SQL clients of a cluster in virtual time, and a count of the requests that their statements cause.
+
+use std::sync::Arc;
+
+use node::{Cluster, Node};
+use parking_lot::Mutex;
+use pgfront::{Front, Gateway, Limits};
+use rpc::cluster::ClusterRequest;
+use rpc::range::RangeBody;
+use rpc::{Fate, Request};
+use security::Security;
+use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
+
+pub async fn connect(node: &Node) -> Client {
+    let (server, cluster) = (node.sql().clone(), node.cluster());
+    let gateway = move || Some(Gateway { server: server.clone(), cluster });
+    let security = Security::start(node.env(), Default::default()).unwrap();
+    let front = Front::new(node.env().clone(), gateway, security, Limits::default());
+    let (near, far) = tokio::io::duplex(1 << 16);
+    tokio::spawn(async move { front.serve(far, Some(([127, 0, 0, 1], 1).into())).await });
+    let (client, connection) = Config::new().user("root").dbname("cairn").connect_raw(near, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+/// The values of the rows, or else the row count or the SQLSTATE.
+pub async fn run(client: &Client, text: &str) -> String {
+    let messages = match client.simple_query(text).await {
+        Ok(messages) => messages,
+        Err(error) => return error.code().expect("the server has responded").code().to_owned(),
+    };
+    let (mut values, mut count) = (Vec::new(), 0);
+    for message in &messages {
+        match message {
+            SimpleQueryMessage::Row(row) => values.extend((0..row.len()).map(|at| row.get(at).unwrap_or("NULL"))),
+            SimpleQueryMessage::CommandComplete(rows) => count = *rows,
+            _ => {}
+        }
+    }
+    if values.is_empty() { format!("{count} rows") } else { values.join(" ") }
+}
+
+/// The requests that one node sends while `work` runs. Messages take no time, so no periodic task runs meanwhile.
+pub async fn requests<T>(cluster: &Cluster, index: usize, work: impl Future<Output = T>) -> (T, Vec<&'static str>) {
+    // Lets the tasks that are due finish first.
+    for _ in 0..200 {
+        tokio::task::yield_now().await;
+    }
+    let (sent, sender) = (Arc::new(Mutex::new(Vec::new())), cluster.address(index).to_owned());
+    let noted = sent.clone();
+    cluster.network().set_judge(move |passage| {
+        noted.lock().extend(passage.request.filter(|_| passage.from == sender && !passage.is_answer).map(name));
+        Fate::Deliver
+    });
+    let output = work.await;
+    cluster.network().heal();
+    (output, sent.lock().clone())
+}
+
+pub fn name(request: &Request) -> &'static str {
+    match request {
+        Request::Cluster(ClusterRequest::Timestamps { .. }) => "timestamp",
+        Request::Cluster(ClusterRequest::Forward(_)) => "forward",
+        Request::Cluster(_) => "cluster",
+        Request::Range(request) => match request.body {
+            RangeBody::FreshLock { .. } => "begin with lock",
+            RangeBody::LockRow(_) => "lock",
+            RangeBody::CommitOneRange(_) => "commit",
+            _ => "range",
+        },
+    }
+}
