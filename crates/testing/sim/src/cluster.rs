@@ -43,6 +43,7 @@ struct Inner {
     /// Nodes whose disks are gone.
     lost: Mutex<Vec<NodeId>>,
     random: Mutex<Random>,
+    has_regions: AtomicBool,
     /// Shared by all nodes, like a network file system.
     external_dir: external::ExternalDir,
 }
@@ -90,6 +91,7 @@ impl SimCluster {
             seats: clocks.iter().enumerate().map(seat).collect(),
             metrics: Mutex::default(),
             lost: Mutex::default(),
+            has_regions: AtomicBool::new(false),
             random: Mutex::new(world.split_random()),
             external_dir: external::ExternalDir::in_memory(),
         };
@@ -99,6 +101,11 @@ impl SimCluster {
             cluster.set_free_bytes(number, DISK_BYTES);
         }
         cluster
+    }
+
+    /// Puts the first three nodes of a larger cluster, or else two, into the region `a`, and the others into `b`.
+    pub fn divide_into_regions(&self) {
+        self.inner.has_regions.store(true, Ordering::Relaxed);
     }
 
     pub fn len(&self) -> usize {
@@ -179,11 +186,13 @@ impl SimCluster {
             _ => Formation::Join((0..self.len()).map(|other| address(other, &peer_port)).collect()),
         };
         // Five nodes are in three zones, so that some placements are better than others.
-        let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3).parse().expect("it is a locality"));
+        let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3));
+        let region = if node < (self.len() - 1).min(3) { "region=a" } else { "region=b" };
+        let region = self.inner.has_regions.load(Ordering::Relaxed).then(|| region.to_owned());
         NodeConfig {
             addresses,
             formation,
-            locality: zone.unwrap_or_default(),
+            locality: region.or(zone).unwrap_or_default().parse().expect("it is a locality"),
             external_dir: Some(self.inner.external_dir.clone()),
             // In the proportion of a real node, so that seeds have no cache, a tiny one or a large one.
             cache_bytes: 4 * self.inner.knobs.column_cache_bytes,

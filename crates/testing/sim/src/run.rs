@@ -146,6 +146,9 @@ impl Run {
         let (knobs, drawn) = (draw_knobs(&mut random), Kind::draw(&mut random));
         let kinds = options.workloads.as_ref().unwrap_or(&drawn);
         let cluster = SimCluster::new(world, fit_knobs(knobs, kinds), &clocks);
+        if kinds.contains(&Kind::Regions) {
+            cluster.divide_into_regions();
+        }
         draw_machines(options.seed, &cluster, &mut random);
         let (bank, on_call) = (Bank::new(world, 9), OnCall::new(world, 3));
         let recorded: Vec<_> = kinds.iter().map(|kind| kind.prepare(world, &mut random)).collect();

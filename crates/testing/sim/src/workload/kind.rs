@@ -19,6 +19,7 @@ use super::monotonic::Monotonic;
 use super::notices::Notices;
 use super::queue::Queue;
 use super::recorder::{Recorded, Recorder};
+use super::regions::Regions;
 use super::register::Register;
 use super::reports::Reports;
 use super::scripted::Scripted;
@@ -53,6 +54,7 @@ pub enum Kind {
     Feed,
     Migrations,
     Slot,
+    Regions,
 }
 
 impl Kind {
@@ -68,6 +70,7 @@ impl Kind {
         (Kind::Feed, 0.2),
         (Kind::Migrations, 0.15),
         (Kind::Slot, 0.15),
+        (Kind::Regions, 0.3),
     ];
 
     /// Workloads that record a history.
@@ -106,6 +109,7 @@ impl Kind {
             Kind::Feed => "feed",
             Kind::Migrations => "migrations",
             Kind::Slot => "slot",
+            Kind::Regions => "regions",
         }
     }
 
@@ -159,6 +163,7 @@ impl Kind {
             Kind::Feed => Feed::boxed(world),
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
             Kind::Slot => Slot::boxed(world),
+            Kind::Regions => Regions::boxed(world),
         }
     }
 }

@@ -30,6 +30,7 @@ mod migrations;
 mod monotonic;
 mod notices;
 mod queue;
+mod regions;
 mod register;
 mod reports;
 mod scripted;

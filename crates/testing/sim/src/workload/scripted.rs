@@ -19,7 +19,7 @@ use crate::world::spawn;
 use crate::{Random, World};
 
 /// The key-value workloads use the first storage ids without allocating them.
-const RAW_TABLE_IDS: u32 = 100;
+pub(super) const RAW_TABLE_IDS: u32 = 100;
 
 pub(super) struct Script {
     pub name: &'static str,

@@ -1,4 +1,4 @@
-//! A SQL session for workloads that need the outcome of a statement and not its rows.
+//! A SQL session for workloads that need the outcome of a statement, and at most one value.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use planner::plan::Field;
 use sql::SqlResult;
 use sql::session::replication::Decoder;
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
-use types::{EvalContext, Row};
+use types::{Datum, EvalContext, Row};
 
 pub(super) struct SqlClient {
     pub session: Session,
@@ -26,28 +26,39 @@ impl SqlClient {
 
     pub async fn start_replication(&mut self, command: &str) -> SqlResult<Decoder> {
         let mut replication = self.session.begin_replication().await?;
-        let streaming = self.session.replication_query(&mut replication, command, &mut Discard).await?;
+        let streaming = self.session.replication_query(&mut replication, command, &mut LastText(None)).await?;
         Ok(streaming.expect("the command is START_REPLICATION").decoder)
+    }
+
+    /// Like [`SqlClient::run`], and returns the last text that the message has selected.
+    pub async fn text(&mut self, text: &str) -> SqlResult<Option<String>> {
+        let mut output = LastText(None);
+        self.session.simple(text, &mut output).await?;
+        Ok(output.0)
     }
 
     /// Runs one simple query message.
     pub async fn run(&mut self, text: &str) -> SqlResult<()> {
-        self.session.simple(text, &mut Discard).await
+        self.session.simple(text, &mut LastText(None)).await
     }
 }
 
-struct Discard;
+/// Keeps the first value of the last row, if that is a text.
+struct LastText(Option<String>);
 
 fn done<'a, T: Send + 'a>(value: T) -> BoxFuture<'a, SqlResult<T>> {
     Box::pin(std::future::ready(Ok(value)))
 }
 
-impl Output for Discard {
+impl Output for LastText {
     fn fields(&mut self, _: &[Field]) -> SqlResult<()> {
         Ok(())
     }
 
-    fn rows<'a>(&'a mut self, _: &'a [Field], _: &'a [Row], _: &'a EvalContext<'a>) -> BoxFuture<'a, SqlResult<()>> {
+    fn rows<'a>(&'a mut self, _: &'a [Field], rows: &'a [Row], _: &'a EvalContext<'a>) -> BoxFuture<'a, SqlResult<()>> {
+        if let Some(Datum::Text(text)) = rows.last().and_then(|row| row.first()) {
+            self.0 = Some(str::to_owned(text));
+        }
         done(())
     }
 
