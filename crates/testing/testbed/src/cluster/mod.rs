@@ -6,6 +6,7 @@ pub mod capabilities;
 pub mod cli;
 pub mod delay_line;
 mod disk;
+mod distance;
 mod inspect;
 mod network;
 mod nodes;
@@ -17,6 +18,7 @@ mod storage;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+pub use self::distance::Distance;
 pub use self::network::Partition;
 pub use self::postgres::Postgres;
 pub use self::session::Session;

@@ -101,10 +101,16 @@ impl Bed {
 
     /// Returns when every range has its replicas.
     pub fn start(&self, shape: Shape) -> Result<Cluster> {
+        let cluster = self.create(shape)?;
+        cluster.up()?;
+        Ok(cluster)
+    }
+
+    /// Starts no node yet.
+    pub fn create(&self, shape: Shape) -> Result<Cluster> {
         let number = self.clusters.get() + 1;
         let cluster = Cluster::create(self.dir().join(format!("cluster{number}")), shape, Lifetime::Attached)?;
         self.clusters.set(number);
-        cluster.up()?;
         Ok(cluster)
     }
 

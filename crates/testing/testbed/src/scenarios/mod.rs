@@ -7,6 +7,7 @@ mod damage;
 mod footprint;
 mod nemesis;
 mod outage;
+mod regions;
 mod restarts;
 mod scaling;
 mod soak;
@@ -77,6 +78,7 @@ pub enum Scenario {
     },
     /// Count the message rounds, intents and timestamps of each kind of commit
     Rounds,
+    Regions(regions::Arguments),
     /// Time CREATE TABLE, and change schemas from two nodes while pgbench runs on the third
     Ddl,
     /// Run the load whose profile guides scripts/pgo, on one node and then on three
@@ -118,6 +120,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Hotkey { seconds, reads } => contention::hotkey(&bed, seconds, reads),
         Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),
         Scenario::Rounds => transactions::rounds(&bed),
+        Scenario::Regions(arguments) => regions::run(&bed, &arguments),
         Scenario::Ddl => transactions::ddl(&bed),
         Scenario::Training => training::run(&bed),
     };
