@@ -35,7 +35,7 @@ export function rangeList(context, ranges) {
   const state = (/** @type {Range} */ { voters, learners }) => {
     if (2 * voters.filter(isDead).length >= voters.length) return badge("bad", "no quorum");
     if (voters.some(isDead)) return badge("warn", "replica down");
-    return learners.length > 0 ? badge("plain", "copying") : badge("good", "healthy");
+    return learners.length > 0 ? badge("plain", "has learners") : badge("good", "healthy");
   };
   const replicas = (/** @type {Range} */ { voters, learners }) =>
     [...voters, ...learners]
