@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use env::sync::{Mutex, ReadMostly, RwLock};
 use env::{Env, Mono, PinnedMemory};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::cluster_version::V5;
 use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, TxnId};
-use parking_lot::{Mutex, RwLock};
 use rpc::cluster::TimestampReply;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvResult, Network};
@@ -100,7 +100,7 @@ pub struct Shared {
     /// The nodes whose messages are ignored; see `recovery.rs`.
     pub lost_nodes: BTreeSet<NodeId>,
     pub admission: Admission,
-    replicas: RwLock<ReplicaIndex>,
+    replicas: ReadMostly<ReplicaIndex>,
     pub statuses: StatusIndex,
 }
 
@@ -142,7 +142,7 @@ impl Shared {
             metrics,
             disk_space: DiskSpace::new(node),
             admission: Admission::default(),
-            replicas: RwLock::default(),
+            replicas: ReadMostly::default(),
             statuses: StatusIndex::default(),
         });
         Ok((shared, inputs))

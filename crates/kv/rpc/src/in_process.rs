@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use env::sync::{Mutex, ReadMostly, RwLock};
 use futures::future;
 use keyspace::NodeId;
-use parking_lot::{Mutex, RwLock};
 use tokio::sync::oneshot;
 
 use crate::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
@@ -70,7 +70,7 @@ impl InProcessNetwork {
             address: address.to_owned(),
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
-            service: RwLock::default(),
+            service: ReadMostly::default(),
             addresses: Mutex::default(),
         });
         self.0.endpoints.write().insert(address.to_owned(), Arc::downgrade(&endpoint));
@@ -138,7 +138,7 @@ pub struct InProcessEndpoint {
     address: String,
     cluster: AtomicU64,
     node: AtomicU64,
-    service: RwLock<Option<Arc<dyn Service>>>,
+    service: ReadMostly<Option<Arc<dyn Service>>>,
     addresses: Mutex<BTreeMap<NodeId, String>>,
 }
 

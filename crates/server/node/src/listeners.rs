@@ -210,6 +210,7 @@ async fn open_store(disk: Disk, cache_bytes: usize, env: &Env) -> Result<(Arc<dy
         return Ok((Arc::new(MemoryEngine::open(&MemoryDisk::new())), Arc::new(MemoryHome::default())));
     };
     let token = env.random_u64().max(1);
+    let has_block_cache = env.knobs().caches.has(env::Caching::BlockCache);
     let opening = env.blocking(move || {
         let mut directory = StoreDirectory::open(&path)?;
         if directory.identity().is_none() {
@@ -217,7 +218,9 @@ async fn open_store(disk: Disk, cache_bytes: usize, env: &Env) -> Result<(Arc<dy
             directory.set_identity(Identity { token, member: None })?;
         }
         // RocksDB needs a block cache even if the data cache is off.
-        RocksEngine::open(directory, &RocksOptions::with_cache(cache_bytes.max(4 << 20)))
+        let [least, options] = [0, cache_bytes].map(|bytes| RocksOptions::with_cache(bytes.max(4 << 20)));
+        let cache_bytes = if has_block_cache { options.cache_bytes } else { least.cache_bytes };
+        RocksEngine::open(directory, &RocksOptions { cache_bytes, ..options })
     });
     let engine = opening.await?;
     Ok((Arc::new(engine.clone()), Arc::new(RocksHome(engine))))

@@ -5,6 +5,7 @@
 mod catalog_cache;
 mod clearing;
 mod cluster;
+mod column_cache;
 mod formation;
 mod forwarding;
 mod fuzz_targets;
@@ -14,7 +15,10 @@ mod healing;
 mod host;
 mod key_formats;
 mod local_cluster;
+#[cfg(debug_assertions)]
+mod lock_counts;
 mod on_disk;
+mod piped_client;
 mod processes;
 mod regions;
 mod retention;

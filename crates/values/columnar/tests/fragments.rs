@@ -1,8 +1,11 @@
 //! A fragment gives over blocks the values and the errors that evaluating its expressions row by row gives.
 
-use columnar::BlockBuilder;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use columnar::fragment::{Fragment, KeyFilter, Reducer, Reduction, Tuples};
 use columnar::program::Program;
+use columnar::{Block, BlockBuilder, BlockKeys, ChangedRow, ColumnSource, Patch};
 use functions::{Accumulator, Aggregate, Expr, SortKey};
 use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
@@ -155,6 +158,13 @@ fn fragment(filter: Option<Expr>, reduction: Reduction) -> Fragment {
     Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off: false, own_writes: None }
 }
 
+fn stored(row: &[Datum]) -> Vec<u8> {
+    let mut value = Vec::new();
+    rows::start(&mut value);
+    (0..).zip(row).for_each(|(id, datum)| rows::put_column(&mut value, id, datum));
+    value
+}
+
 /// The tuples of a fragment that has been sent to a range, with their aggregates finished.
 fn by_blocks(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
     let fragment = Fragment::decode(&fragment.encode()).unwrap().unwrap();
@@ -162,10 +172,7 @@ fn by_blocks(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
     for rows in table.chunks(70) {
         let mut block = BlockBuilder::new(&fragment.program.layout);
         for row in rows {
-            let mut value = Vec::new();
-            rows::start(&mut value);
-            (0..).zip(row).for_each(|(id, datum)| rows::put_column(&mut value, id, datum));
-            block.push(&[], &value)?;
+            block.push(&[], &stored(row))?;
         }
         reducer.add(&block.finish()?)?;
     }
@@ -262,4 +269,38 @@ fn the_one_off_hint_changes_only_bytes_that_any_node_reads_as_true() {
     let [plain, mut hinted] = encoded;
     hinted.iter_mut().rev().take(COLUMNS.len()).for_each(|flag| *flag = u8::from(*flag != 0));
     assert_eq!(hinted, plain);
+}
+
+#[test]
+fn a_patched_block_equals_one_that_is_decoded() {
+    let layout = fragment(None, Reduction::Rows { is_wanted: Vec::new() }).program.layout;
+    let decode = |table: &BTreeMap<[u8; 1], Vec<u8>>| {
+        let mut builder = BlockBuilder::new(&layout);
+        table.iter().for_each(|(key, value)| builder.push(key, value).unwrap());
+        builder.finish().unwrap()
+    };
+    let sources = ColumnSource::all_of(&layout);
+    for seed in 0..100 {
+        let mut random = Random(seed);
+        let mut table: BTreeMap<_, _> =
+            (0_u8..).zip(random.table()).map(|(at, row)| ([2 * at], stored(&row))).collect();
+        let (mut keys, others) = (BlockKeys::new(false), random.table());
+        table.keys().for_each(|key| keys.push(key));
+        let (mut keys, mut block) = (Arc::new(keys), decode(&table));
+        for count in [1, 1, 3, 20] {
+            let mut changes = BTreeMap::new();
+            for _ in 0..count {
+                let value = (!random.one_in(4)).then(|| stored(&others[random.below(others.len())]));
+                changes.insert([random.below(2 * table.len() + 1) as u8], value);
+            }
+            let rows: Vec<ChangedRow<'_>> = changes.iter().map(|(key, value)| (&key[..], value.as_deref())).collect();
+            let patch = Patch::new(&keys, 0..block.len, &rows);
+            let columns = sources.iter().zip(&block.columns).map(|(source, old)| patch.column(source, old).unwrap());
+            (block, keys) = (Block { len: patch.rows(), columns: columns.collect() }, patch.keys());
+            table.retain(|key, _| !changes.contains_key(key));
+            table.extend(changes.iter().filter_map(|(key, value)| Some((*key, value.clone()?))));
+            assert!(block.has_rows_of(&decode(&table)), "seed {seed}");
+            assert!(table.keys().enumerate().all(|(row, key)| keys.search(key) == (row, true)), "seed {seed}");
+        }
+    }
 }

@@ -29,9 +29,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::sync::{ReadMostly, RwLock};
 use futures::{Stream, StreamExt, future};
 use keyspace::NodeId;
-use parking_lot::RwLock;
 use security::Security;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::transport::{Endpoint, Server};
@@ -83,7 +83,7 @@ struct Shared {
     security: Arc<Security>,
     cluster: AtomicU64,
     node: AtomicU64,
-    service: RwLock<Option<Arc<dyn Service>>>,
+    service: ReadMostly<Option<Arc<dyn Service>>>,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: RwLock<BTreeMap<(NodeId, Class), Arc<Link>>>,
     closed: tokio::sync::watch::Sender<bool>,
@@ -105,7 +105,7 @@ impl GrpcNetwork {
             security,
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
-            service: RwLock::default(),
+            service: ReadMostly::default(),
             addresses: RwLock::default(),
             links: RwLock::default(),
             closed: tokio::sync::watch::Sender::new(false),

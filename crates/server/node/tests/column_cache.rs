@@ -1,0 +1,111 @@
+//! How many rows a report decodes and patches after writes, and that it returns the rows of the general path.
+
+use env::{CacheSwitches, Caching, Knobs};
+use node::Cluster;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use tokio_postgres::Client;
+
+use crate::piped_client::{connect, run, single_node};
+
+const REPORT: &str = "SELECT region, count(*), sum(amount) FROM sale GROUP BY region ORDER BY region";
+
+/// The ids are even, from 2 on.
+async fn sales(rows: u32, block_rows: usize, caches: CacheSwitches) -> (Cluster, Vec<Client>) {
+    let cluster = single_node(Knobs { scan_page_rows: block_rows, caches, ..Knobs::default() }).await;
+    let clients = connect(&cluster, 2).await;
+    run(&clients[0], "CREATE TABLE sale (id int PRIMARY KEY, region text, amount numeric, units int, note text)").await;
+    let values = "2 * i, i % 3, i % 100, i, md5(i::text) || '.'";
+    run(&clients[0], &format!("INSERT INTO sale SELECT {values} FROM generate_series(1, {rows}) i")).await;
+    (cluster, clients)
+}
+
+/// Runs a query as a fragment and on the general path. Returns the rows that it has decoded and patched.
+async fn check(cluster: &Cluster, client: &Client, query: &str) -> [u64; 2] {
+    let metrics = cluster.node(0).env().metrics();
+    let counts = || ["column_rows_decoded", "column_rows_patched"].map(|name| metrics.counted(name));
+    let uses = "SELECT uses FROM cairn.fast_paths WHERE name = 'fragment'";
+    let fragments = run(client, &format!("SET cairn.fast_paths = eager; {uses}")).await;
+    let (before, rows, after) = (counts(), run(client, query).await, counts());
+    assert_ne!(run(client, &format!("SET cairn.fast_paths = off; {uses}")).await, fragments, "{query}");
+    assert_eq!(rows, run(client, query).await, "{query}");
+    [after[0] - before[0], after[1] - before[1]]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_reads_only_the_rows_that_have_changed() {
+    let (cluster, clients) = sales(1000, 250, CacheSwitches::default()).await;
+    let (client, old) = (&clients[0], &clients[1]);
+    let mut counts = vec![check(&cluster, client, REPORT).await];
+    let mut expected = vec![[1000, 0]];
+    run(old, "BEGIN READ ONLY; SELECT units FROM sale WHERE id = 2").await;
+    // These are more versions than the range's recent writes keep.
+    for _ in 0..12 {
+        run(client, "UPDATE sale SET amount = amount + 1 WHERE id % 20 = 0").await;
+    }
+    for (session, write, query, rows) in [
+        (client, "", REPORT, [0, 100]),
+        (old, "", REPORT, [0, 100]),
+        (client, "", REPORT, [0, 0]),
+        (client, "", "SELECT sum(units), sum(id) FROM sale", [0, 0]),
+        (client, "", "SELECT sum(amount) FROM sale WHERE id BETWEEN 333 AND 1777", [0, 0]),
+        (client, "", "SELECT sum(length(note)) FROM sale", [1000, 0]),
+        (client, "INSERT INTO sale VALUES (7, 'new'); DELETE FROM sale WHERE id = 1500", REPORT, [0, 2]),
+        (client, "", "SELECT sum(length(note)) FROM sale", [0, 0]),
+        (client, "BEGIN; UPDATE sale SET amount = -5 WHERE id IN (2, 2000)", REPORT, [0, 0]),
+        (client, "ROLLBACK", REPORT, [0, 0]),
+        (client, "UPDATE sale SET amount = 0 WHERE id > 1700", REPORT, [250, 0]),
+    ] {
+        run(session, write).await;
+        counts.push(check(&cluster, session, query).await);
+        expected.push(rows);
+    }
+    assert_eq!(counts, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_switch_turns_off_its_part() {
+    for (off, expected) in [
+        (Caching::ColumnCache, [[100, 0], [100, 0]]),
+        (Caching::NeighbourColumns, [[100, 0], [0, 1]]),
+        (Caching::ColumnPatches, [[0, 0], [50, 0]]),
+    ] {
+        let (cluster, clients) = sales(100, 50, CacheSwitches::default().without(off)).await;
+        check(&cluster, &clients[0], REPORT).await;
+        let other_column = check(&cluster, &clients[0], "SELECT sum(units) FROM sale").await;
+        run(&clients[0], "UPDATE sale SET amount = 0 WHERE id = 2").await;
+        assert_eq!([other_column, check(&cluster, &clients[0], REPORT).await], expected, "{off:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn patched_blocks_have_the_rows_of_each_reader() {
+    let (cluster, clients) = sales(100, 24, CacheSwitches::default()).await;
+    let (mut random, mut patched) = (SmallRng::seed_from_u64(1), 0);
+    let values = ["'1', 5, 5, 'a'", "NULL, NULL, NULL, NULL", "'far', 0.25, -70000, ''", "'2', 1e30, 300, 'b'"];
+    for _ in 0..100 {
+        let (id, value) = (random.random_range(0..210), values[random.random_range(0..values.len())]);
+        let some = format!("id BETWEEN {id} AND {id} + {}", [1, 4, 30][random.random_range(0..3_usize)]);
+        let (session, write) = match random.random_range(0..12) {
+            0..3 => (0, format!("INSERT INTO sale VALUES ({id}, {value}) ON CONFLICT DO NOTHING")),
+            3..6 => (0, format!("UPDATE sale SET (region, amount, units, note) = ({value}) WHERE {some}")),
+            6 => (0, format!("DELETE FROM sale WHERE id BETWEEN {id} AND {id} + 4")),
+            7 => (0, "BEGIN".to_owned()),
+            8 => (0, "COMMIT".to_owned()),
+            9 => (0, "ROLLBACK".to_owned()),
+            10 => (1, "COMMIT; BEGIN READ ONLY".to_owned()),
+            _ => (0, format!("COMMIT; ALTER TABLE sale SPLIT AT VALUES ({})", id / 100 * 100)),
+        };
+        for statement in write.split(';') {
+            run(&clients[session], statement).await;
+        }
+        let query = match random.random_range(0..4) {
+            0 => REPORT.to_owned(),
+            1 => "SELECT * FROM sale ORDER BY id".to_owned(),
+            2 => format!("SELECT id, note FROM sale WHERE id > {id} ORDER BY id"),
+            _ => format!("SELECT id, units FROM sale WHERE id < {id} ORDER BY id DESC"),
+        };
+        patched += check(&cluster, &clients[usize::from(random.random_ratio(1, 3))], &query).await[1];
+    }
+    assert!(patched > 20, "{patched}");
+}

@@ -1,0 +1,41 @@
+//! SQL clients of a single node under paused time. They use pipes, because that time would pass while a socket is awaited.
+
+use std::sync::Arc;
+
+use env::Knobs;
+use node::{Cluster, ClusterOptions, Disk};
+use pgfront::{Front, Gateway, Limits};
+use security::{Security, SecurityConfig};
+use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
+
+use crate::host::TestHost;
+
+pub async fn single_node(knobs: Knobs) -> Cluster {
+    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs };
+    Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap()
+}
+
+pub async fn connect(cluster: &Cluster, count: usize) -> Vec<Client> {
+    let (node, env) = (cluster.node(0).clone(), cluster.node(0).env());
+    let gateway = move || Some(Gateway { server: node.sql().clone(), cluster: node.cluster() });
+    let security = Security::start(env, SecurityConfig::default()).unwrap();
+    let (front, mut clients) = (Front::new(env.clone(), gateway, security, Limits::default()), Vec::new());
+    for _ in 0..count {
+        let ((near, far), front) = (tokio::io::duplex(64 << 10), front.clone());
+        tokio::spawn(async move { front.serve(far, None).await });
+        let (client, connection) = Config::new().user("root").dbname("cairn").connect_raw(near, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        clients.push(client);
+    }
+    clients
+}
+
+/// The rows of a script, each as a line.
+pub async fn run(client: &Client, script: &str) -> Vec<String> {
+    let messages = client.simple_query(script).await.unwrap_or_else(|error| panic!("{script}: {error:?}"));
+    let line = |message: &SimpleQueryMessage| {
+        let SimpleQueryMessage::Row(row) = message else { return None };
+        Some((0..row.len()).map(|column| row.get(column).unwrap_or("NULL")).collect::<Vec<_>>().join(" "))
+    };
+    messages.iter().filter_map(line).collect()
+}
