@@ -21,6 +21,7 @@ mod round;
 mod schema;
 mod scope;
 mod sequence;
+mod table_features;
 mod types;
 mod window;
 mod with;

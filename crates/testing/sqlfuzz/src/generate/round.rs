@@ -111,6 +111,7 @@ impl Round {
                 let table = generator.random.pick(&self.schema.tables);
                 (Statement::new(Kind::Utility, sql!("ANALYZE {}", table.name)), Change::None)
             }
+            22..24 => ddl(generator.table_feature(unique)),
             _ if self.schema.has_sequences => (generator.sequence_statement(), Change::None),
             _ => ddl(generator.create_sequences()),
         }
