@@ -67,6 +67,9 @@ fn copy(editor: &Editor<'_>, name: &[Name]) -> SqlResult<Definition> {
 }
 
 fn define(editor: &Editor<'_>, list: &DefinitionList<'_>) -> SqlResult<Definition> {
+    if list.has("rules") {
+        return Err(SqlError::not_supported("a collation with ICU rules"));
+    }
     if let Some(name) = list.unknown(ATTRIBUTES).next() {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("collation attribute \"{name}\" not recognized")));
     }
@@ -79,6 +82,12 @@ fn define(editor: &Editor<'_>, list: &DefinitionList<'_>) -> SqlResult<Definitio
     }
     let is_icu = match list.text("provider")? {
         Some(provider) if provider.eq_ignore_ascii_case("icu") => true,
+        // These two locales are equal in the providers `builtin` and `libc`.
+        Some(provider) if provider.eq_ignore_ascii_case("builtin") => match list.text("locale")?.as_deref() {
+            Some("C" | "C.UTF-8" | "C.UTF8") => false,
+            Some(other) => return Err(SqlError::not_supported(format!("locale \"{other}\" of the builtin provider"))),
+            None => return Err(invalid("parameter \"locale\" must be specified")),
+        },
         Some(provider) if !provider.eq_ignore_ascii_case("libc") => {
             return Err(invalid(format!("unrecognized collation provider: {provider}")));
         }

@@ -30,6 +30,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
             "locale" => locale = Some(value),
             "lc_collate" => collate = Some(value),
             "lc_ctype" => ctype = Some(value),
+            // Its locales sort by code point, as every database here does.
+            "locale_provider" if value.eq_ignore_ascii_case("builtin") => {}
+            "builtin_locale" if matches!(value.as_str(), "C" | "C.UTF-8" | "C.UTF8") => {}
             "locale_provider" => check_one_of(
                 &value,
                 ["libc", "icu"],
@@ -42,7 +45,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
                 sqlstate::INVALID_PARAMETER_VALUE,
                 "invalid create database strategy",
             )?,
-            "icu_locale" | "icu_rules" => warn_of_locale(editor, &value),
+            "icu_locale" | "icu_rules" | "builtin_locale" => warn_of_locale(editor, &value),
             // It only serves to detect changes of a collation library, and Cairn uses none.
             "collation_version" => {}
             "oid" => return Err(SqlError::not_supported("choosing the OID of a database")),

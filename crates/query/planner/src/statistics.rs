@@ -100,6 +100,31 @@ impl TableStatistics {
 }
 
 impl ColumnStatistics {
+    /// Statistics that say nothing yet.
+    pub fn unknown(column: ColumnId, ty: SqlType) -> ColumnStatistics {
+        let (expression, null_fraction, width, distinct, common, histogram, correlation, examples, terms, common_keys) =
+            Default::default();
+        ColumnStatistics {
+            column,
+            expression,
+            ty,
+            null_fraction,
+            width,
+            distinct,
+            common,
+            histogram,
+            correlation,
+            examples,
+            terms,
+            common_keys,
+        }
+    }
+
+    pub fn set_common(&mut self, mut common: Vec<(Datum, f64)>) {
+        common.sort_by(|a, b| b.1.total_cmp(&a.1));
+        (self.common, self.common_keys) = (common, OnceLock::new());
+    }
+
     /// The table columns from which the values come.
     pub fn used_columns(&self) -> Vec<ColumnId> {
         self.expression.as_ref().map_or_else(|| vec![self.column], StoredExpr::columns)

@@ -24,7 +24,9 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
                 row! { equal.relation; schemaname: cx.schema_name(table.schema), tablename: relation, attname: name };
             rows.push(with_distribution(names, equal, known, statistics.rows));
         };
-        for column in table.visible_columns().filter(|column| principal.may_see_values(table, &[column.id])) {
+        for column in
+            table.visible_columns().filter(|column| !column.is_virtual && principal.may_see_values(table, &[column.id]))
+        {
             statistics.column(column).into_iter().for_each(|known| add(&table.name, &column.name, known));
         }
         for index in table.indexes.iter().filter(|index| !index.expressions.is_empty()) {

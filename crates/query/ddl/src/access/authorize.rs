@@ -101,7 +101,11 @@ impl Check<'_, '_> {
                 ReindexKind::Index | ReindexKind::Table => self.maintain(name),
                 _ if editor.principal().has_privileges_of(builtin::roles::MAINTAIN) => Ok(()),
                 ReindexKind::Schema => self.own_named(ObjectKind::Schema, name),
-                ReindexKind::Database | ReindexKind::System => self.own_database(name.name.as_str()),
+                ReindexKind::Database | ReindexKind::System => {
+                    let current =
+                        self.0.catalog.database_by_oid(self.0.database()).filter(|_| name.name.text.is_empty());
+                    self.own_database(current.map_or(name.name.as_str(), |database| database.name.as_str()))
+                }
             },
             // These need only CREATE on their schema, and the privileges on what they use.
             Ddl::CreateTableAs(_)

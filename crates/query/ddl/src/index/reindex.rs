@@ -46,7 +46,9 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
             editor.catalog.relations_in(editor.schema_named(name.name.as_str())?).into_iter().cloned().collect()
         }
         ReindexKind::Database | ReindexKind::System => {
-            if editor.catalog.database(name.name.as_str()).is_none_or(|database| database.oid != editor.database()) {
+            if !name.name.text.is_empty()
+                && editor.catalog.database(name.name.as_str()).is_none_or(|database| database.oid != editor.database())
+            {
                 return Err(SqlError::new(
                     sqlstate::FEATURE_NOT_SUPPORTED,
                     "can only reindex the currently open database",

@@ -13,7 +13,10 @@ fn vacuum_parameter(name: &str) -> Option<Values> {
         "autovacuum_enabled" | "vacuum_truncate" => Values::Boolean,
         "vacuum_index_cleanup" => Values::BooleanOrAuto,
         "autovacuum_vacuum_threshold" => Values::Integer(0, i32::MAX),
-        "autovacuum_vacuum_insert_threshold" | "log_autovacuum_min_duration" => Values::Integer(-1, i32::MAX),
+        "vacuum_max_eager_freeze_failure_rate" => Values::Real(0.0, 1.0),
+        "autovacuum_vacuum_max_threshold" | "autovacuum_vacuum_insert_threshold" | "log_autovacuum_min_duration" => {
+            Values::Integer(-1, i32::MAX)
+        }
         "autovacuum_vacuum_cost_limit" => Values::Integer(1, 10_000),
         "autovacuum_freeze_min_age" | "autovacuum_multixact_freeze_min_age" => Values::Integer(0, 1_000_000_000),
         "autovacuum_freeze_max_age" => Values::Integer(100_000, 2_000_000_000),

@@ -108,6 +108,8 @@ fn set_options(publication: &mut PublicationDescriptor, given: &[Setting]) -> Sq
         match name {
             "publish" if option.value.is_none() => return Err(invalid(format!("{name} requires a parameter"))),
             "publish" => publication.actions = actions(&value)?,
+            "publish_generated_columns" if value.eq_ignore_ascii_case("none") => {}
+            "publish_generated_columns" => return Err(SqlError::not_supported("publishing generated columns")),
             "publish_via_partition_root" => {
                 let flag = options::boolean(&value);
                 publication.via_root = flag.ok_or_else(|| invalid(format!("{name} requires a Boolean value")))?;

@@ -19,6 +19,8 @@ pub const OF_CREATE: &[&str] = &[
     "binary",
     "streaming",
     "disable_on_error",
+    "failover",
+    "origin",
 ];
 pub const OF_SET: &[&str] = OF_CREATE.split_at(5).1;
 pub const OF_PUBLICATIONS: &[&str] = &["refresh", "copy_data"];
@@ -74,6 +76,10 @@ impl Options {
             "slot_name" => self.slot = Some(unless_none()?.map(slot_name).transpose()?),
             "synchronous_commit" => self.synchronous_commit = Some(commit_level(text()?)?),
             "lsn" => self.skip_lsn = Some(unless_none()?.map(lsn).transpose()?),
+            // A dump of PostgreSQL 18 states this default. It only permits a transaction to be sent before its commit.
+            "streaming" if value.as_deref() == Some("parallel") => {}
+            "origin" if text()?.eq_ignore_ascii_case("any") => {}
+            "origin" => return Err(SqlError::not_supported(format!("a subscription with origin = {}", text()?))),
             _ if flag()? == Some(true) => {
                 return Err(SqlError::not_supported(format!("a subscription with {name} = true")));
             }

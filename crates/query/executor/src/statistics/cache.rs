@@ -137,6 +137,11 @@ impl StatisticsEntry {
         self.was_used.swap(false, Relaxed)
     }
 
+    /// The rows that this node has changed since the statistics were set.
+    pub fn changes(&self) -> u64 {
+        self.changes.load(Relaxed)
+    }
+
     /// Counts changed rows, whether or not their transaction commits.
     pub fn count_changes(&self, rows: u64, writer: TxnId) {
         let (before, most) = (self.changes.fetch_add(rows, Relaxed), self.changes_max.load(Relaxed));

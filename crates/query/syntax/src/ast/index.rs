@@ -40,6 +40,7 @@ pub enum IndexExpr {
 #[derive(Clone, Debug)]
 pub struct Reindex {
     pub kind: ReindexKind,
+    /// Empty for the current database.
     pub name: ObjectName,
     pub concurrently: bool,
 }

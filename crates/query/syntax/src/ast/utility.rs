@@ -258,6 +258,7 @@ pub enum Discard {
 #[derive(Clone, Debug)]
 pub struct MaintenanceTarget {
     pub table: ObjectName,
+    pub only: bool,
     pub columns: Vec<Name>,
 }
 

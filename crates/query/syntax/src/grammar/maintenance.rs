@@ -86,13 +86,13 @@ impl Parser<'_> {
     }
 
     fn maintenance_targets(&mut self) -> SyntaxResult<Vec<MaintenanceTarget>> {
-        if !self.could_be_name() {
+        if !self.could_be_name() && !self.is(Kw::Only) {
             return Ok(Vec::new());
         }
         self.list(|parser| {
-            let (table, _) = parser.relation_name()?;
+            let (table, only) = parser.relation_name()?;
             let columns = parser.optional_names()?;
-            Ok(MaintenanceTarget { table, columns })
+            Ok(MaintenanceTarget { table, only, columns })
         })
     }
 

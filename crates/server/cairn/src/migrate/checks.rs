@@ -19,7 +19,7 @@ const QUERY: &str = r"
         SELECT FROM regexp_matches(conbin::text, 'funcid (\d+)', 'g') called
         JOIN pg_proc p ON p.oid = called[1]::oid JOIN pg_language l ON l.oid = prolang
         WHERE provolatile <> 'i' OR p.oid >= 16384 AND lanname NOT IN ('c', 'internal'))) AS calls (is_mutable)
-    WHERE contype = 'c' AND coninhcount = 0 AND (is_mutable OR NOT convalidated)
+    WHERE contype IN ('c', 'n') AND coninhcount = 0 AND (is_mutable OR NOT convalidated)
         AND connamespace::regnamespace::text !~ '^pg_' ORDER BY c.oid";
 
 pub struct Check {

@@ -110,3 +110,9 @@ INSERT INTO berths VALUES (1, 1, '[2021-01-01 00:00+00,2021-01-03 00:00+00)');
 INSERT INTO calls VALUES (1, '2019-05-05', 'Visby'), (1, '2021-01-01', 'Kiel'), (2, '2021-01-01', 'Kiel');
 INSERT INTO fees VALUES (1, '2021-01-01', 'pilot');
 REFRESH MATERIALIZED VIEW traffic;
+
+CREATE TABLE marks (name text NOT NULL, height int DEFAULT 3 CHECK (height > 0), CONSTRAINT low CHECK (height < 9) NO INHERIT);
+CREATE TABLE lamps (name text, colour text);
+CREATE TABLE lighthouses (keeper text, height int DEFAULT 30) INHERITS (marks, lamps);
+INSERT INTO marks VALUES ('buoy');
+INSERT INTO lighthouses (name, colour, keeper) VALUES ('Kullen', 'white', 'Lind');

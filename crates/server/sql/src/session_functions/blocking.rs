@@ -16,8 +16,12 @@ use crate::services::{Effect, Signal, peers};
 
 type Call<'a> = BoxFuture<'a, SqlResult<Datum>>;
 
-/// Starts the call if the function is one of these and has no NULL argument. All of them are strict.
+/// Starts the call if the function is one of these and has no NULL argument. All are strict, except those that
+/// import statistics.
 pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, args: &'a [Datum]) -> Option<Call<'a>> {
+    if let Some(call) = super::statistics_import::call(session, ctx, function, args) {
+        return Some(call);
+    }
     let source = functions::by_id(function).filter(|_| !args.iter().any(Datum::is_null))?.source;
     Some(match source {
         "nextval_oid" => Box::pin(nextval(session, ctx, function, args)),

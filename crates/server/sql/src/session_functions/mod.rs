@@ -10,6 +10,7 @@ mod definitions;
 mod monitoring;
 mod sequence;
 mod signal;
+mod statistics_import;
 
 use std::sync::{Arc, OnceLock};
 

@@ -85,6 +85,12 @@ impl Parser<'_> {
             }
         };
         concurrently |= self.take_kw(Kw::Concurrently);
-        Ok(Reindex { kind, name: self.object_name()?, concurrently })
+        let name = match kind {
+            ReindexKind::Database | ReindexKind::System if !self.could_be_name() => {
+                ObjectName::unqualified(Name::new(String::new(), self.at()))
+            }
+            _ => self.object_name()?,
+        };
+        Ok(Reindex { kind, name, concurrently })
     }
 }

@@ -25,7 +25,11 @@ pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: 
         let table = cx.find_table(catalog, &target.table)?;
         if may_process(cx, catalog, &table, options) {
             check_columns(&table, &target.columns)?;
-            work.extend(stored_parts(catalog, &table).into_iter().map(|part| (part, &target.columns[..])));
+            // The estimates for a parent come from the statistics of its descendants.
+            let parts = if target.only { vec![&table] } else { catalog.with_descendants(&table) };
+            work.extend(
+                parts.into_iter().filter(|part| part.stores_rows()).map(|part| (part.clone(), &target.columns[..])),
+            );
         }
     }
     if targets.is_empty() {
@@ -98,17 +102,6 @@ fn may_process(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor
     };
     cx.notice(Notice::warning(sqlstate::WARNING, format!("skipping \"{}\" --- {reason}", table.name)));
     false
-}
-
-/// The table itself if it has rows, or its partitions.
-fn stored_parts(catalog: &Catalog, table: &Table) -> Vec<Table> {
-    let (mut parts, mut pending) = (Vec::new(), vec![table]);
-    while let Some(table) = pending.pop() {
-        let partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
-        pending.extend(partitions.filter_map(|partition| catalog.table(partition.table)));
-        parts.extend(table.stores_rows().then(|| table.clone()));
-    }
-    parts
 }
 
 fn check_columns(table: &Table, names: &[Name]) -> SqlResult<()> {
