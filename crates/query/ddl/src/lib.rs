@@ -54,7 +54,7 @@ mod view;
 
 use env::BoxFuture;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{CreateSchema, Ddl};
+use syntax::ast::{CreateSchema, Ddl, ObjectKind};
 
 pub use self::access::authorize_before_locking;
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
@@ -179,11 +179,17 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::SetSchema { object, if_exists, schema } => {
             object::set_schema::set_schema(editor, object, *if_exists, schema)
         }
+        Ddl::OwnerTo { object, owner } if object.kind == ObjectKind::LargeObject => {
+            access::large_object::set_owner(editor, &object.name, owner).await
+        }
         Ddl::OwnerTo { object, owner } => object::owner::set_owner(editor, object, owner),
         Ddl::Drop(objects) => object::drop::drop_objects(editor, objects),
         Ddl::DropRoutines(drop) => object::drop::drop_references(editor, &drop.objects, drop.if_exists, drop.behavior),
         Ddl::Truncate(truncate) => table::truncate::truncate(editor, truncate).await,
         Ddl::Reindex(reindex) => index::reindex::reindex(editor, reindex).await,
+        Ddl::Comment { object, text } if object.kind == ObjectKind::LargeObject => {
+            access::large_object::set_comment(editor, &object.name, text.as_deref()).await
+        }
         Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
         Ddl::Access(statement) => access::run(editor, statement).await,
         Ddl::CreateCollation(create) => collation::create(editor, create).await,

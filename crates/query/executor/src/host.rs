@@ -12,6 +12,12 @@ use crate::shuffle::Shuffling;
 use crate::write::TriggerCall;
 use crate::{Context, RoutineResult, SpillSpace};
 
+/// A scan, and the function that makes a row of each entry.
+pub struct StoredRows {
+    pub scan: txn::Scan,
+    pub decode: fn(&Catalog, &txn::KeyValue) -> SqlResult<Row>,
+}
+
 /// The session and the node, as a running statement sees them.
 pub trait Host: Send + Sync {
     /// Evaluates the built-in functions that need the session and never wait.
@@ -97,6 +103,11 @@ pub trait Host: Send + Sync {
 
     /// The rows of a system view. It may leave out rows that do not satisfy `equal`.
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
+
+    /// The further rows of a system view that are stored outside the catalog, with all its columns.
+    fn stored_rows(&self, _ctx: &Context, _table: Oid, _equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>> {
+        Ok(None)
+    }
 
     /// The statistics of a table, if the node has them at hand.
     fn statistics(&self, _table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {

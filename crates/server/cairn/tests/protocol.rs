@@ -177,7 +177,7 @@ fn a_malformed_message_fails_its_transaction_and_not_the_session() {
     wire.query("begin");
     assert_eq!(wire.exchange(&[message(b'Q', b"select 1")]), "E:08P01 Z:E");
     wire.query("rollback; begin");
-    assert_eq!(wire.exchange(&[message(b'F', &[0; 10])]), "E:0A000 Z:E");
+    assert_eq!(wire.exchange(&[message(b'F', &[0; 10])]), "E:42883 Z:E");
 }
 
 #[test]

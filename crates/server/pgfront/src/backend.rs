@@ -73,9 +73,18 @@ pub(crate) fn copy_out_response(out: &mut BytesMut, format: CopyFormat, columns:
 
 /// Encoded here, because `pgwire` would need an owned buffer for each row.
 pub(crate) fn copy_data(out: &mut BytesMut, row: &[u8]) {
-    out.put_u8(b'd');
-    out.put_i32(i32::try_from(size_of::<i32>() + row.len()).expect("messages stay below PostgreSQL's limit of 1 GiB"));
-    out.extend_from_slice(row);
+    put_raw(out, b'd', row);
+}
+
+/// `value` is encoded as in a DataRow.
+pub(crate) fn function_call_response(out: &mut BytesMut, value: &[u8]) {
+    put_raw(out, b'V', value);
+}
+
+fn put_raw(out: &mut BytesMut, kind: u8, body: &[u8]) {
+    out.put_u8(kind);
+    out.put_i32(i32::try_from(size_of::<i32>() + body.len()).expect("messages stay below PostgreSQL's limit of 1 GiB"));
+    out.extend_from_slice(body);
 }
 
 pub(crate) fn error(out: &mut BytesMut, error: &SqlError) {

@@ -22,7 +22,7 @@ use types::Oid;
 
 use crate::backend::{self, Formats, fatal};
 use crate::front::Front;
-use crate::frontend::{self, Bind, Message};
+use crate::frontend::{self, Bind, FunctionCall, Message};
 use crate::output::SocketOutput;
 use crate::replication;
 use crate::wire::{Wire, WireError};
@@ -163,7 +163,7 @@ where
     /// Fails a message whose body cannot be decoded. Its length was valid, so the next message can be read.
     async fn malformed(&mut self, kind: u8, error: SqlError) -> Next {
         match kind {
-            b'Q' | b'S' => self.fail_and_sync(error).await,
+            b'Q' | b'S' | b'F' => self.fail_and_sync(error).await,
             // The rest of a COPY that has already failed.
             b'c' | b'f' => Next::Go,
             _ => self.fail(error).await,
@@ -181,9 +181,7 @@ where
             Message::Password(_) => {
                 self.end(SqlError::new(sqlstate::PROTOCOL_VIOLATION, "unexpected password message"))
             }
-            Message::FunctionCall => {
-                self.fail_and_sync(SqlError::not_supported("the fast-path function call protocol")).await
-            }
+            Message::FunctionCall(call) => Box::pin(self.call_function(call)).await,
             Message::Parse { name, text, types } => {
                 let types: Vec<Oid> = types.into_iter().map(Oid).collect();
                 if self.wire.execute_is_next() {
@@ -225,6 +223,19 @@ where
             }
         }
         self.ready().await
+    }
+
+    async fn call_function(&mut self, call: FunctionCall) -> Next {
+        let FunctionCall { function, argument_formats, arguments, result_format } = call;
+        (self.out.formats, self.out.is_function_call) = (Formats(vec![result_format]), true);
+        let work = self.session.call_function(Oid(function), &arguments, &argument_formats, &mut self.out);
+        let result = watch(&self.front.env, self.wire, pin!(work)).await;
+        self.out.is_function_call = false;
+        match result {
+            Ok(()) => self.sync().await,
+            Err(error) if error.0.severity == Severity::Fatal => self.fail(error).await,
+            Err(error) => self.fail_and_sync(error).await,
+        }
     }
 
     async fn bind(&mut self, bind: Bind) -> SqlResult<()> {

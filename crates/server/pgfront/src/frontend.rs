@@ -68,7 +68,15 @@ pub(crate) enum Message {
     },
     Password(Bytes),
     /// The fast-path function call, which libpq's large object functions send.
-    FunctionCall,
+    FunctionCall(FunctionCall),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct FunctionCall {
+    pub function: u32,
+    pub argument_formats: Vec<i16>,
+    pub arguments: Vec<Option<Bytes>>,
+    pub result_format: i16,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -160,7 +168,12 @@ pub(crate) fn decode(frame: Frame) -> Result<Message, ProtocolViolation> {
         b'c' => Message::CopyDone,
         b'f' => Message::CopyFail { message: body.string()? },
         b'p' => return Ok(Message::Password(body.0)),
-        b'F' => return Ok(Message::FunctionCall),
+        b'F' => Message::FunctionCall(FunctionCall {
+            function: body.u32()?,
+            argument_formats: body.list(2, Body::i16)?,
+            arguments: body.list(4, Body::parameter)?,
+            result_format: body.i16()?,
+        }),
         kind => return Err(ProtocolViolation::new(format!("invalid frontend message type {kind}"))),
     };
     if !body.0.is_empty() {

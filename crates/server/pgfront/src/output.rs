@@ -33,6 +33,8 @@ pub(crate) struct SocketOutput<S> {
     writes: u64,
     /// Of the portal that runs; all text for simple queries.
     pub formats: Formats,
+    /// The one value of the result is sent as a FunctionCallResponse, without a command tag.
+    pub is_function_call: bool,
     pub transcoder: Transcoder,
 }
 
@@ -45,6 +47,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             value: Vec::new(),
             writes: 0,
             formats: Formats::default(),
+            is_function_call: false,
             transcoder: Transcoder::default(),
         }
     }
@@ -111,7 +114,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             data.put_slice(encoded);
         }
         self.row.field_count = row.len() as i16;
-        backend::put(&mut self.buffer, &self.row);
+        match self.is_function_call {
+            true => backend::function_call_response(&mut self.buffer, &self.row.data),
+            false => backend::put(&mut self.buffer, &self.row),
+        }
         if self.row.data.len() > WRITE_BYTES {
             (self.row, self.value) = Default::default();
         }
@@ -146,7 +152,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
-        backend::put(&mut self.buffer, &CommandComplete::new(tag.to_owned()));
+        if !self.is_function_call {
+            backend::put(&mut self.buffer, &CommandComplete::new(tag.to_owned()));
+        }
         Ok(())
     }
 

@@ -21,6 +21,9 @@ const PRIVATE: [&str; 11] = [
 /// The relations of `cairn` that every role may read. The others show keys and statements of all roles.
 const PUBLIC_IN_CAIRN: [&str; 3] = ["fast_paths", "nodes", "settings"];
 
+/// The OIDs of `lo_import` and `lo_export`, which use the server's files.
+const FILE_FUNCTIONS: [u32; 3] = [764, 765, 767];
+
 pub fn initial(object: &Securable) -> Acl {
     let with =
         |class: AclClass, grant: Option<AclItem>| Acl::of(class.default_items(ROOT).into_iter().chain(grant).collect());
@@ -30,6 +33,9 @@ pub fn initial(object: &Securable) -> Acl {
         }
         Securable::Relation(oid) => {
             relation(oid).map(|table| with(AclClass::Table, readers(table))).unwrap_or_default()
+        }
+        Securable::Routine(oid) if FILE_FUNCTIONS.contains(&oid.0) => {
+            Acl::of(vec![AclItem::new(ROOT, ROOT, Privileges::EXECUTE)])
         }
         _ => Acl::default(),
     }

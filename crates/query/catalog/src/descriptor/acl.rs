@@ -183,6 +183,7 @@ pub enum AclClass {
     Language,
     Tablespace,
     Parameter,
+    LargeObject,
 }
 
 impl AclClass {
@@ -198,6 +199,7 @@ impl AclClass {
             AclClass::Routine => P::EXECUTE,
             AclClass::Type | AclClass::Language => P::USAGE,
             AclClass::Tablespace => P::CREATE,
+            AclClass::LargeObject => P::SELECT | P::UPDATE,
             AclClass::Parameter => P::SET | P::ALTER_SYSTEM,
         }
     }

@@ -1,5 +1,6 @@
 //! Databases, schemas and comments.
 
+use keyspace::TableId;
 use types::Oid;
 
 use super::{Acl, BuiltinAcls, DefaultAcl};
@@ -30,6 +31,10 @@ pub struct DatabaseDescriptor {
     pub acl: Acl,
     pub default_acls: Vec<DefaultAcl>,
     pub builtin_acls: BuiltinAcls,
+    /// The storage of its large objects, if they were copied or restored. Otherwise that follows from the OID.
+    pub large_objects: Option<TableId>,
+    /// A large object has had a comment, so `pg_description` must look for such comments.
+    pub has_large_object_comments: bool,
 }
 
 impl DatabaseDescriptor {
@@ -49,7 +54,14 @@ impl DatabaseDescriptor {
             acl: Acl::default(),
             default_acls: Vec::new(),
             builtin_acls: Vec::new(),
+            large_objects: None,
+            has_large_object_comments: false,
         }
+    }
+
+    /// The first large object of a database needs no catalog change, because the default is beyond all allocated ids.
+    pub fn large_object_storage(&self) -> TableId {
+        self.large_objects.unwrap_or(TableId((1 << 47) + u64::from(self.oid.0)))
     }
 
     pub fn collate(&self) -> &str {

@@ -78,7 +78,7 @@ impl Descriptor {
 
 record!(DatabaseDescriptor {
     1 oid, 2 name, 3 owner, 4 collate, 5 ctype, 6 is_template, 7 refuses_connections, 8 connection_limit, 9 settings,
-    10 role_settings, 11 acl, 12 default_acls, 13 builtin_acls,
+    10 role_settings, 11 acl, 12 default_acls, 13 builtin_acls, 30 large_objects, 31 has_large_object_comments,
 });
 record!(SchemaDescriptor { 1 oid, 2 database, 3 name, 4 owner, 5 acl });
 record!(RoleDescriptor {
@@ -94,12 +94,30 @@ record!(ExtensionDescriptor {
 record!(EventTriggerDescriptor { 1 oid, 2 database, 3 name, 4 owner, 5 event, 6 function, 7 firing, 8 tags });
 codes!(DatabaseEvent { 1 CommandStart, 2 CommandEnd, 3 Drop, 4 TableRewrite, 5 Login });
 
+// ---- large objects ----
+
+record!(LargeObject { 1 owner, 2 acl, 3 size });
+
+impl LargeObject {
+    pub fn to_bytes(&self) -> bytes::Bytes {
+        let mut out = Vec::new();
+        self.write(&mut out);
+        out.into()
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> sqlstate::SqlResult<LargeObject> {
+        let message = "the metadata of a large object cannot be decoded";
+        LargeObject::read(bytes).ok_or_else(|| sqlstate::SqlError::new(sqlstate::DATA_CORRUPTED, message))
+    }
+}
+
 // ---- privileges ----
 
 record!(AclItem { 1 grantee, 2 grantor, 3 privileges, 4 grantable });
 record!(DefaultAcl { 1 oid, 2 role, 3 schema, 4 class, 5 items });
 codes!(AclClass {
     1 Table, 2 Column, 3 Sequence, 4 Database, 5 Schema, 6 Routine, 7 Type, 8 Language, 9 Tablespace, 10 Parameter,
+    11 LargeObject,
 });
 variants!(Securable {
     1 Database { 1 0: oid }, 2 Schema { 1 0: oid }, 3 Relation { 1 0: oid }, 4 Routine { 1 0: oid }, 5 Type { 1 0: oid },

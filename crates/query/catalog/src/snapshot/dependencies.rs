@@ -157,7 +157,7 @@ impl Catalog {
         self.database_containing(&self.entry(object.descriptor())?.descriptor)
     }
 
-    pub(super) fn database_containing(&self, descriptor: &Descriptor) -> Option<Oid> {
+    pub fn database_containing(&self, descriptor: &Descriptor) -> Option<Oid> {
         match descriptor {
             Descriptor::Extension(extension) => Some(extension.database),
             other => other.own_database().or_else(|| self.schema_by_oid(other.schema()?).map(|schema| schema.database)),

@@ -190,7 +190,7 @@ impl Check<'_, '_> {
         use ObjectKind::*;
         let (editor, name) = (self.0, &object.name);
         match (object.kind, object.signature.as_deref()) {
-            (Role, _) => return Ok(None),
+            (Role | LargeObject, _) => return Ok(None),
             (Database, _) => return self.own_database(name.name.as_str()).map(|()| None),
             (_, Some(Signature::Cast { source, target })) => return self.own_cast(source, target).map(|()| None),
             (
@@ -394,7 +394,7 @@ impl Check<'_, '_> {
         if let Some(owner) = option("owner").and_then(|name| catalog.role(&name)) {
             editor.require_member(owner.oid)?;
         }
-        match option("template").and_then(|name| catalog.database(&name)) {
+        match catalog.database(option("template").as_deref().unwrap_or("template1")) {
             Some(template) if !template.is_template && !editor.principal().has_privileges_of(template.owner) => {
                 Err(SqlError::permission_denied(format!("permission denied to copy database \"{}\"", template.name)))
             }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use catalog::cluster_version::V5;
 use catalog::{Acl, AclClass, AclItem, ColumnId, PUBLIC_ROLE, Privileges, Securable, SystemColumn, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{GrantObjects, Name, PrivilegeChange, RoleName};
+use syntax::ast::{GrantObjects, Name, ObjectKind, ObjectName, PrivilegeChange, RoleName};
 use types::Oid;
 
 use super::acl::{self, AclEdit};
-use super::grant_target;
+use super::{grant_target, large_object};
 use crate::Editor;
 use crate::editor::roles;
 use crate::editor::roles::grantee_oid;
@@ -93,6 +93,7 @@ pub fn class_name(class: AclClass) -> &'static str {
         AclClass::Type => "type",
         AclClass::Language => "language",
         AclClass::Tablespace => "tablespace",
+        AclClass::LargeObject => "large object",
         AclClass::Parameter => "parameter",
     }
 }
@@ -105,6 +106,9 @@ pub async fn run(
 ) -> SqlResult<()> {
     if grantor.map(|grantor| roles::find(editor, grantor)).transpose()?.is_some_and(|it| it.oid != editor.cx.user) {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
+    }
+    if let GrantObjects::Named(ObjectKind::LargeObject, names) = objects {
+        return Box::pin(change_large_objects(editor, written, names)).await;
     }
     let (class, objects) = grant_target::resolve(editor, objects)?;
     let change = Change::resolve(editor, written, class)?;
@@ -151,6 +155,29 @@ fn change_object(editor: &mut Editor<'_>, change: &Change<'_>, object: &Securabl
         acl::save(editor, object, changed);
     }
     Ok(wanted)
+}
+
+async fn change_large_objects(
+    editor: &mut Editor<'_>,
+    written: &PrivilegeChange,
+    names: &[ObjectName],
+) -> SqlResult<()> {
+    let change = Change::resolve(editor, written, AclClass::LargeObject)?;
+    let wanted = change.on_object(AclClass::LargeObject, "large object")?;
+    for name in names {
+        let mut object = large_object::lock(editor, name).await?;
+        let (principal, owner, items) = (editor.principal(), object.metadata.owner, object.metadata.items());
+        let (grantor, options) = acl::best_grantor(&principal, owner, &items, wanted);
+        if options.is_empty() && principal.granted_by(&items).0.is_empty() {
+            return Err(SqlError::permission_denied(format!("permission denied for large object {}", object.oid.0)));
+        }
+        warn_of_shortfall(editor, &change, change.on_object, options, &format!("\"large object {}\"", object.oid.0));
+        let mut edit = AclEdit { catalog: &editor.catalog, database: editor.database(), owner, items };
+        change.apply(&mut edit, grantor, options)?;
+        object.metadata.acl = Acl::of(edit.items);
+        object.save()?;
+    }
+    Ok(())
 }
 
 /// `named` is `None` for ALL, which means whatever the grantor can grant.

@@ -8,6 +8,7 @@ mod created;
 mod defaults;
 mod grant;
 mod grant_target;
+pub mod large_object;
 pub mod membership;
 pub mod owned;
 pub mod ownership;
@@ -42,8 +43,8 @@ pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {
         }
         Access::AlterPolicy(policy) => policy::alter(editor, policy),
         Access::RenamePolicy { name, table, to } => policy::rename(editor, table, name.as_str(), to.as_str()),
-        Access::ReassignOwned { roles, to } => owned::reassign(editor, roles, to),
-        Access::DropOwned { roles, behavior } => owned::drop(editor, roles, *behavior),
+        Access::ReassignOwned { roles, to } => owned::reassign(editor, roles, to).await,
+        Access::DropOwned { roles, behavior } => owned::drop(editor, roles, *behavior).await,
     }
 }
 
@@ -51,6 +52,7 @@ pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()>
     created::check_and_protect(editor, statement).await?;
     match statement {
         Ddl::Drop(drop) if drop.kind == ObjectKind::Role => owned::check_no_new_uses(editor, drop).await,
+        Ddl::Drop(drop) if drop.kind == ObjectKind::Database => large_object::drop_with_databases(editor, drop).await,
         _ => Ok(()),
     }
 }

@@ -13,12 +13,12 @@ use types::Oid;
 use super::acl::{self, AclEdit};
 use super::defaults;
 use super::grant::class_name;
-use super::ownership;
+use super::{large_object, ownership};
 use crate::Editor;
 use crate::editor::roles;
 use crate::removal::cascade;
 
-pub fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> SqlResult<()> {
+pub async fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> SqlResult<()> {
     let roles = resolve(editor, roles, "reassign ownership of", "reassign")?;
     let new_owner = roles::find(editor, to)?.oid;
     if !editor.principal().has_privileges_of(new_owner) {
@@ -34,13 +34,21 @@ pub fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> S
         descriptor.set_owner(new_owner);
         editor.save(descriptor);
     }
+    for (oid, owner) in large_object::mentioning(editor, editor.database(), &roles).await? {
+        if roles.contains(&owner) {
+            editor.rely_on((DescriptorKind::Role, new_owner));
+            let mut object = large_object::store(editor, editor.database())?.lock(oid).await?;
+            object.metadata.set_owner(new_owner);
+            object.save()?;
+        }
+    }
     Ok(())
 }
 
 /// Drops the roles' objects in the current database, and revokes their privileges there and on shared objects.
 ///
 /// Privileges and policies change only as far as REVOKE and ALTER POLICY would let the current role change them.
-pub fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior) -> SqlResult<()> {
+pub async fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior) -> SqlResult<()> {
     let roles = resolve(editor, roles, "drop", "drop")?;
     let mut objects = Vec::new();
     for (role, used) in uses_here(editor, &roles) {
@@ -80,7 +88,26 @@ pub fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior)
             }
         }
     }
+    Box::pin(leave_large_objects(editor, &roles)).await?;
     cascade::drop_all(editor, &objects, behavior)
+}
+
+async fn leave_large_objects(editor: &Editor<'_>, roles: &[Oid]) -> SqlResult<()> {
+    for (oid, _) in large_object::mentioning(editor, editor.database(), roles).await? {
+        let mut object = large_object::store(editor, editor.database())?.lock(oid).await?;
+        if roles.contains(&object.metadata.owner) {
+            object.unlink().await?;
+            continue;
+        }
+        for role in roles {
+            object.metadata.acl = Acl::of(without(editor, object.metadata.owner, &object.metadata.items(), *role)?);
+            if object.metadata.mentions(*role) {
+                warn_of_remainder(editor, &format!("large object {}", oid.0));
+            }
+        }
+        object.save()?;
+    }
+    Ok(())
 }
 
 fn resolve(editor: &Editor<'_>, names: &[RoleName], action: &str, verb: &str) -> SqlResult<Vec<Oid>> {
@@ -199,7 +226,7 @@ pub(super) async fn check_no_new_uses(editor: &mut Editor<'_>, drop: &DropObject
                 .retryable(Retry::Statement));
         }
     }
-    Ok(())
+    Box::pin(large_object::check_roles_unused(editor, drop)).await
 }
 
 fn describe(editor: &Editor<'_>, used: &RoleUse) -> String {

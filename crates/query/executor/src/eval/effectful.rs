@@ -16,7 +16,9 @@ pub fn may_wait(expr: &Expr) -> bool {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => false,
         _ => expr.any(&mut |part| match part {
             Expr::Routine { .. } => true,
-            Expr::Call { function, .. } => function_may_wait(*function),
+            Expr::Call { function, args, .. } => {
+                function_may_wait(*function) || may_describe_large_object(*function, args)
+            }
             Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
             _ => false,
         }),
@@ -26,10 +28,17 @@ pub fn may_wait(expr: &Expr) -> bool {
 fn function_may_wait(function: FunctionId) -> bool {
     functions::by_id(function).is_some_and(|entry| match entry.volatility {
         Volatility::Immutable => false,
-        // These ask all nodes for their counters.
-        Volatility::Stable => entry.source.starts_with("pg_stat_get_"),
+        // The first ask all nodes for their counters.
+        Volatility::Stable => entry.source.starts_with("pg_stat_get_") || entry.name == "has_largeobject_privilege",
         Volatility::Volatile => true,
     })
+}
+
+/// The comments on large objects are the only ones outside the catalog.
+fn may_describe_large_object(function: FunctionId, args: &[Expr]) -> bool {
+    const OBJ_DESCRIPTION: FunctionId = FunctionId(1215);
+    function == OBJ_DESCRIPTION
+        && !matches!(args, [_, Expr::Const { value: Datum::Text(class), .. }] if &**class != "pg_largeobject")
 }
 
 pub async fn value(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {

@@ -15,10 +15,10 @@ use super::key_hint::KeyHint;
 use crate::batch::Rows;
 use crate::eval::may_wait;
 use crate::plan_ref::node_part;
-use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
+use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, StoredRows};
 
 pub fn open(plan: &PlanRef, hint: Option<KeyHint>, demand: &Demand) -> BoxOperator {
-    let scan = Box::new(VirtualScan { plan: plan.clone(), hint, rows: None });
+    let scan = Box::new(VirtualScan { plan: plan.clone(), hint, rows: None, stored: None });
     match node_part!(plan, Node::VirtualScan { filter, .. } => filter).transpose() {
         Some(filter) => Box::new(Filter::new(scan, filter, demand)),
         None => scan,
@@ -29,6 +29,8 @@ struct VirtualScan {
     plan: PlanRef,
     hint: Option<KeyHint>,
     rows: Option<Rows>,
+    /// They follow the generated rows, a page at a time.
+    stored: Option<(StoredRows, Vec<Source>)>,
 }
 
 /// The source of an output column.
@@ -38,7 +40,7 @@ enum Source {
 }
 
 impl VirtualScan {
-    async fn generate(&self, ctx: &Context) -> SqlResult<Batch> {
+    async fn generate(&mut self, ctx: &Context) -> SqlResult<Batch> {
         let Node::VirtualScan { table, columns, equal, filter } = &self.plan.node else {
             unreachable!("the plan node is a virtual scan")
         };
@@ -47,6 +49,7 @@ impl VirtualScan {
             values.push((*column, ctx.value(value, &[]).await?));
         }
         let sources = columns.iter().map(|column| source(ctx, table, *column)).collect::<SqlResult<Vec<_>>>()?;
+        let stored = ctx.shared.host.stored_rows(ctx, table.oid, &values)?;
         let hinted = self.hint.as_ref().and_then(|hint| match sources[hint.column] {
             Source::Position(position) if values.iter().all(|(column, _)| *column != columns[hint.column]) => {
                 Some((position, hint.oids()?))
@@ -65,12 +68,18 @@ impl VirtualScan {
                 ctx.shared.host.virtual_rows(table.oid, &values).await?
             }
         };
-        let value = |row: &Row, source: &Source| match source {
-            Source::Position(position) => row[*position].clone(),
-            Source::Constant(value) => value.clone(),
-        };
-        Ok(rows.into_iter().map(|row| sources.iter().map(|source| value(&row, source)).collect()).collect())
+        let batch = project(rows, &sources);
+        self.stored = stored.map(|stored| (stored, sources));
+        Ok(batch)
     }
+}
+
+fn project(rows: Vec<Row>, sources: &[Source]) -> Batch {
+    let value = |row: &Row, source: &Source| match source {
+        Source::Position(position) => row[*position].clone(),
+        Source::Constant(value) => value.clone(),
+    };
+    rows.into_iter().map(|row| sources.iter().map(|source| value(&row, source)).collect()).collect()
 }
 
 /// The column index and an array of the values, if the condition is `column IN (…)` or `= ANY` over names or OIDs.
@@ -148,7 +157,20 @@ impl Operator for VirtualScan {
             if self.rows.is_none() {
                 self.rows = Some(self.generate(ctx).await?.into_iter());
             }
-            Ok(self.rows.as_mut().and_then(|rows| rows.next_batch(BATCH_ROWS)))
+            loop {
+                if let Some(batch) = self.rows.as_mut().and_then(|rows| rows.next_batch(BATCH_ROWS)) {
+                    return Ok(Some(batch));
+                }
+                let Some((StoredRows { scan, decode }, sources)) = &mut self.stored else { return Ok(None) };
+                ctx.yield_if_due().await?;
+                let page = scan.next_page().await?;
+                if page.is_empty() {
+                    return Ok(None);
+                }
+                let rows =
+                    page.iter().map(|entry| decode(&ctx.shared.catalog, entry)).collect::<SqlResult<Vec<Row>>>()?;
+                self.rows = Some(project(rows, sources).into_iter());
+            }
         })
     }
 }

@@ -256,6 +256,10 @@ impl Binder<'_> {
         self.findings.needs.routines.insert(Oid(found.function.id().0));
         if let Function::User(function) = &found.function {
             self.findings.calls_volatile_routine |= function.volatility == Volatility::Volatile;
+        } else if let Some(entry) = functions::by_id(found.function.id()) {
+            // The functions of large objects lock and write, as a routine may.
+            let only_reads = matches!(entry.name, "lo_get" | "lo_open" | "loread");
+            self.findings.calls_volatile_routine |= entry.source.starts_with("be_lo") && !only_reads;
         }
         Ok(FunctionCall { ty: self.result_type(&found, &args), found, args })
     }

@@ -12,6 +12,7 @@ pub(crate) mod job_service;
 mod modes;
 pub(crate) mod monitoring;
 pub(crate) mod notify;
+pub(crate) mod open_objects;
 pub(crate) mod password;
 pub(crate) mod peers;
 pub(crate) mod proto;

@@ -8,6 +8,7 @@
 
 mod extended;
 mod forwarded;
+mod function_call;
 mod inspect;
 mod job;
 mod login;

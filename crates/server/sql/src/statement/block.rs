@@ -20,6 +20,7 @@ use super::audit;
 use crate::services::Modes;
 use crate::services::advisory::AtSavepoint;
 use crate::services::notify::{Pending, PendingMark};
+use crate::services::open_objects::OpenObjects;
 use crate::services::table_locks::Announcer;
 use crate::session_functions::BlockStatus;
 use crate::session_memory::SessionMemory;
@@ -45,6 +46,7 @@ pub struct Block {
     pub timer: Option<executor::TransactionTimer>,
     pub notifications: Pending,
     pub deferred: Arc<DeferredChecks>,
+    pub large_objects: OpenObjects,
     open: Option<Open>,
     /// The settings before the block began.
     settings: Layers,
@@ -82,6 +84,7 @@ pub struct BlockMark {
     after_commit: usize,
     audit: usize,
     notifications: PendingMark,
+    large_objects: u64,
 }
 
 /// The session state outside the block that a savepoint restores.
@@ -145,6 +148,7 @@ impl Block {
             timer: None,
             notifications: Pending::default(),
             deferred: Arc::default(),
+            large_objects: OpenObjects::default(),
             open: None,
             settings,
             catalog,
@@ -187,6 +191,7 @@ impl Block {
     pub(super) fn take_open(&mut self) -> Option<Open> {
         self.has_queried = false;
         self.deferred.forget();
+        self.large_objects = OpenObjects::default();
         self.open.take()
     }
 
@@ -200,6 +205,7 @@ impl Block {
     /// Returns the modes under which the statement runs.
     pub(super) fn begin_statement(&mut self) -> Modes {
         self.deferred.begin_statement();
+        self.large_objects.begin_statement();
         self.modes
     }
 
@@ -269,6 +275,7 @@ impl Block {
             after_commit: self.after_commit.len(),
             audit: self.audit.len(),
             notifications: self.notifications.mark(),
+            large_objects: self.large_objects.mark(),
         }
     }
 
@@ -276,6 +283,7 @@ impl Block {
         self.after_commit.truncate(mark.after_commit);
         self.audit.truncate(mark.audit);
         self.notifications.rollback_to(mark.notifications);
+        self.large_objects.rollback_to(mark.large_objects);
     }
 
     pub fn has_savepoints(&self) -> bool {

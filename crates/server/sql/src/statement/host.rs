@@ -6,7 +6,7 @@ use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Secura
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
-use executor::{Context, Host, RoutineResult, SpillSpace};
+use executor::{Context, Host, RoutineResult, SpillSpace, StoredRows};
 use functions::{Expr, Routine};
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
@@ -132,6 +132,7 @@ impl Host for SessionHost {
             return Some(Box::pin(std::future::ready(Err(error))));
         }
         session_functions::blocking::call(&self.functions, ctx, function, args)
+            .or_else(|| super::large_objects::call(&self.cx, ctx, function, args))
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))
     }
@@ -238,6 +239,10 @@ impl Host for SessionHost {
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             system_views::rows(&cx, table, equal).await
         })
+    }
+
+    fn stored_rows(&self, ctx: &Context, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>> {
+        super::large_objects::stored_rows(ctx, self.functions.state.database.oid, table, equal)
     }
 
     fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {

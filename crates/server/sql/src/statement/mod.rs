@@ -27,6 +27,7 @@ pub mod forward;
 mod guard;
 pub mod history;
 mod host;
+mod large_objects;
 pub mod latest_schema;
 pub mod locks;
 pub mod named;

@@ -177,6 +177,7 @@ pub(super) async fn move_restart_point(cx: &StatementContext) -> SqlResult<()> {
     cx.session.transaction().retries.restart_point = None;
     cx.session.block(|block| {
         block.deferred.begin_statement();
+        block.large_objects.begin_statement();
         if let Some(open) = block.open() {
             open.txn.set_restart_point();
         }
@@ -199,7 +200,10 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
     cx.state().advisory.end_statement(cx.server(), true).await?;
     cx.state().advisory.begin_statement(cx.server(), open.txn.id());
     undo_nested_statements(cx);
-    cx.session.block(|block| block.deferred.restart_statement());
+    cx.session.block(|block| {
+        block.deferred.restart_statement();
+        block.large_objects.restart_statement();
+    });
     if cx.is_nested() {
         return cx.guard(open.txn.restart_nested_statement()).await;
     }

@@ -135,7 +135,10 @@ impl Parser<'_> {
             Kw::Subscription => self.alter_subscription(),
             Kw::Text => self.alter_text_search(),
             Kw::Event => self.alter_event_trigger(),
-            Kw::Large => Ok(self.skip_unsupported("ALTER LARGE OBJECT")),
+            Kw::Large => {
+                let object = self.object_reference()?;
+                if self.is(Kw::Owner) { self.alter_object(object, false) } else { Err(self.unexpected()) }
+            }
             Kw::Rule
             | Kw::Conversion
             | Kw::Operator

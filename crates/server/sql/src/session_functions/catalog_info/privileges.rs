@@ -128,7 +128,7 @@ impl Functions {
             "n" => AclClass::Schema.default_items(owner),
             "t" => AclClass::Tablespace.default_items(owner),
             "p" => AclClass::Parameter.default_items(owner),
-            "L" => of_owner(Privileges::SELECT | Privileges::UPDATE),
+            "L" => AclClass::LargeObject.default_items(owner),
             "F" | "S" => of_owner(Privileges::USAGE),
             _ => {
                 return Err(SqlError::new(
@@ -162,6 +162,22 @@ impl Functions {
     pub(super) fn is_row_security_active(&self, table: &Datum) -> SqlResult<Datum> {
         let table = self.catalog.table(resolve(table, |name| self.relation(name))?);
         Ok(Datum::Bool(table.is_some_and(|table| self.principal().is_subject_to_policies(table))))
+    }
+
+    /// `has_largeobject_privilege`. `is_unchecked` is the setting `lo_compat_privileges`.
+    pub(crate) fn has_large_object_privilege(
+        &self,
+        role: Option<&Datum>,
+        object: Option<&catalog::LargeObject>,
+        wanted: &str,
+        is_unchecked: bool,
+    ) -> SqlResult<Datum> {
+        let principal = self.principal_named(role.filter(|role| text(role) != "public"), role.is_some())?;
+        let wanted = Wanted::parse(wanted, AclClass::LargeObject)?;
+        let Some(object) = object else { return Ok(Datum::Null) };
+        let (held, grantable) = principal.granted_by(&object.items());
+        let grantable = if principal.has_privileges_of(object.owner) { Privileges::EVERY } else { grantable };
+        Ok(Datum::Bool(is_unchecked || principal.is_superuser() || wanted.is_among((held, grantable))))
     }
 
     fn role_oid(&self, role: &Datum) -> SqlResult<Oid> {

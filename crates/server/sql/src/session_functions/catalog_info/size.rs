@@ -124,7 +124,14 @@ fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request
         principal.require(&Securable::Database(database), Privileges::CONNECT)?;
     }
     let tables = catalog.relations(database);
-    let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).collect();
+    let large_objects = catalog.database_by_oid(database).map(|it| Extent {
+        storage: it.large_object_storage(),
+        index: catalog::LargeObject::PAGES,
+        counted: Counted::Both,
+        rows_of: None,
+        holds_rows: false,
+    });
+    let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).chain(large_objects).collect();
     let descriptors = tables.into_iter().cloned().map(Descriptor::Relation).chain([descriptor]);
     Ok(Some(Request { extents, catalog_bytes: descriptors.map(|descriptor| descriptor.encode().len()).sum() }))
 }
