@@ -263,6 +263,10 @@ pub struct Relocation {
     /// Its values may hold type OIDs.
     #[prost(bool, tag = "4")]
     pub has_user_types: bool,
+    /// For the large objects of a database that is restored by itself: the cluster's OID for each of the backup's roles that
+    /// it has. Otherwise empty.
+    #[prost(btree_map = "uint32, uint32", tag = "5")]
+    pub roles: std::collections::BTreeMap<u32, u32>,
 }
 
 /// Layers are loaded one after another, and each is a stage.

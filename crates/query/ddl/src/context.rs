@@ -63,6 +63,14 @@ pub trait DdlHost: Send + Sync {
         changed: Vec<ColumnId>,
     ) -> BoxFuture<'a, SqlResult<()>>;
 
+    /// Copies the data of a database in the transaction, and returns its descriptors under new OIDs and storage ids.
+    fn copy_database<'a>(
+        &'a self,
+        catalog: &'a Catalog,
+        template: &'a catalog::DatabaseDescriptor,
+        name: &'a str,
+    ) -> BoxFuture<'a, SqlResult<Vec<catalog::Descriptor>>>;
+
     /// The statement's execution context, reading from another catalog.
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;
 

@@ -15,7 +15,7 @@ use crate::removal::remove;
 use crate::{Editor, options, settings};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
-    let mut database = DatabaseDescriptor::new(editor.oid().await?, &create.name.text, editor.cx.user);
+    let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
     let (mut locale, mut collate, mut ctype, mut template) = (None, None, None, None);
     for (option, value) in options(&create.options)? {
         if set_access_option(&mut database, option, value.as_deref())? {
@@ -52,16 +52,48 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
             _ => return Err(unrecognized(option)),
         }
     }
-    check_template(editor, template.as_deref().unwrap_or("template1"))?;
+    let template = find_template(editor, template.as_deref().unwrap_or("template1"))?;
     check_free(editor, &database.name)?;
     let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
     database.collate = stored_locale(editor, collate.as_deref())?;
     database.ctype = if ctype == collate { database.collate.clone() } else { stored_locale(editor, ctype.as_deref())? };
+    if let Some(template) = template {
+        database.collate = if collate.is_some() { database.collate } else { template.collate.clone() };
+        database.ctype = if ctype.is_some() { database.ctype } else { template.ctype.clone() };
+        return Box::pin(copy(editor, &template, database)).await;
+    }
+    database.oid = editor.oid().await?;
     let public = public_schema(editor.oid().await?, &database);
     save(editor, database).await?;
     for descriptor in public {
         editor.save(descriptor);
     }
+    Ok(())
+}
+
+/// As in PostgreSQL, the template's settings, its own ACL and comment, and its subscriptions are not copied.
+async fn copy(editor: &mut Editor<'_>, template: &DatabaseDescriptor, mut new: DatabaseDescriptor) -> SqlResult<()> {
+    let mut members = editor.cx.host.copy_database(editor.cx.catalog, template, &new.name).await?;
+    let mut left_out = BTreeSet::new();
+    for member in &members {
+        if let Descriptor::Database(copy) = member {
+            new = DatabaseDescriptor {
+                oid: copy.oid,
+                default_acls: copy.default_acls.clone(),
+                builtin_acls: copy.builtin_acls.clone(),
+                large_objects: copy.large_objects,
+                has_large_object_comments: copy.has_large_object_comments,
+                ..new
+            };
+        }
+        if matches!(member, Descriptor::Database(_) | Descriptor::Subscription(_)) {
+            left_out.insert(member.oid());
+        }
+    }
+    // A comment has the OID of its object.
+    members.retain(|member| !left_out.contains(&member.oid()));
+    save(editor, new).await?;
+    editor.save_copies(&members);
     Ok(())
 }
 
@@ -199,17 +231,18 @@ fn check_tablespace(name: &str) -> SqlResult<()> {
     }
 }
 
-/// A new database is empty, as `template0` and `template1` are; the content of another one is not copied.
-fn check_template(editor: &Editor<'_>, template: &str) -> SqlResult<()> {
-    let is_empty = match editor.catalog.database(template) {
-        Some(database) => contents(&editor.catalog, database.oid).is_empty(),
-        None if matches!(template, "template0" | "template1") => true,
-        None => {
-            let message = format!("template database \"{template}\" does not exist");
-            return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
-        }
+/// `None` if the new database begins with just a new schema `public`. An old cluster may lack the standard templates, or have
+/// them from before privileges were enforced.
+fn find_template(editor: &Editor<'_>, name: &str) -> SqlResult<Option<Arc<DatabaseDescriptor>>> {
+    let (catalog, is_standard) = (&editor.catalog, matches!(name, "template0" | "template1"));
+    let Some(template) = catalog.database(name) else {
+        let message = format!("template database \"{name}\" does not exist");
+        return if is_standard { Ok(None) } else { Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message)) };
     };
-    if is_empty { Ok(()) } else { Err(SqlError::not_supported("copying a database that is not empty")) }
+    let is_outdated = is_standard
+        && catalog.schema(template.oid, "public").is_some_and(|public| public.acl.is_legacy)
+        && contents(catalog, template.oid).is_empty();
+    Ok((!is_outdated).then(|| template.clone()))
 }
 
 fn check_encoding(encoding: &str) -> SqlResult<()> {

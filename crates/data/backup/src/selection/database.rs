@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::Descriptor;
+use catalog::builtin::ROOT;
 use sqlstate::{SqlError, SqlResult};
 
 use super::Restored;
@@ -21,6 +22,10 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
     }
     let mut members = Vec::new();
     for descriptor in oids.source.descriptors() {
+        let is_elsewhere = oids.source.database_containing(descriptor).is_some_and(|it| it != database);
+        if is_elsewhere || oids.source.is_temporary(descriptor) {
+            continue;
+        }
         let mentioned = mentions(descriptor);
         if !mentioned.contains(&database) || matches!(descriptor, Descriptor::Role(_) | Descriptor::Comment(_)) {
             continue;
@@ -36,9 +41,15 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
     }
     for member in &mut members {
         if let Descriptor::Database(database) = member {
-            Arc::make_mut(database).name.clone_from(&scope.target);
+            let database = Arc::make_mut(database);
+            database.name.clone_from(&scope.target);
+            // The default storage follows from the old OID.
+            database.large_objects = Some(database.large_object_storage());
         }
     }
     let omissions = vec!["any change feeds and replication slots".to_owned()];
-    Ok(Restored { omissions, ..oids.finish(&members) })
+    let namesakes =
+        oids.source.roles().into_iter().filter_map(|it| Some((it.oid.0, oids.target.role(&it.name)?.oid.0)));
+    let roles = namesakes.chain([(ROOT.0, ROOT.0)]).collect();
+    Ok(Restored { omissions, roles, ..oids.finish(&members) })
 }

@@ -15,6 +15,8 @@ pub(crate) struct Restored {
     pub referenced: BTreeSet<DescriptorId>,
     /// See [`RestorePlan::types`](crate::protocol::RestorePlan::types).
     pub types: BTreeMap<u32, u32>,
+    /// See [`Relocation::roles`](crate::protocol::Relocation::roles).
+    pub roles: BTreeMap<u32, u32>,
     /// How many new OIDs it uses.
     pub oid_count: u32,
     /// What was left out, for the job's result.

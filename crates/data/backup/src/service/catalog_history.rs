@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, RelationKind, TableDescriptor};
+use catalog::{Catalog, Descriptor, LargeObject};
 use catalog_store::rows::{descriptor_span, parse_setting, setting_span};
 use keyspace::cluster_version::V8;
 use keyspace::{IndexId, Span, TableId, Timestamp};
@@ -14,6 +14,7 @@ use txn::ExportRequest;
 use super::Service;
 use crate::block::Block;
 use crate::protocol::Selection;
+use crate::relocation::stored_indexes;
 
 /// The cluster version from which on backups have settings and statistics. Older releases would take them for descriptors.
 pub(super) const SETTINGS_SINCE: u32 = V8;
@@ -35,14 +36,6 @@ pub(super) fn catalog_spans(cluster_version: u32) -> Vec<Span> {
     }
 }
 
-/// The indexes under which a relation stores keys. A sequence keeps its value under the primary one.
-pub(super) fn stored_indexes(table: &TableDescriptor) -> Vec<IndexId> {
-    match table.kind {
-        RelationKind::Sequence(_) => vec![IndexId::PRIMARY],
-        _ => table.indexes.iter().map(|index| index.id).chain([IndexId::LARGE_VALUES]).collect(),
-    }
-}
-
 impl Service {
     /// The indexes that the catalog has at `at`, or with `after`, that descriptors written in `(after, at]` have.
     pub(super) async fn indexes_in_catalog(
@@ -54,11 +47,12 @@ impl Service {
         while let Some(request) = next {
             let page = self.txn.export(request).await?;
             for value in page.versions.into_iter().filter_map(|version| version.value) {
-                if let Descriptor::Relation(table) = decode(&value)?
-                    && let Some(storage) = table.storage()
-                {
-                    indexes.extend(stored_indexes(&table).into_iter().map(|index| (storage, index)));
-                }
+                let (storage, ids) = match decode(&value)? {
+                    Descriptor::Relation(table) => (table.storage(), stored_indexes(&table)),
+                    Descriptor::Database(it) => (Some(it.large_object_storage()), LargeObject::INDEXES.to_vec()),
+                    _ => continue,
+                };
+                indexes.extend(ids.into_iter().filter_map(|index| Some((storage?, index))));
             }
             next = page.resume;
         }

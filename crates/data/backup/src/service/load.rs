@@ -2,27 +2,22 @@
 
 use bytes::Bytes;
 use jobs::{Job, Lease};
-use keyspace::encoding::{put_uint, take_uint};
-use keyspace::{BlockBuilder, IndexId, Key, PackedWrite, Timestamp};
+use keyspace::{BlockBuilder, PackedWrite, Timestamp};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
-use types::stored::remap_row;
 
 use super::Service;
 use super::publish::Checkpoint;
-use crate::block::{Block, Version};
-use crate::protocol::{Load, Position, RestorePlan};
-use crate::selection::translate;
+use crate::block::Block;
+use crate::protocol::{Load, Position};
+use crate::relocation::{Write, relocate};
 
 /// The size of one transaction, which then needs one request and no intents.
 const BATCH_BYTES: usize = 384 << 10;
 
 /// What a write takes in a request besides its key and value.
 const WRITE_OVERHEAD: usize = 48;
-
-/// `None` deletes.
-type Write = (Key, Option<Bytes>);
 
 /// The rows of one request.
 enum Piece {
@@ -76,7 +71,7 @@ fn pieces(load: &Load, run_bytes_max: Option<usize>) -> SqlResult<Vec<Piece>> {
     let (mut pieces, mut rows, mut bytes) = (Vec::new(), Vec::new(), 0);
     let limit = run_bytes_max.unwrap_or(BATCH_BYTES);
     for version in Block::decompress(&load.block)?.visible_at(Timestamp(load.at)) {
-        let Some((key, value)) = relocate(version, &load.plan)? else { continue };
+        let Some((key, value)) = relocate(&version.key, version.value.as_ref(), &load.plan)? else { continue };
         let size = key.len() + value.as_ref().map_or(0, Bytes::len) + WRITE_OVERHEAD;
         if bytes + size > limit {
             pieces.extend(piece(std::mem::take(&mut rows), std::mem::take(&mut bytes), limit));
@@ -98,28 +93,4 @@ fn piece(rows: Vec<Write>, bytes: usize, limit: usize) -> Option<Piece> {
         run.push(key, |out| PackedWrite { value: value.as_deref(), ..PackedWrite::default() }.encode(out));
     }
     run.finish().map(Piece::Run)
-}
-
-/// `None` for a row of a relation or an index that is not restored.
-fn relocate(version: &Version, plan: &RestorePlan) -> SqlResult<Option<Write>> {
-    let malformed = || SqlError::new(sqlstate::DATA_CORRUPTED, "a row of the backup cannot be decoded");
-    let mut rest = &version.key[..];
-    let storage = take_uint(&mut rest).ok_or_else(malformed)?;
-    let index = take_uint(&mut { rest }).ok_or_else(malformed)?;
-    let found = plan.relocations.binary_search_by_key(&storage, |relocation| relocation.old_storage).ok();
-    let Some(relocation) = found.map(|found| &plan.relocations[found]).filter(|it| it.indexes.contains(&index)) else {
-        return Ok(None);
-    };
-    let mut key = Vec::with_capacity(version.key.len() + 1);
-    put_uint(&mut key, relocation.new_storage);
-    key.extend_from_slice(rest);
-    let value = match &version.value {
-        // The references in the rows translate the types within large values.
-        chunk if index == IndexId::LARGE_VALUES.0 => chunk.clone(),
-        Some(row) if relocation.has_user_types && !plan.types.is_empty() && !row.is_empty() => {
-            Some(remap_row(row, &mut |oid| translate(&plan.types, oid)).map_err(|_| malformed())?.into())
-        }
-        value => value.clone(),
-    };
-    Ok(Some((key.into(), value)))
 }

@@ -9,6 +9,9 @@ mod publish;
 mod row_ttl;
 mod settings;
 mod statistics;
+mod template;
+
+pub use self::template::copy_database;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

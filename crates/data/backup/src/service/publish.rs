@@ -2,21 +2,22 @@
 //! loaded rows are unreachable, so a failed restore only has to hand their storage to garbage collection.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, FIRST_USER_OID, RelationKind, Table};
+use catalog::{Catalog, Descriptor, FIRST_USER_OID};
 use catalog_store::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
 use jobs::{Job, Lease};
+use keyspace::cluster_version::V8;
 use keyspace::{Key, TableId, Timestamp};
 use prost::Message;
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
-use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction};
+use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction, TxnClient};
 use types::OBJECT_OID_MAX;
 
-use super::catalog_history::{SETTINGS_SINCE, Source, stored_indexes};
+use super::catalog_history::{SETTINGS_SINCE, Source};
 use super::{Service, origin, row_ttl, settings, statistics};
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
+use crate::relocation::{move_storage, relocations};
 use crate::selection::{Restored, highest_oid, select};
 use crate::time::format_timestamp;
 
@@ -45,28 +46,28 @@ impl Checkpoint {
     /// What the restore creates, under the ids that it has allocated.
     fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Restored> {
         let restored = select(source, target, &selection.scope, self.first_oid)?;
-        if types_checksum(&restored) != self.types || restored.stored_relations().len() != self.storage_count as usize {
+        if types_checksum(&restored) != self.types
+            || relocations_for(&restored, selection, 0).len() != self.storage_count as usize
+        {
             let message = "a type that the restored table uses was replaced during the restore";
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
         Ok(restored)
     }
-
-    fn relocations(&self, restored: &Restored) -> Vec<Relocation> {
-        let relocation = |((old, table), new_storage): ((TableId, &Table), u64)| Relocation {
-            old_storage: old.0,
-            new_storage,
-            indexes: stored_indexes(table).into_iter().map(|index| index.0).collect(),
-            has_user_types: table.stores_rows() && has_user_types(table),
-        };
-        restored.stored_relations().into_iter().zip(self.first_storage..).map(relocation).collect()
-    }
 }
 
-/// An index may store the value of a key expression, which can have a type that no column has.
-fn has_user_types(table: &Table) -> bool {
-    let expressions = table.indexes.iter().flat_map(|index| &index.expressions).map(|expression| expression.ty());
-    table.columns.iter().map(|column| column.ty).chain(expressions).any(|ty| ty.user_id().is_some())
+/// A backup from before cluster version 8 has no large objects, and may be restored by nodes that know none.
+fn relocations_for(restored: &Restored, selection: &Selection, first_storage: u64) -> Vec<Relocation> {
+    relocations(restored, selection.cluster_version >= V8, first_storage)
+}
+
+/// Returns the first of `count` consecutive OIDs.
+pub(super) async fn allocate_oids(client: &TxnClient, count: u32) -> SqlResult<u32> {
+    let first = client.oracle().allocate_ids(IdKind::Oid, count).await?;
+    if first + u64::from(count) > u64::from(OBJECT_OID_MAX.0) {
+        return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
+    }
+    Ok(first as u32)
 }
 
 fn types_checksum(restored: &Restored) -> u32 {
@@ -86,7 +87,7 @@ impl Service {
             let checkpoint = Checkpoint::of(&update.job)?;
             let restored = checkpoint.select(source, &target, selection)?;
             update.commit().await?;
-            let relocations = checkpoint.relocations(&restored);
+            let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
             Ok(RestorePlan { relocations, types: restored.types, position: checkpoint.position })
         };
         self.jobs.retry(plan).await
@@ -94,13 +95,9 @@ impl Service {
 
     async fn allocate(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Checkpoint> {
         let trial = select(source, target, &selection.scope, FIRST_USER_OID)?;
-        let storage_count = trial.stored_relations().len() as u32;
+        let storage_count = relocations_for(&trial, selection, 0).len() as u32;
         let first_storage = self.txn.oracle().allocate_ids(IdKind::Storage, storage_count).await?;
-        let first_oid = self.txn.oracle().allocate_ids(IdKind::Oid, trial.oid_count).await?;
-        if first_oid + u64::from(trial.oid_count) > u64::from(OBJECT_OID_MAX.0) {
-            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
-        }
-        let first_oid = first_oid as u32;
+        let first_oid = allocate_oids(&self.txn, trial.oid_count).await?;
         let types = types_checksum(&select(source, target, &selection.scope, first_oid)?);
         Ok(Checkpoint { first_storage, storage_count, first_oid, types, position: Position::default() })
     }
@@ -120,8 +117,8 @@ impl Service {
         let checkpoint = Checkpoint::of(&update.job)?;
         let mut restored = checkpoint.select(&source.catalog, &target, selection)?;
         let mut omissions = std::mem::take(&mut restored.omissions);
-        omissions.extend(statistics::restore(&update.txn, source, &restored, checkpoint.first_storage)?);
-        let relocations = checkpoint.relocations(&restored);
+        let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
+        omissions.extend(statistics::restore(&update.txn, source, &restored, &relocations)?);
         move_storage(&mut restored.descriptors, &relocations);
         write_catalog(&update.txn, &restored).await?;
         if selection.scope.is_cluster() {
@@ -170,19 +167,6 @@ fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<St
         result += &format!(", without {}", omissions.join(", "));
     }
     remark.into_iter().fold(result, |result, remark| format!("{result}; {remark}"))
-}
-
-fn move_storage(descriptors: &mut [Descriptor], relocations: &[Relocation]) {
-    let new: BTreeMap<u64, u64> = relocations.iter().map(|it| (it.old_storage, it.new_storage)).collect();
-    for descriptor in descriptors {
-        let Descriptor::Relation(table) = descriptor else { continue };
-        let storage = match &mut Arc::make_mut(table).kind {
-            RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } => storage,
-            RelationKind::Sequence(sequence) => &mut sequence.storage,
-            _ => continue,
-        };
-        *storage = TableId(new[&storage.0]);
-    }
 }
 
 /// Takes the locks that DDL takes, so that it conflicts with a statement that uses a name or drops a referenced object.

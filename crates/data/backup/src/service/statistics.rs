@@ -8,6 +8,8 @@ use txn::Transaction;
 use types::{Datum, SqlType};
 
 use super::catalog_history::Source;
+use crate::protocol::Relocation;
+use crate::relocation::relocation_of;
 use crate::selection::{Restored, translate};
 
 /// Bounds the transaction that publishes a restore. A table without statistics is analysed when it is first used.
@@ -18,11 +20,13 @@ pub(super) fn restore(
     txn: &Transaction,
     source: &Source,
     restored: &Restored,
-    first_storage: u64,
+    relocations: &[Relocation],
 ) -> SqlResult<Option<String>> {
     let (mut bytes, mut omitted) = (0, 0);
-    for ((old, table), new) in restored.stored_relations().into_iter().zip(first_storage..) {
-        let Some(stored) = source.statistics.get(&old) else { continue };
+    for (old, table) in restored.stored_relations() {
+        let Some((stored, relocation)) = source.statistics.get(&old).zip(relocation_of(relocations, old)) else {
+            continue;
+        };
         let decoded = if bytes < BYTES_MAX { TableStatistics::decode(stored) } else { None };
         let Some(mut statistics) = decoded.and_then(|it| translated(&it, &source.catalog, table, restored)) else {
             omitted += 1;
@@ -30,7 +34,7 @@ pub(super) fn restore(
         };
         // The next ANALYZE must count as newer, whatever the clock of the other cluster was.
         statistics.read_at = txn.timestamp().at;
-        txn.put(key_of(TableId(new)), Some(statistics.encode().into()), false)?;
+        txn.put(key_of(TableId(relocation.new_storage)), Some(statistics.encode().into()), false)?;
         bytes += stored.len();
     }
     Ok((omitted > 0).then(|| format!("the statistics of {omitted} of the tables")))

@@ -215,6 +215,33 @@ impl<'a> Editor<'a> {
         self.write_descriptor(&descriptor, Some(self.catalog.encode(&descriptor).into()));
     }
 
+    /// Adds the objects of a new database as they are. They refer to each other, and otherwise only to roles.
+    pub fn save_copies(&mut self, descriptors: &[Descriptor]) {
+        let mut mentioned = BTreeSet::new();
+        for descriptor in descriptors {
+            self.catalog.put_own(descriptor.clone());
+            self.edited.insert(descriptor.id());
+            descriptor.remapped(&mut |oid| {
+                mentioned.insert(oid);
+                oid
+            });
+        }
+        for descriptor in descriptors {
+            // No other transaction knows the parent of these names, so they need no locks.
+            for name in descriptor.names() {
+                self.write_row(name_key(name.class, name.parent, &name.name), name_value(name.oid));
+            }
+            // The OID of a linguistic collation is not allocated, so another transaction may choose the same.
+            if descriptor.kind() == DescriptorKind::Collation {
+                self.lock(descriptor.id());
+            }
+            self.write_descriptor(descriptor, Some(self.catalog.encode(descriptor).into()));
+        }
+        for oid in mentioned.split_off(&Oid(catalog::FIRST_USER_OID)) {
+            self.rely_on((DescriptorKind::Role, oid));
+        }
+    }
+
     /// The other descriptors that must exist as long as this one does.
     fn referenced_by(&self, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
         let holder = |object: ObjectId| match object

@@ -336,6 +336,15 @@ impl DdlHost for Host<'_> {
         Box::new(self.cx.restrict_to(owner))
     }
 
+    fn copy_database<'a>(
+        &'a self,
+        catalog: &'a Catalog,
+        template: &'a catalog::DatabaseDescriptor,
+        name: &'a str,
+    ) -> BoxFuture<'a, SqlResult<Vec<catalog::Descriptor>>> {
+        backup::copy_database(&self.cx.server().config.txn, self.ctx.txn(), catalog, template, name)
+    }
+
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<Context> {
         Ok(self.ctx.with_catalog(catalog.clone()))
     }

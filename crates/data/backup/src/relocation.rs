@@ -1,0 +1,113 @@
+//! Moves the descriptors and the rows of a restore, or of the copy of a database, to their new storage.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catalog::{Descriptor, FIRST_USER_OID, LargeObject, RelationKind, Table, TableDescriptor, builtin};
+use keyspace::encoding::{put_uint, take_uint};
+use keyspace::{IndexId, Key, TableId};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
+use types::stored::remap_row;
+
+use crate::protocol::{Relocation, RestorePlan};
+use crate::selection::{Restored, translate};
+
+/// `None` deletes.
+pub(crate) type Write = (Key, Option<Bytes>);
+
+/// The indexes under which a relation stores keys. A sequence keeps its value under the primary one.
+pub(crate) fn stored_indexes(table: &TableDescriptor) -> Vec<IndexId> {
+    match table.kind {
+        RelationKind::Sequence(_) => vec![IndexId::PRIMARY],
+        _ => table.indexes.iter().map(|index| index.id).chain([IndexId::LARGE_VALUES]).collect(),
+    }
+}
+
+/// The new storage ids are consecutive, in the order of the old ones.
+pub(crate) fn relocations(restored: &Restored, with_large_objects: bool, first_storage: u64) -> Vec<Relocation> {
+    let of_descriptor = |descriptor: &Descriptor| match descriptor {
+        Descriptor::Relation(table) => Some(Relocation {
+            old_storage: table.storage()?.0,
+            indexes: stored_indexes(table).into_iter().map(|index| index.0).collect(),
+            has_user_types: table.stores_rows() && has_user_types(table),
+            ..Relocation::default()
+        }),
+        Descriptor::Database(database) if with_large_objects => Some(Relocation {
+            old_storage: database.large_object_storage().0,
+            indexes: LargeObject::INDEXES.map(|index| index.0).to_vec(),
+            roles: restored.roles.clone(),
+            ..Relocation::default()
+        }),
+        _ => None,
+    };
+    let mut all: Vec<Relocation> = restored.descriptors.iter().filter_map(of_descriptor).collect();
+    all.sort_by_key(|relocation| relocation.old_storage);
+    all.iter_mut().zip(first_storage..).for_each(|(relocation, new)| relocation.new_storage = new);
+    all
+}
+
+/// An index may store the value of a key expression, which can have a type that no column has.
+fn has_user_types(table: &Table) -> bool {
+    let expressions = table.indexes.iter().flat_map(|index| &index.expressions).map(|expression| expression.ty());
+    table.columns.iter().map(|column| column.ty).chain(expressions).any(|ty| ty.user_id().is_some())
+}
+
+pub(crate) fn relocation_of(relocations: &[Relocation], old: TableId) -> Option<&Relocation> {
+    relocations.binary_search_by_key(&old.0, |relocation| relocation.old_storage).ok().map(|found| &relocations[found])
+}
+
+pub(crate) fn move_storage(descriptors: &mut [Descriptor], relocations: &[Relocation]) {
+    let new = |old: TableId| relocation_of(relocations, old).map(|relocation| TableId(relocation.new_storage));
+    for descriptor in descriptors {
+        if let Descriptor::Database(database) = descriptor {
+            let database = Arc::make_mut(database);
+            database.large_objects = new(database.large_object_storage());
+        }
+        let Descriptor::Relation(table) = descriptor else { continue };
+        let storage = match &mut Arc::make_mut(table).kind {
+            RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } => storage,
+            RelationKind::Sequence(sequence) => &mut sequence.storage,
+            _ => continue,
+        };
+        *storage = new(*storage).expect("every stored relation has a relocation");
+    }
+}
+
+/// `None` for a row of a relation or an index that is not restored.
+pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan) -> SqlResult<Option<Write>> {
+    let malformed = || SqlError::new(sqlstate::DATA_CORRUPTED, "a row that is being copied cannot be decoded");
+    let mut rest = old_key;
+    let storage = TableId(take_uint(&mut rest).ok_or_else(malformed)?);
+    let index = take_uint(&mut { rest }).ok_or_else(malformed)?;
+    let Some(relocation) = relocation_of(&plan.relocations, storage).filter(|it| it.indexes.contains(&index)) else {
+        return Ok(None);
+    };
+    let mut key = Vec::with_capacity(old_key.len() + 1);
+    put_uint(&mut key, relocation.new_storage);
+    key.extend_from_slice(rest);
+    let value = match value {
+        // The references in the rows translate the types within large values.
+        chunk if index == IndexId::LARGE_VALUES.0 => chunk.cloned(),
+        Some(metadata) if !relocation.roles.is_empty() && index == LargeObject::METADATA.0 => {
+            Some(with_new_roles(LargeObject::from_bytes(metadata)?, &relocation.roles).to_bytes())
+        }
+        Some(row) if relocation.has_user_types && !plan.types.is_empty() && !row.is_empty() => {
+            Some(remap_row(row, &mut |oid| translate(&plan.types, oid)).map_err(|_| malformed())?.into())
+        }
+        value => value.cloned(),
+    };
+    Ok(Some((key.into(), value)))
+}
+
+/// An object whose owner does not exist passes to the bootstrap superuser. That cannot be an error, because a later layer of
+/// the backup may replace this version.
+fn with_new_roles(mut object: LargeObject, roles: &BTreeMap<u32, u32>) -> LargeObject {
+    let map = |role: Oid| if role.0 < FIRST_USER_OID { Some(role) } else { roles.get(&role.0).copied().map(Oid) };
+    if map(object.owner).is_none() {
+        object.set_owner(builtin::ROOT);
+    }
+    object.replace_roles(&map);
+    object
+}
