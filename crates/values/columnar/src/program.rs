@@ -125,6 +125,8 @@ fn is_self_contained(node: &Expr) -> bool {
         Expr::Call { function, .. } if operators::by_function(*function).is_none() && !is_listed(*function) => false,
         Expr::Call { function, args, ty } if !is_comparison(*function) && has_catalog_type(args, *ty) => false,
         Expr::Cast { method: CastMethod::Relabel, .. } => true,
+        // The range may be on a node of an earlier release.
+        Expr::Cast { .. } if node.is_addition() => false,
         // Programs do not carry array_nulls.
         Expr::Cast { method: CastMethod::InOut, ty, .. } if ty.element().is_some() => false,
         Expr::Cast { arg, ty, .. } => !ty.capabilities().needs_catalog && !arg.ty().capabilities().needs_catalog,

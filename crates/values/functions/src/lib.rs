@@ -24,6 +24,7 @@ mod native;
 pub mod resolve;
 mod scalar;
 pub mod set_returning;
+pub mod sql_json;
 mod tree;
 mod unaccent;
 

@@ -29,6 +29,7 @@ const FUNCTIONS: SetTable = &[
     ("generate_series_step_numeric", series_numeric),
     ("generate_series_timestamp", series_timestamp),
     ("generate_series_timestamptz", series_timestamp),
+    ("generate_series_timestamptz_at_zone", series_timestamp),
     ("array_unnest", unnest),
     ("generate_subscripts", subscripts),
     ("generate_subscripts_nodir", subscripts),
@@ -170,7 +171,10 @@ fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     if direction == 0 {
         return Err(zero_step());
     }
-    let zone = call.ctx.settings.time_zone.clone();
+    if !step.is_finite() {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot be infinite"));
+    }
+    let zone = if args.len() > 3 { scalar::zone(text(args, 3)?)? } else { call.ctx.settings.time_zone.clone() };
     let mut next = Some(start);
     Ok(Box::new(std::iter::from_fn(move || {
         let current = next.take().filter(|current| if direction > 0 { *current <= stop } else { *current >= stop })?;

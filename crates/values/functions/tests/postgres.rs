@@ -185,7 +185,7 @@ fn all_functions(count: usize, only: Option<&str>, ctx: &EvalContext<'_>) -> Vec
             && !NOT_COMPARED.contains(&entry.source)
             && !entry.args.is_empty()
             // PostgreSQL does not have Cairn's own functions.
-            && entry.id.0 < 9900
+            && entry.id.0 < 9900 && !types::procs::is_addition(entry.id)
             && entry.extension.is_none_or(|extension| EXTENSIONS.contains(&extension))
             && only.is_none_or(|only| entry.name == only || entry.source == only);
         // An SQL function's plan may fold what its text would not.
@@ -262,7 +262,11 @@ fn all_signatures(only: Option<&str>) -> Vec<Case> {
     };
     let wanted = only.is_none_or(|only| only == "signature");
     // OIDs from 9000 on belong to extension functions, whose OIDs differ in PostgreSQL.
-    functions::all().iter().filter(|entry| wanted && entry.id.0 < 9000).flat_map(of).collect()
+    functions::all()
+        .iter()
+        .filter(|entry| wanted && entry.id.0 < 9000 && !types::procs::is_addition(entry.id))
+        .flat_map(of)
+        .collect()
 }
 
 /// Intended differences.
@@ -282,6 +286,12 @@ fn accepted(case: &Case, theirs: &str) -> bool {
     let is_des = case.ours == "!0A000: crypt with DES is not supported";
     // It shows a hash for a trigram of several bytes.
     let is_hashed = is("show_trgm") && theirs.contains("0x");
+    // PostgreSQL 17 has infinite intervals. 18 names the arguments of these functions, and extracts weeks from intervals.
+    let is_infinite = case.ours.ends_with("infinity") && (is("age") || theirs == "!22008: interval out of range")
+        || theirs == "!22008: cannot subtract infinite timestamps";
+    if is_infinite || is("signature regexp_") || theirs == "!0A000: unit \"week\" not supported for type interval" {
+        return true;
+    }
     if overflows || sends_infinity || is_newer || is_pgcrypto_error || is_des || is_hashed {
         return true;
     }

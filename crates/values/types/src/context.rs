@@ -128,6 +128,11 @@ pub trait Environment: Send + Sync {
         Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "random numbers are not available here"))
     }
 
+    /// Like [`Environment::clock_time`], but later with each call in a session.
+    fn ascending_time(&self, ctx: &EvalContext<'_>) -> i64 {
+        self.clock_time(ctx)
+    }
+
     /// `clock_timestamp()`: the time now, in microseconds of UTC since 2000-01-01.
     fn clock_time(&self, ctx: &EvalContext<'_>) -> i64 {
         ctx.statement_time

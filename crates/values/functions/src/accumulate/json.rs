@@ -1,20 +1,25 @@
-//! `json_agg`, `json_object_agg` and their jsonb counterparts.
+//! `json_agg`, `json_object_agg` and their jsonb, strict and unique variants.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
 use types::json::{Jsonb, escape_into};
 use types::{Datum, EvalContext, SqlType, TypeCategory};
 
-use crate::scalar::{jsonb_of, key_of, write_json};
+use crate::scalar::{duplicate_key, jsonb_of, key_of, write_json};
 
 #[derive(Clone, Debug)]
 pub(super) struct Document {
     content: Content,
     /// The types of the first argument and, for objects, the second.
     types: [SqlType; 2],
-    /// The memory of a jsonb document, updated with each value.
+    /// The memory of a jsonb document and of `keys`, updated with each value.
     bytes: usize,
+    skips_nulls: bool,
+    has_rows: bool,
+    /// The keys so far, if they must be unique.
+    keys: Option<BTreeSet<String>>,
 }
 
 #[derive(Clone, Debug)]
@@ -30,19 +35,35 @@ enum Content {
 impl Document {
     /// `None` for names of other aggregates.
     pub fn of(name: &str, types: [SqlType; 2]) -> Option<Document> {
-        let content = match name {
+        let content = match name.trim_end_matches("_strict").trim_end_matches("_unique") {
             "json_agg" => Content::ArrayText(String::new()),
             "json_object_agg" => Content::ObjectText(String::new()),
             "jsonb_agg" => Content::Array(Vec::new()),
             "jsonb_object_agg" => Content::Object(Vec::new()),
             _ => return None,
         };
-        Some(Document { content, types, bytes: 0 })
+        Some(Document {
+            content,
+            types,
+            bytes: 0,
+            skips_nulls: name.ends_with("_strict"),
+            has_rows: false,
+            keys: name.contains("_unique").then(BTreeSet::new),
+        })
     }
 
     pub fn add(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<()> {
         let (first, second) = (args.first().unwrap_or(&Datum::Null), args.get(1).unwrap_or(&Datum::Null));
+        self.has_rows = true;
+        let key = if args.len() > 1 { key(first, self.types[0], ctx)? } else { String::new() };
+        if let Some(keys) = &mut self.keys {
+            self.bytes += size_of::<String>() + key.len();
+            if !keys.insert(key.clone()) {
+                return Err(duplicate_key(matches!(self.content, Content::ObjectText(_)).then_some(key.as_str())));
+            }
+        }
         match &mut self.content {
+            _ if self.skips_nulls && args.last().is_some_and(Datum::is_null) => {}
             Content::ArrayText(text) => {
                 if !text.is_empty() {
                     let is_structured =
@@ -53,7 +74,6 @@ impl Document {
                 write_json(text, first, self.types[0], ctx)?;
             }
             Content::ObjectText(text) => {
-                let key = key(first, self.types[0], ctx)?;
                 text.push_str(if text.is_empty() { "" } else { ", " });
                 // Writing to a string cannot fail.
                 let _ = escape_into(text, &key);
@@ -65,7 +85,6 @@ impl Document {
                 elements.push(jsonb_of(first, self.types[0], ctx)?.within_depth_limit(1)?);
             }
             Content::Object(pairs) => {
-                let key = key(first, self.types[0], ctx)?;
                 self.bytes += 2 * size_of::<Datum>() + key.len() + second.heap_bytes();
                 pairs.push((key.into(), jsonb_of(second, self.types[1], ctx)?.within_depth_limit(1)?));
             }
@@ -76,17 +95,17 @@ impl Document {
     /// NULL if there was no row.
     pub fn finish(self) -> Datum {
         match self.content {
-            Content::ArrayText(text) if !text.is_empty() => Datum::text(format!("[{text}]")),
-            Content::ObjectText(text) if !text.is_empty() => Datum::text(format!("{{ {text} }}")),
-            Content::Array(elements) if !elements.is_empty() => Datum::Jsonb(Jsonb::Array(elements.into()).into()),
-            Content::Object(pairs) if !pairs.is_empty() => Datum::Jsonb(Jsonb::object(pairs).into()),
-            _ => Datum::Null,
+            _ if !self.has_rows => Datum::Null,
+            Content::ArrayText(text) => Datum::text(format!("[{text}]")),
+            Content::ObjectText(text) => Datum::text(format!("{{ {text} }}")),
+            Content::Array(elements) => Datum::Jsonb(Jsonb::Array(elements.into()).into()),
+            Content::Object(pairs) => Datum::Jsonb(Jsonb::object(pairs).into()),
         }
     }
 
     pub fn bytes(&self) -> usize {
         match &self.content {
-            Content::ArrayText(text) | Content::ObjectText(text) => text.len(),
+            Content::ArrayText(text) | Content::ObjectText(text) => text.len() + self.bytes,
             Content::Array(_) | Content::Object(_) => self.bytes,
         }
     }

@@ -89,7 +89,7 @@ enum State {
         /// The memory of the elements, updated with each one.
         bytes: usize,
     },
-    Document(Document),
+    Document(Box<Document>),
     OrderedSet(Box<OrderedSet>),
     /// The first value, combined with each further one by a built-in function.
     Fold {
@@ -384,7 +384,7 @@ impl Accumulator {
             State::Bytes { bytes } => bytes.as_ref().map_or(0, Vec::len),
             State::Array { bytes, .. } | State::Collected { bytes, .. } => *bytes,
             State::Document(document) => document.bytes(),
-            State::Extreme { best, .. } => best.heap_bytes(),
+            State::Extreme { best: value, .. } | State::Fold { value, .. } => value.heap_bytes(),
             _ => 0,
         }
     }
@@ -393,7 +393,7 @@ impl Accumulator {
 fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> SqlResult<State> {
     let argument = arguments[0];
     if let Some(document) = Document::of(entry.name, arguments) {
-        return Ok(State::Document(document));
+        return Ok(State::Document(Box::new(document)));
     }
     if let Some(set) = OrderedSet::of(entry.name) {
         return Ok(State::OrderedSet(Box::new(set)));

@@ -48,7 +48,7 @@ pub(super) fn timestamptz(utc: i64, template: &str, zone: &TimeZone) -> SqlResul
 }
 
 pub(super) fn interval(interval: &Interval, template: &str) -> SqlResult<Option<String>> {
-    if template.is_empty() {
+    if template.is_empty() || !interval.is_finite() {
         return Ok(None);
     }
     let (months, days, micros) = (i64::from(interval.months), i64::from(interval.days), interval.micros);

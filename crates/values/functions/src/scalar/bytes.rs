@@ -9,6 +9,11 @@ use types::size::reserve_length;
 use crate::native::{Table, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
+    scalar!("bytea_reverse", |bytes: &[u8]| bytes.iter().rev().copied().collect::<Vec<u8>>()),
+    scalar!("bytea_larger", |a: &[u8], b: &[u8]| a.max(b).to_vec()),
+    scalar!("bytea_smaller", |a: &[u8], b: &[u8]| a.min(b).to_vec()),
+    scalar!("crc32_bytea", |bytes: &[u8]| i64::from(crc32fast::hash(bytes))),
+    scalar!("crc32c_bytea", |bytes: &[u8]| i64::from(crc32c::crc32c(bytes))),
     scalar!("byteaoctetlen", |bytes: &[u8]| bytes.len() as i32),
     scalar!("sql1810", |bytes: &[u8]| bytes.len() as i32 * 8),
     scalar!("byteacat", |a: &[u8], b: &[u8]| {

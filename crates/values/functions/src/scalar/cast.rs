@@ -179,6 +179,20 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> S
         return from_jsonb(document, target);
     }
     Ok(match target {
+        T::INT2 | T::INT4 | T::INT8 if let Datum::Bytea(bytes) = &value => {
+            let bits = bytes.iter().fold(0_i64, |bits, byte| bits << 8 | i64::from(*byte));
+            match (target, bytes.len()) {
+                (T::INT2, ..=2) => Datum::Int2(bits as i16),
+                (T::INT4, ..=4) => Datum::Int4(bits as i32),
+                (T::INT8, ..=8) => Datum::Int8(bits),
+                _ => return Err(out_of_range(&target.to_string())),
+            }
+        }
+        T::BYTEA => {
+            let mut bytes = Vec::new();
+            value.to_binary(from, ctx, &mut bytes)?;
+            Datum::Bytea(bytes.into())
+        }
         T::INT2 => Datum::Int2(
             i16::try_from(to_int(&value, "smallint", -32_768.0, 32_768.0)?).map_err(|_| out_of_range("smallint"))?,
         ),
@@ -301,6 +315,9 @@ fn to_time(value: &Datum, ctx: &EvalContext<'_>) -> SqlResult<Option<i64>> {
     Ok(match value {
         Datum::Timestamp(v) if is_finite_timestamp(*v) => Some(v.rem_euclid(DAY)),
         Datum::TimestampTz(v) if is_finite_timestamp(*v) => Some(local(*v, ctx)?.rem_euclid(DAY)),
+        Datum::Interval(v) if !v.is_finite() => {
+            return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot convert infinite interval to time"));
+        }
         Datum::Interval(v) => Some(v.micros.rem_euclid(DAY)),
         Datum::TimeTz(v, _) => Some(*v),
         _ => None,

@@ -61,17 +61,25 @@ fn date_and_timetz(date: i32, time: TimeTz) -> SqlResult<i64> {
     check_timestamp(local + i64::from(time.1) * SECOND).ok_or_else(timestamp_out_of_range)
 }
 
+/// How far an interval moves a time of day.
+fn clock_part(interval: &Interval) -> SqlResult<i64> {
+    if !interval.is_finite() {
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot add infinite interval to time"));
+    }
+    Ok(interval.micros % DAY)
+}
+
 const TIMES: Table = &[
-    scalar!("time_pl_interval", |time: Time, i: &Interval| Time((time.0 + i.micros % DAY).rem_euclid(DAY))),
-    scalar!("sql1848", |i: &Interval, time: Time| Time((time.0 + i.micros % DAY).rem_euclid(DAY))),
-    scalar!("time_mi_interval", |time: Time, i: &Interval| Time((time.0 - i.micros % DAY).rem_euclid(DAY))),
+    scalar!("time_pl_interval", |time: Time, i: &Interval| Time((time.0 + clock_part(i)?).rem_euclid(DAY))),
+    scalar!("sql1848", |i: &Interval, time: Time| Time((time.0 + clock_part(i)?).rem_euclid(DAY))),
+    scalar!("time_mi_interval", |time: Time, i: &Interval| Time((time.0 - clock_part(i)?).rem_euclid(DAY))),
     scalar!("timetz_pl_interval", |time: TimeTz, i: &Interval| TimeTz(
-        (time.0 + i.micros % DAY).rem_euclid(DAY),
+        (time.0 + clock_part(i)?).rem_euclid(DAY),
         time.1
     )),
-    scalar!("sql2547", |i: &Interval, time: TimeTz| TimeTz((time.0 + i.micros % DAY).rem_euclid(DAY), time.1)),
+    scalar!("sql2547", |i: &Interval, time: TimeTz| TimeTz((time.0 + clock_part(i)?).rem_euclid(DAY), time.1)),
     scalar!("timetz_mi_interval", |time: TimeTz, i: &Interval| TimeTz(
-        (time.0 - i.micros % DAY).rem_euclid(DAY),
+        (time.0 - clock_part(i)?).rem_euclid(DAY),
         time.1
     )),
     scalar!("time_mi_time", |a: Time, b: Time| Interval { micros: a.0 - b.0, ..Interval::ZERO }),
@@ -146,7 +154,7 @@ fn from_unix(seconds: f64) -> SqlResult<i64> {
 }
 
 /// Resolves the zone of `AT TIME ZONE`. An abbreviation takes precedence over a name.
-fn zone(name: &str) -> SqlResult<TimeZone> {
+pub(crate) fn zone(name: &str) -> SqlResult<TimeZone> {
     match Abbreviation::find(&name.to_ascii_lowercase()) {
         Some(abbreviation) => Ok(abbreviation.zone()),
         None => TimeZone::named(name),
@@ -188,6 +196,15 @@ fn timetz_in(time: TimeTz, zone: &TimeZone, ctx: &EvalContext<'_>) -> TimeTz {
 }
 
 const ZONES: Table = &[
+    scalar!("timetz_at_local", |call; time: TimeTz| timetz_in(time, &call.ctx.settings.time_zone, call.ctx)),
+    ("timestamptz_at_local", cast::by_call),
+    ("timestamp_at_local", cast::by_call),
+    scalar!("timestamptz_pl_interval_at_zone", |t: TimestampTz, i: &Interval, name: &str| {
+        timestamptz_plus_interval(t.0, i, &zone(name)?).map(TimestampTz)
+    }),
+    scalar!("timestamptz_mi_interval_at_zone", |t: TimestampTz, i: &Interval, name: &str| {
+        timestamptz_plus_interval(t.0, &i.checked_neg()?, &zone(name)?).map(TimestampTz)
+    }),
     scalar!("timestamptz_zone", |name: &str, t: TimestampTz| into_zone(t.0, || zone(name))),
     scalar!("timestamp_zone", |name: &str, t: Timestamp| out_of_zone(t.0, || zone(name))),
     scalar!("timestamptz_izone", |call; i: &Interval, t: TimestampTz| into_zone(t.0, || interval_zone(i, call.ctx))),
@@ -211,7 +228,7 @@ const INTERVALS: Table = &[
     scalar!("interval_justify_hours", |i: &Interval| justify_hours(i)),
     scalar!("interval_justify_days", |i: &Interval| justify_days(i)),
     scalar!("interval_justify_interval", |i: &Interval| justify_interval(i)),
-    scalar!("interval_finite", |_i: &Interval| true),
+    scalar!("interval_finite", |i: &Interval| i.is_finite()),
 ];
 
 /// `date_part` gives a double where `extract` gives a numeric.
@@ -377,7 +394,7 @@ fn plus(start: &Datum, length: &Datum, ctx: &EvalContext<'_>) -> SqlResult<Datum
         (Datum::TimestampTz(t), Datum::Interval(i)) => {
             Datum::TimestampTz(timestamptz_plus_interval(*t, i, &ctx.settings.time_zone)?)
         }
-        (Datum::Time(t), Datum::Interval(i)) => Datum::Time((t + i.micros % DAY).rem_euclid(DAY)),
+        (Datum::Time(t), Datum::Interval(i)) => Datum::Time((t + clock_part(i)?).rem_euclid(DAY)),
         (_, Datum::Interval(_)) => Datum::Null,
         (_, end) => end.clone(),
     })
@@ -445,6 +462,12 @@ const CASTS: Table = &[
     ("numeric", cast::by_call),
     ("bpchar", cast::by_call),
     ("varchar", cast::by_call),
+    ("int2_bytea", cast::by_call),
+    ("bytea_int2", cast::by_call),
+    ("int4_bytea", cast::by_call),
+    ("bytea_int4", cast::by_call),
+    ("int8_bytea", cast::by_call),
+    ("bytea_int8", cast::by_call),
     ("int28", cast::by_call),
     ("int48", cast::by_call),
     ("int82", cast::by_call),

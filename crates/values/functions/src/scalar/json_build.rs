@@ -254,7 +254,7 @@ type Pairs = Vec<(Arc<str>, Option<Arc<str>>)>;
 
 fn pair(key: &Datum, value: &Datum) -> SqlResult<(Arc<str>, Option<Arc<str>>)> {
     let Datum::Text(key) = key else {
-        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key"));
+        return Err(null_key());
     };
     let value = if let Datum::Text(value) = value { Some(value.clone()) } else { None };
     Ok((key.clone(), value))
@@ -303,4 +303,13 @@ fn object_text(pairs: &Pairs) -> String {
 fn object_of(pairs: Pairs) -> Jsonb {
     let value = |value: Option<Arc<str>>| value.map_or(Jsonb::Null, Jsonb::String);
     Jsonb::object(pairs.into_iter().map(|(key, v)| (key, value(v))).collect())
+}
+
+pub(crate) fn null_key() -> SqlError {
+    SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key")
+}
+
+pub(crate) fn duplicate_key(key: Option<&str>) -> SqlError {
+    let key = key.map(|key| format!(": {}", Jsonb::String(key.into()))).unwrap_or_default();
+    SqlError::new(sqlstate::DUPLICATE_JSON_OBJECT_KEY_VALUE, format!("duplicate JSON object key value{key}"))
 }

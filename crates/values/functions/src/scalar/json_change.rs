@@ -68,12 +68,10 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             (None, _) => Err(invalid()),
         }
     }),
-    scalar!("jsonb_strip_nulls", |json: &Jsonb| strip(json)),
-    scalar!("json_strip_nulls", |json: &str| {
-        let mut out = String::with_capacity(json.len());
-        strip_text(&mut out, &parse(json)?);
-        out
-    }),
+    scalar!("jsonb_strip_nulls", |json: &Jsonb| strip(json, false)),
+    scalar!("jsonb_strip_all_nulls", |json: &Jsonb, in_arrays: bool| strip(json, in_arrays)),
+    scalar!("json_strip_nulls", |json: &str| stripped_text(json, false)),
+    scalar!("json_strip_all_nulls", |json: &str, in_arrays: bool| stripped_text(json, in_arrays)),
     scalar!("jsonb_pretty", |json: &Jsonb| {
         let mut out = String::new();
         // Writing to a string cannot fail.
@@ -255,19 +253,28 @@ fn change_element(
 }
 
 /// Fields that are null are dropped, elements of arrays are not.
-fn strip(json: &Jsonb) -> Jsonb {
+fn strip(json: &Jsonb, in_arrays: bool) -> Jsonb {
     interrupt::checkpoint();
     match json {
         Jsonb::Object(pairs) => {
             let kept = pairs.iter().filter(|(_, value)| !matches!(value, Jsonb::Null));
-            Jsonb::Object(kept.map(|(key, value)| (key.clone(), strip(value))).collect())
+            Jsonb::Object(kept.map(|(key, value)| (key.clone(), strip(value, in_arrays))).collect())
         }
-        Jsonb::Array(elements) => Jsonb::Array(elements.iter().map(strip).collect()),
+        Jsonb::Array(elements) => {
+            let kept = elements.iter().filter(|element| !(in_arrays && matches!(element, Jsonb::Null)));
+            Jsonb::Array(kept.map(|element| strip(element, in_arrays)).collect())
+        }
         scalar => scalar.clone(),
     }
 }
 
-fn strip_text(out: &mut String, node: &Node<'_>) {
+fn stripped_text(json: &str, in_arrays: bool) -> SqlResult<String> {
+    let mut out = String::with_capacity(json.len());
+    strip_text(&mut out, &parse(json)?, in_arrays);
+    Ok(out)
+}
+
+fn strip_text(out: &mut String, node: &Node<'_>, in_arrays: bool) {
     match &node.kind {
         NodeKind::Object(pairs) => {
             out.push('{');
@@ -277,15 +284,16 @@ fn strip_text(out: &mut String, node: &Node<'_>) {
                 // Writing to a string cannot fail.
                 let _ = escape_into(out, key);
                 out.push(':');
-                strip_text(out, value);
+                strip_text(out, value, in_arrays);
             }
             out.push('}');
         }
         NodeKind::Array(elements) => {
             out.push('[');
-            for (number, element) in elements.iter().enumerate() {
+            let kept = elements.iter().filter(|element| !(in_arrays && matches!(element.kind, NodeKind::Null)));
+            for (number, element) in kept.enumerate() {
                 out.push_str(if number > 0 { "," } else { "" });
-                strip_text(out, element);
+                strip_text(out, element, in_arrays);
             }
             out.push(']');
         }

@@ -12,6 +12,14 @@ use crate::native::{Call, Rows, SetTable, Table, column};
 pub(super) const FUNCTIONS: &[Table] = &[&[
     ("json_populate_record", |call, args| one(call, args[0], args[1], "json_populate_record")),
     ("jsonb_populate_record", |call, args| one(call, args[0], args[1], "jsonb_populate_record")),
+    ("jsonb_populate_record_valid", |call, args| {
+        let (call, name) = (Call { result: call.arg_type(0), ..*call }, "jsonb_populate_record");
+        row_type(&call, name)?;
+        match one(&call, args[0], args[1], name) {
+            Err(error) if !types::io::is_invalid_input(&error) => Err(error),
+            outcome => Ok(Datum::Bool(outcome.is_ok())),
+        }
+    }),
     ("json_to_record", |call, args| one(call, &Datum::Null, args[0], "json_to_record")),
     ("jsonb_to_record", |call, args| one(call, &Datum::Null, args[0], "jsonb_to_record")),
 ]];
@@ -82,7 +90,7 @@ fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> S
     Ok(Datum::record(ctx.row_type(ty)?, fields.collect::<SqlResult<_>>()?))
 }
 
-fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+pub(crate) fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     match (&node.kind, ty.element()) {
         (NodeKind::Null, _) => Ok(Datum::Null),
         _ if matches!(ty.base(), SqlType::JSON | SqlType::JSONB) => Datum::parse(node.text, ty, ctx),

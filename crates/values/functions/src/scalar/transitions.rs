@@ -23,6 +23,7 @@ macro_rules! relations {
 }
 
 pub(super) const FUNCTIONS: &[Table] = &[
+    CHOICES,
     INTEGERS,
     FLOATS,
     spreads! {
@@ -34,6 +35,13 @@ pub(super) const FUNCTIONS: &[Table] = &[
         "float8_regr_avgy" AverageY, "float8_regr_r2" R2, "float8_regr_slope" Slope, "float8_regr_intercept" Intercept,
         "float8_covar_pop" CovarianceOfPopulation, "float8_covar_samp" CovarianceOfSample, "float8_corr" Correlation,
     },
+];
+
+/// Those that keep one of their two arguments.
+const CHOICES: Table = &[
+    ("any_value_transfn", |_, args| Ok(args[0].clone())),
+    ("record_larger", |call, args| Ok(args[usize::from(call.order(args).is_le())].clone())),
+    ("record_smaller", |call, args| Ok(args[usize::from(call.order(args).is_ge())].clone())),
 ];
 
 const INTEGERS: Table = &[

@@ -28,7 +28,7 @@ pub struct AggregateEntry {
 
 static AGGREGATES: LazyLock<StaticMap<u32, AggregateEntry>> = LazyLock::new(|| {
     let entries = read_with_extensions(
-        include_str!("../../data/aggregates.tsv"),
+        concat!(include_str!("../../data/aggregates.tsv"), include_str!("../../data/added_aggregates.tsv")),
         include_str!("../../data/extension_aggregates.tsv"),
         read,
     )

@@ -40,6 +40,13 @@ pub enum CastContext {
     Explicit,
 }
 
+impl CastEntry {
+    /// Whether PostgreSQL 15 lacks this built-in cast.
+    pub fn is_addition(&self) -> bool {
+        self.function.is_some_and(super::procs::is_addition)
+    }
+}
+
 impl CastContext {
     pub fn letter(self) -> char {
         match self {
@@ -52,7 +59,7 @@ impl CastContext {
 
 static CASTS: LazyLock<StaticMap<(u32, u32), CastEntry>> = LazyLock::new(|| {
     let entries = read_with_extensions(
-        include_str!("../../data/casts.tsv"),
+        concat!(include_str!("../../data/casts.tsv"), include_str!("../../data/added_casts.tsv")),
         include_str!("../../data/extension_casts.tsv"),
         read,
     )

@@ -1,4 +1,4 @@
-//! The rows of `pg_proc` (data/functions.tsv, data/extension_functions.tsv, data/own_functions.tsv).
+//! The rows of `pg_proc` (data/*functions.tsv).
 
 use std::sync::LazyLock;
 
@@ -126,6 +126,8 @@ struct Functions {
     by_id: Vec<u16>,
 }
 
+const ADDED: &str = include_str!("../../data/added_functions.tsv");
+
 static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
     let mut entries = read_with_extensions(
         include_str!("../../data/functions.tsv"),
@@ -133,6 +135,12 @@ static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
         read,
     );
     entries.extend(Rows::of(include_str!("../../data/own_functions.tsv")).map(|row| read(None, row)));
+    entries.extend(Rows::of(ADDED).map(|row| read(None, row)));
+    for mut row in Rows::of(include_str!("../../data/added_argument_names.tsv")) {
+        let id = FunctionId(row.number());
+        let entry = entries.iter_mut().find(|entry| entry.id == id).expect("PostgreSQL 15 has the function");
+        entry.arg_names = row.text().split(' ').collect();
+    }
     entries.sort_by_key(|entry| (entry.name, entry.id));
     let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
     let mut by_id = vec![u16::MAX; most as usize + 1];
@@ -207,6 +215,14 @@ pub fn by_name(name: &str) -> &'static [FunctionEntry] {
 pub fn by_id(id: FunctionId) -> Option<&'static FunctionEntry> {
     let at = *FUNCTIONS.by_id.get(id.0 as usize)?;
     FUNCTIONS.entries.get(usize::from(at))
+}
+
+/// Whether the function belongs to what PostgreSQL 16 to 18 added. A node knows those from cluster version 8 on.
+pub fn is_addition(id: FunctionId) -> bool {
+    /// The SQL/JSON constructs, and overloads that stand for a new parameter.
+    const OWN: std::ops::Range<u32> = 9940..9960;
+    static IDS: LazyLock<Vec<u32>> = LazyLock::new(|| Rows::of(ADDED).map(|mut row| row.number()).collect());
+    OWN.contains(&id.0) || IDS.binary_search(&id.0).is_ok()
 }
 
 #[cfg(test)]

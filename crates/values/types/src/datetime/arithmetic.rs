@@ -1,5 +1,7 @@
 //! Sums and differences of dates, times and intervals, and rounding to a declared precision.
 
+use std::cmp::Ordering;
+
 use super::calendar::days_in_month;
 use super::*;
 use crate::Interval;
@@ -30,6 +32,9 @@ pub fn round_time(time: i64, typmod: i32) -> i64 {
 /// Truncates an interval to the fields and the precision of its type.
 pub fn adjust_interval(mut interval: Interval, typmod: i32) -> SqlResult<Interval> {
     use interval_field::*;
+    if !interval.is_finite() {
+        return Ok(interval);
+    }
     let (range, precision) = interval_parts(typmod);
     let last = range.map_or(SECOND, |range| {
         // YEAR has a higher bit than MONTH, though it is the larger unit.
@@ -67,8 +72,25 @@ fn add_days(timestamp: i64, days: i32) -> Option<i64> {
     i64::try_from(i128::from(timestamp) + i128::from(days) * i128::from(DAY)).ok()
 }
 
+fn plus_infinity(timestamp: i64, infinity: &Interval) -> SqlResult<i64> {
+    let sum = if *infinity == Interval::INFINITY { TIMESTAMP_INFINITY } else { TIMESTAMP_NEG_INFINITY };
+    if is_finite_timestamp(timestamp) || timestamp == sum { Ok(sum) } else { Err(timestamp_out_of_range()) }
+}
+
+/// The infinity with the sign of `order`. An undefined result is an error, because intervals have no NaN.
+fn infinity_of(order: Option<Ordering>) -> SqlResult<Interval> {
+    match order {
+        Some(Ordering::Greater) => Ok(Interval::INFINITY),
+        Some(Ordering::Less) => Ok(Interval::NEG_INFINITY),
+        _ => Err(interval_out_of_range()),
+    }
+}
+
 /// Months first, then days, then time.
 pub fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> SqlResult<i64> {
+    if !interval.is_finite() {
+        return plus_infinity(timestamp, interval);
+    }
     if !is_finite_timestamp(timestamp) {
         return Ok(timestamp);
     }
@@ -87,6 +109,9 @@ pub fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> SqlResult
 
 /// Months and days are added in local time, so a day with a daylight-saving change still counts as one day.
 pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone) -> SqlResult<i64> {
+    if !interval.is_finite() {
+        return plus_infinity(utc, interval);
+    }
     if !is_finite_timestamp(utc) {
         return Ok(utc);
     }
@@ -109,7 +134,7 @@ pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone)
 /// The difference in days and time, with days of 24 hours.
 pub fn timestamp_minus(a: i64, b: i64) -> SqlResult<Interval> {
     if !is_finite_timestamp(a) || !is_finite_timestamp(b) {
-        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite timestamps"));
+        return infinity_of(Some(a.cmp(&b)));
     }
     let micros = a.checked_sub(b).ok_or_else(interval_out_of_range)?;
     justify_hours(&Interval { micros, ..Interval::ZERO })
@@ -117,6 +142,18 @@ pub fn timestamp_minus(a: i64, b: i64) -> SqlResult<Interval> {
 
 impl Interval {
     pub const ZERO: Interval = Interval { months: 0, days: 0, micros: 0 };
+    pub const INFINITY: Interval = Interval { months: i32::MAX, days: i32::MAX, micros: i64::MAX };
+    pub const NEG_INFINITY: Interval = Interval { months: i32::MIN, days: i32::MIN, micros: i64::MIN };
+
+    #[inline]
+    pub fn is_finite(&self) -> bool {
+        *self != Interval::INFINITY && *self != Interval::NEG_INFINITY
+    }
+
+    /// 1 for infinity, -1 for its negative, and otherwise 0.
+    fn infinite_sign(&self) -> i32 {
+        if self.is_finite() { 0 } else { self.months.signum() }
+    }
 
     /// The value by which intervals are compared: a month is 30 days, a day 24 hours.
     #[inline]
@@ -126,6 +163,9 @@ impl Interval {
     }
 
     pub fn checked_neg(&self) -> SqlResult<Interval> {
+        if !self.is_finite() {
+            return infinity_of(Some(0.cmp(&self.months)));
+        }
         let negated = || {
             Some(Interval {
                 months: self.months.checked_neg()?,
@@ -133,10 +173,13 @@ impl Interval {
                 micros: self.micros.checked_neg()?,
             })
         };
-        negated().ok_or_else(interval_out_of_range)
+        negated().filter(Interval::is_finite).ok_or_else(interval_out_of_range)
     }
 
     pub fn checked_add(&self, other: &Interval) -> SqlResult<Interval> {
+        if !self.is_finite() || !other.is_finite() {
+            return infinity_of(Some(self.infinite_sign().cmp(&-other.infinite_sign())));
+        }
         let sum = || {
             Some(Interval {
                 months: self.months.checked_add(other.months)?,
@@ -144,10 +187,13 @@ impl Interval {
                 micros: self.micros.checked_add(other.micros)?,
             })
         };
-        sum().ok_or_else(interval_out_of_range)
+        sum().filter(Interval::is_finite).ok_or_else(interval_out_of_range)
     }
 
     pub fn checked_sub(&self, other: &Interval) -> SqlResult<Interval> {
+        if !self.is_finite() || !other.is_finite() {
+            return infinity_of(Some(self.infinite_sign().cmp(&other.infinite_sign())));
+        }
         let difference = || {
             Some(Interval {
                 months: self.months.checked_sub(other.months)?,
@@ -155,11 +201,18 @@ impl Interval {
                 micros: self.micros.checked_sub(other.micros)?,
             })
         };
-        difference().ok_or_else(interval_out_of_range)
+        difference().filter(Interval::is_finite).ok_or_else(interval_out_of_range)
     }
 
     /// Fractions of months cascade to days, of days to time.
     pub fn scale(&self, by: impl Fn(f64) -> f64) -> SqlResult<Interval> {
+        if !self.is_finite() {
+            return infinity_of(by(f64::INFINITY * f64::from(self.months)).partial_cmp(&0.0));
+        }
+        // Only an infinite factor, or NaN, does this to zero.
+        if by(0.0).is_nan() {
+            return infinity_of(by(self.comparison_micros() as f64).partial_cmp(&0.0));
+        }
         let to_i32 = |value: f64| {
             let fits = value >= f64::from(i32::MIN) && value <= f64::from(i32::MAX);
             if fits { Ok(value as i32) } else { Err(interval_out_of_range()) }
@@ -185,6 +238,9 @@ impl Interval {
 
 /// 24 hours become a day.
 pub fn justify_hours(interval: &Interval) -> SqlResult<Interval> {
+    if !interval.is_finite() {
+        return Ok(*interval);
+    }
     let mut result = *interval;
     let days = i32::try_from(result.micros / DAY).map_err(|_| interval_out_of_range())?;
     result.micros %= DAY;
@@ -206,6 +262,9 @@ fn balance_day(interval: &mut Interval) {
 
 /// 30 days become a month.
 pub fn justify_days(interval: &Interval) -> SqlResult<Interval> {
+    if !interval.is_finite() {
+        return Ok(*interval);
+    }
     let mut result = *interval;
     result.months = result.months.checked_add(result.days / 30).ok_or_else(interval_out_of_range)?;
     result.days %= 30;
@@ -221,6 +280,9 @@ pub fn justify_days(interval: &Interval) -> SqlResult<Interval> {
 
 /// Justifies both days and hours, and gives all parts the same sign.
 pub fn justify_interval(interval: &Interval) -> SqlResult<Interval> {
+    if !interval.is_finite() {
+        return Ok(*interval);
+    }
     let days = i64::from(interval.days) + interval.micros / DAY;
     let mut result = Interval { months: 0, days: (days % 30) as i32, micros: interval.micros % DAY };
     let months = i64::from(interval.months) + days / 30;
@@ -239,7 +301,7 @@ pub fn justify_interval(interval: &Interval) -> SqlResult<Interval> {
 /// The symbolic difference: years, months and days as a calendar counts them.
 pub fn age(a: i64, b: i64) -> SqlResult<Interval> {
     if !is_finite_timestamp(a) || !is_finite_timestamp(b) {
-        return Err(timestamp_out_of_range());
+        return infinity_of(Some(a.cmp(&b)));
     }
     if a < b { between(b, a).checked_neg() } else { Ok(between(a, b)) }
 }
@@ -291,10 +353,10 @@ pub fn timestamp_to_date(timestamp: i64) -> i32 {
 
 /// Compares a date with a timestamp. A date beyond the range of timestamps is greater than all finite ones.
 #[inline]
-pub fn compare_date_timestamp(date: i32, timestamp: i64) -> std::cmp::Ordering {
+pub fn compare_date_timestamp(date: i32, timestamp: i64) -> Ordering {
     match date_to_timestamp(date) {
         Ok(midnight) => midnight.cmp(&timestamp),
-        Err(_) if timestamp == TIMESTAMP_INFINITY => std::cmp::Ordering::Less,
-        Err(_) => std::cmp::Ordering::Greater,
+        Err(_) if timestamp == TIMESTAMP_INFINITY => Ordering::Less,
+        Err(_) => Ordering::Greater,
     }
 }

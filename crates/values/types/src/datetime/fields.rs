@@ -225,6 +225,12 @@ pub fn extract_time(written: &str, time: i64, zone: Option<i32>) -> SqlResult<Op
 
 pub fn extract_interval(written: &str, interval: &Interval) -> SqlResult<Option<Numeric>> {
     let unit = Source::Interval.unit(written)?;
+    if !interval.is_finite() {
+        extract_interval(written, &Interval::ZERO)?;
+        // The hours and days of an interval do not wrap around.
+        let unit = if matches!(unit, Unit::Hour | Unit::Day) { Unit::Epoch } else { unit };
+        return Ok(of_infinity(unit, interval.months < 0).flatten());
+    }
     let (years, months) = (i64::from(interval.months / 12), i64::from(interval.months % 12));
     let seconds = interval.micros % MINUTE;
     match unit {
@@ -234,6 +240,7 @@ pub fn extract_interval(written: &str, interval: &Interval) -> SqlResult<Option<
         Unit::Minute => int(interval.micros / MINUTE % 60),
         Unit::Hour => int(interval.micros / HOUR),
         Unit::Day => int(i64::from(interval.days)),
+        Unit::Week => int(i64::from(interval.days / 7)),
         Unit::Month => int(months),
         Unit::Quarter => int(months / 3 + 1),
         Unit::Year => int(years),
@@ -329,6 +336,9 @@ pub fn trunc_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> SqlResult<
 }
 
 pub fn trunc_interval(written: &str, interval: &Interval) -> SqlResult<Interval> {
+    if !interval.is_finite() {
+        return trunc_interval(written, &Interval::ZERO).map(|_| *interval);
+    }
     let unit = trunc_unit(written, Source::Interval)?;
     let months = |unit: i32| Interval { months: interval.months / unit * unit, ..Interval::ZERO };
     let micros = |unit: i64| Interval { micros: interval.micros / unit * unit, ..*interval };
@@ -359,6 +369,12 @@ pub fn date_bin(stride: &Interval, timestamp: i64, origin: i64) -> SqlResult<i64
     }
     if !is_finite_timestamp(origin) {
         return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
+    }
+    if !stride.is_finite() {
+        return Err(SqlError::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "timestamps cannot be binned into infinite intervals",
+        ));
     }
     if stride.months != 0 {
         return Err(SqlError::new(

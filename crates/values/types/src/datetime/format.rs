@@ -224,6 +224,9 @@ struct Parts {
 }
 
 pub fn write_interval(out: &mut String, interval: &Interval, style: IntervalStyle) {
+    if !interval.is_finite() {
+        return out.push_str(if interval.months < 0 { "-infinity" } else { "infinity" });
+    }
     let time = interval.micros;
     let parts = Parts {
         years: interval.months / 12,

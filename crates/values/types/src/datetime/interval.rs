@@ -18,6 +18,13 @@ struct Sum {
 }
 
 pub(crate) fn parse_interval(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<Interval> {
+    for (word, value) in
+        [("infinity", Interval::INFINITY), ("+infinity", Interval::INFINITY), ("-infinity", Interval::NEG_INFINITY)]
+    {
+        if text.trim_ascii().eq_ignore_ascii_case(word) {
+            return Ok(value);
+        }
+    }
     let range = interval_parts(typmod).0;
     let negative_leads = ctx.settings.interval_style == IntervalStyle::SqlStandard;
     let sum = fields_of(text).and_then(|fields| read(&fields, range, negative_leads)).or_else(|fault| match fault {

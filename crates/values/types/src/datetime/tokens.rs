@@ -60,7 +60,7 @@ pub(super) fn date_word(word: &str) -> Option<Word> {
         "tomorrow" => Word::Tomorrow,
         "yesterday" => Word::Yesterday,
         "epoch" => Word::Epoch,
-        "infinity" => Word::Infinity,
+        "infinity" | "+infinity" => Word::Infinity,
         "-infinity" => Word::NegInfinity,
         "allballs" => Word::AllBalls,
         "j" | "jd" | "julian" => Word::Julian,

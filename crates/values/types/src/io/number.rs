@@ -15,10 +15,10 @@ fn parse_int<T: TryFrom<i64>>(text: &str, type_name: &str) -> SqlResult<T> {
     }
     let digits = trimmed(text);
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(digits);
-    if unsigned.is_empty() || !unsigned.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(invalid_syntax(type_name, text));
-    }
-    let value = digits.parse::<i64>().ok().and_then(|value| T::try_from(value).ok());
+    let (radix, plain) = crate::numeric::plain_integer(unsigned).ok_or_else(|| invalid_syntax(type_name, text))?;
+    let sign = if digits.starts_with('-') { -1 } else { 1 };
+    let value =
+        i128::from_str_radix(&plain, radix).ok().and_then(|value| T::try_from(i64::try_from(sign * value).ok()?).ok());
     value.ok_or_else(|| {
         SqlError::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,

@@ -14,6 +14,7 @@ mod long;
 mod powers;
 mod rounding;
 mod series;
+mod spelling;
 mod text;
 mod variance;
 
@@ -23,6 +24,7 @@ use std::hash::{Hash, Hasher};
 pub use arithmetic::division_by_zero;
 pub use convert::out_of_range;
 use digits::Digits;
+pub(crate) use spelling::{digits_length, plain_integer, split_radix};
 pub use variance::NumericMoments;
 
 use sqlstate::{SqlError, SqlResult};

@@ -57,7 +57,27 @@ fn short(text: &str, negative: bool) -> Option<Numeric> {
     (digits > 0).then(|| Numeric::small(if negative { -mantissa } else { mantissa }, scale))
 }
 
+fn in_radix(radix: u32, digits: &str, negative: bool) -> SqlResult<Numeric> {
+    let mut value = Numeric::ZERO;
+    for chunk in digits.as_bytes().chunks(15) {
+        interrupt::advance(value.heap_bytes());
+        let part = chunk
+            .iter()
+            .filter_map(|digit| char::from(*digit).to_digit(radix))
+            .fold(0_i64, |part, digit| part * i64::from(radix) + i64::from(digit));
+        value = value.mul(&Numeric::from(i64::from(radix).pow(chunk.len() as u32)))?.add(&Numeric::from(part))?;
+    }
+    Ok(if negative { value.neg() } else { value })
+}
+
 fn long(text: &str, negative: bool) -> SqlResult<Option<Numeric>> {
+    if super::split_radix(text).is_some() {
+        return super::plain_integer(text).map(|(radix, digits)| in_radix(radix, &digits, negative)).transpose();
+    }
+    if text.contains('_') {
+        let is_valid = text.split(['.', 'e', 'E', '+', '-']).all(|part| super::digits_length(part, 10) == part.len());
+        return if is_valid { long(&text.replace('_', ""), negative) } else { Ok(None) };
+    }
     let (mantissa, exponent) = match text.find(['e', 'E']) {
         Some(at) => (&text[..at], Some(&text[at + 1..])),
         None => (text, None),

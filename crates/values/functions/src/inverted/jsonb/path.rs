@@ -42,7 +42,7 @@ fn after_steps(Items { mut keys, documents }: Items, steps: &[Step]) -> Items {
             Step::Key(key) => keys.iter_mut().for_each(|keys| push_key(keys, key)),
             Step::Elements | Step::Subscripts(_) => {}
             Step::Filter(predicate) => needed.push(satisfying(predicate, keys.as_deref())),
-            Step::Members | Step::Descendants(..) | Step::Method(..) => keys = None,
+            Step::Members | Step::Descendants(..) | Step::Method(..) | Step::Conversion(..) => keys = None,
         }
     }
     Items { keys, documents: Query::and(needed) }

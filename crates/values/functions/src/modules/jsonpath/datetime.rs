@@ -34,11 +34,71 @@ impl Datetime {
         };
         let (value, offset) = match template {
             Some(template) => parse_datetime(text, template)?,
+            None if let Some(local) = text.strip_suffix(['Z', 'z']) => {
+                return Datetime::parse(&format!("{local}+00"), None).map_err(|_| unrecognized());
+            }
             None => default_templates()
                 .find_map(|template| parse_datetime(text, &template).ok())
                 .ok_or_else(unrecognized)?,
         };
         Ok(Datetime { value, offset })
+    }
+
+    /// `None` for a value of another type.
+    pub fn of_value(value: &Datum) -> Option<Datetime> {
+        let offset = match value {
+            Datum::TimeTz(_, west) => -west,
+            Datum::Date(_) | Datum::Time(_) | Datum::Timestamp(_) | Datum::TimestampTz(_) => 0,
+            _ => return None,
+        };
+        Some(Datetime { value: value.clone(), offset })
+    }
+
+    pub fn type_of_method(method: &str) -> Option<SqlType> {
+        Some(match method {
+            "date" => SqlType::DATE,
+            "time" => SqlType::TIME,
+            "time_tz" => SqlType::TIMETZ,
+            "timestamp" => SqlType::TIMESTAMP,
+            "timestamp_tz" => SqlType::TIMESTAMPTZ,
+            _ => return None,
+        })
+    }
+
+    /// Reads one of the ISO forms, and converts it to the type of `method`.
+    pub fn parse_as(
+        text: &str,
+        method: &str,
+        ty: SqlType,
+        uses_zone: bool,
+        ctx: &EvalContext<'_>,
+    ) -> SqlResult<Datetime> {
+        let unrecognized = || {
+            let message = format!("{method} format is not recognized: \"{text}\"");
+            SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION, message)
+        };
+        let Datetime { value, offset } = Datetime::parse(text, None).map_err(|_| unrecognized())?;
+        let (from, to) = (value.natural_type(), ty.base());
+        if from != to && types::casts::find(from.oid, to.oid).is_none() {
+            return Err(unrecognized());
+        }
+        let has_zone = |ty| matches!(ty, SqlType::TIMETZ | SqlType::TIMESTAMPTZ);
+        if has_zone(from) != has_zone(to) && !uses_zone {
+            let name = |ty: SqlType| ty.entry().map_or("", |entry| entry.name);
+            return Err(needs_zone(name(from), name(to)));
+        }
+        let value = crate::scalar::cast(value, from, ty, types::CastMethod::Function, true, ctx)?;
+        let offset = match value {
+            Datum::TimeTz(_, west) => -west,
+            Datum::TimestampTz(utc) if from != to => ctx.settings.time_zone.offset_at(utc),
+            _ => offset,
+        };
+        Ok(Datetime { value, offset })
+    }
+
+    /// The text of the SQL value, under the session's settings.
+    pub fn sql_text(&self, ctx: &EvalContext<'_>) -> SqlResult<String> {
+        self.value.text_form(self.value.natural_type(), ctx)
     }
 
     pub fn type_name(&self) -> String {
@@ -64,13 +124,8 @@ impl Datetime {
     /// `None` if only one of the two is a time of day. Without `uses_zone`, it is an error if only one has a time zone.
     pub fn compare(&self, other: &Datetime, uses_zone: bool, ctx: &EvalContext<'_>) -> SqlResult<Option<Ordering>> {
         use Datum::{Date, Time, TimeTz, Timestamp, TimestampTz};
-        let zone = |from: &str, to: &str| {
-            let message = format!("cannot convert value from {from} to {to} without time zone usage");
-            let error = SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
-            uses_zone
-                .then_some(&ctx.settings.time_zone)
-                .ok_or(error.with_hint("Use *_tz() function for time zone support."))
-        };
+        let zone =
+            |from: &str, to: &str| uses_zone.then_some(&ctx.settings.time_zone).ok_or_else(|| needs_zone(from, to));
         // A value beyond the range of timestamps is also beyond the other operand.
         let in_utc = |local: i64, zone: &TimeZone| zone.to_utc(local).unwrap_or(local);
         let midnight = |date: i32| i64::from(date).saturating_mul(DAY);
@@ -89,4 +144,9 @@ impl Datetime {
             _ => return Ok(None),
         }))
     }
+}
+
+fn needs_zone(from: &str, to: &str) -> SqlError {
+    let message = format!("cannot convert value from {from} to {to} without time zone usage");
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Use *_tz() function for time zone support.")
 }

@@ -21,7 +21,7 @@ const RESULT_BYTES_MAX: usize = 256 << 20;
 pub(super) struct Evaluation<'a> {
     root: &'a Jsonb,
     current: Item<'a>,
-    variables: Option<&'a Jsonb>,
+    variables: Variables<'a>,
     /// The value of `last`.
     last_index: i64,
     /// Arrays are unwrapped, and other values wrapped, where a step needs it.
@@ -34,6 +34,14 @@ pub(super) struct Evaluation<'a> {
     object_ids: &'a OnceCell<StaticMap<*const Jsonb, i64>>,
     ctx: &'a EvalContext<'a>,
     advance: &'a dyn Fn() -> SqlResult<()>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Variables<'a> {
+    /// Under the operators `@?` and `@@`.
+    AllNull,
+    Object(&'a Jsonb),
+    Passed(&'a [(&'a str, OwnedItem)]),
 }
 
 /// Data exceptions make a predicate unknown, and end a silent evaluation. Other errors always surface.
@@ -59,7 +67,7 @@ impl Evaluation<'_> {
     pub fn run(
         path: &JsonPath,
         root: &Jsonb,
-        variables: Option<&Jsonb>,
+        variables: Variables<'_>,
         uses_zone: bool,
         ctx: &EvalContext<'_>,
         items: &mut Vec<OwnedItem>,
@@ -93,14 +101,20 @@ impl Evaluation<'_> {
             Node::Root => sink(Json(self.root)),
             Node::Current => sink(self.current),
             Node::Last => sink(Json(&Jsonb::Number(self.last_index.into()))),
-            Node::Variable(name) => match self.variables.map(|variables| variables.field(name)) {
-                None => sink(Json(&Jsonb::Null)),
-                Some(Some(value)) => sink(Json(value)),
-                Some(None) => Err(SqlError::new(
-                    sqlstate::UNDEFINED_OBJECT,
-                    format!("could not find jsonpath variable \"{name}\""),
-                )),
-            },
+            Node::Variable(name) => {
+                let null = Jsonb::Null;
+                let value = match self.variables {
+                    Variables::AllNull => Some(Json(&null)),
+                    Variables::Object(object) => object.field(name).map(Json),
+                    Variables::Passed(list) => {
+                        list.iter().find(|(other, _)| *other == name.as_str()).map(|(_, item)| item.borrowed())
+                    }
+                };
+                let missing = || {
+                    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("could not find jsonpath variable \"{name}\""))
+                };
+                sink(value.ok_or_else(missing)?)
+            }
             Node::Path(base, steps) => self.node(base, &mut |item| self.steps(item, steps, sink)),
             Node::Sign(sign, operand) => self.unwrapped(operand)?.iter().try_for_each(|item| match item {
                 OwnedItem::Json(Jsonb::Number(number)) => {
@@ -210,6 +224,17 @@ impl Evaluation<'_> {
                 sqlstate::SQL_JSON_ARRAY_NOT_FOUND,
                 "jsonpath item method .size() can only be applied to an array",
             ),
+            (Step::Conversion(name, modifiers), _) => match Datetime::type_of_method(name) {
+                Some(ty) => {
+                    let Json(Jsonb::String(text)) = item else {
+                        let message = format!("jsonpath item method .{name}() can only be applied to a string");
+                        return Err(SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION, message));
+                    };
+                    let ty = ty.with_typmod(modifiers.first().map_or(-1, |precision| 6.min(*precision)));
+                    sink(Item::Datetime(&Datetime::parse_as(text, name, ty, self.uses_zone, self.ctx)?))
+                }
+                None => sink(Json(&super::conversions::convert(name, modifiers, item, self.ctx)?)),
+            },
             (Step::Method(name, argument), _) => self.method(name, argument.as_deref(), item, sink),
         }
     }

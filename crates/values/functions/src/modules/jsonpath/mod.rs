@@ -1,19 +1,25 @@
-//! The functions that evaluate an SQL/JSON path over jsonb.
+//! The functions that evaluate an SQL/JSON path over jsonb, and the SQL/JSON constructs.
 
+mod constructors;
+mod conversions;
 mod datetime;
 mod execute;
 mod item;
+mod query;
+mod table;
 
-use execute::Evaluation;
+use execute::{Evaluation, Variables};
 use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::modules::jsonpath::JsonPath;
 use types::{Datum, Jsonb};
 
-use crate::native::{Call, Module, column};
+use crate::native::{Call, Module, column, wrong_count};
+use crate::sql_json::Form;
 
 pub(super) const MODULE: Module = Module {
     functions: &[&[
+        ("sql_json", construct),
         ("jsonb_path_exists", exists::<false>),
         ("jsonb_path_exists_tz", exists::<true>),
         ("jsonb_path_exists_opr", exists::<false>),
@@ -25,7 +31,11 @@ pub(super) const MODULE: Module = Module {
         ("jsonb_path_query_first", first::<false>),
         ("jsonb_path_query_first_tz", first::<true>),
     ]],
-    set_functions: &[("jsonb_path_query", all::<false>), ("jsonb_path_query_tz", all::<true>)],
+    set_functions: &[
+        ("sql_json_table", table::rows),
+        ("jsonb_path_query", all::<false>),
+        ("jsonb_path_query_tz", all::<true>),
+    ],
     ..Module::EMPTY
 };
 
@@ -49,7 +59,14 @@ fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> SqlResult<Outc
             .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
     }
     let mut items = Vec::new();
-    let is_complete = match Evaluation::run(path, root, variables, uses_zone, call.ctx, &mut items) {
+    let is_complete = match Evaluation::run(
+        path,
+        root,
+        variables.map_or(Variables::AllNull, Variables::Object),
+        uses_zone,
+        call.ctx,
+        &mut items,
+    ) {
         Err(error) if is_silent(args) && execute::is_suppressible(&error) => false,
         result => result.map(|()| true)?,
     };
@@ -88,4 +105,13 @@ fn first<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<D
 
 fn all<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<crate::native::Rows> {
     Ok(column(evaluate(call, args, USES_ZONE)?.items.into_iter().map(|item| Datum::Jsonb(item.into())).collect()))
+}
+
+fn construct(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
+    let form = args.first().and_then(|form| Form::decode(form)).ok_or_else(|| wrong_count("sql_json", args.len()))?;
+    if form.construct.is_query() {
+        query::evaluate(call, form, &args[1..])
+    } else {
+        constructors::evaluate(call, form, &args[1..])
+    }
 }

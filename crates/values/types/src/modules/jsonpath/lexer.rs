@@ -65,9 +65,15 @@ fn take_token(rest: &mut &str) -> SqlResult<Token> {
 
 fn take_number(rest: &mut &str) -> SqlResult<Numeric> {
     fn after_digits(text: &str) -> &str {
-        text.trim_start_matches(|c: char| c.is_ascii_digit())
+        &text[crate::numeric::digits_length(text, 10)..]
     }
     let text = *rest;
+    if let Some((radix, digits)) = crate::numeric::split_radix(text) {
+        *rest = &digits[crate::numeric::digits_length(digits, radix)..];
+        if rest.len() < digits.len() && !rest.starts_with(is_word_char) {
+            return text[..text.len() - rest.len()].parse();
+        }
+    }
     *rest = text.strip_prefix('0').unwrap_or_else(|| after_digits(text));
     *rest = rest.strip_prefix('.').map_or(*rest, after_digits);
     let exponent = rest.strip_prefix(['e', 'E']).map(|after| after.strip_prefix(['+', '-']).unwrap_or(after));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::lexer::{Token, syntax_error, tokenize};
-use super::syntax::{ADDITION, COMPARISON, JsonPath, LAST_LEVEL, METHODS, Node, Step, UNARY, precedence};
+use super::syntax::{ADDITION, COMPARISON, CONVERSIONS, JsonPath, LAST_LEVEL, METHODS, Node, Step, UNARY, precedence};
 use crate::Jsonb;
 use crate::regular::{Options, Regex};
 use sqlstate::{SqlError, SqlResult};
@@ -20,6 +20,7 @@ struct Parser<'a> {
     operations_max: usize,
     in_filter: bool,
     in_subscript: bool,
+    has_datetimes: bool,
 }
 
 pub(super) fn parse(text: &str) -> SqlResult<JsonPath> {
@@ -36,10 +37,21 @@ fn parse_within(text: &str, operations_max: usize) -> SqlResult<JsonPath> {
     if tokens.is_empty() {
         return Err(crate::error::invalid_syntax("jsonpath", text));
     }
-    let mut parser = Parser { tokens: &tokens, operations: 0, operations_max, in_filter: false, in_subscript: false };
+    let mut parser = Parser {
+        tokens: &tokens,
+        operations: 0,
+        operations_max,
+        in_filter: false,
+        in_subscript: false,
+        has_datetimes: false,
+    };
     let strict = !parser.accept("lax") && parser.accept("strict");
     let root = parser.expression(0)?;
-    if parser.tokens.is_empty() { Ok(JsonPath { strict, root, text_bytes: text.len() }) } else { Err(parser.error()) }
+    if parser.tokens.is_empty() {
+        Ok(JsonPath { strict, root, text_bytes: text.len(), has_datetimes: parser.has_datetimes })
+    } else {
+        Err(parser.error())
+    }
 }
 
 impl Parser<'_> {
@@ -228,12 +240,34 @@ impl Parser<'_> {
             && let Some(name) = METHODS.into_iter().find(|name| self.accept(name))
         {
             self.expect("(")?;
+            self.has_datetimes |= name == "datetime";
             let argument = if name == "datetime" { self.string().ok() } else { None };
             return self.expect(")").map(|()| Step::Method(name, argument));
+        }
+        if matches!(self.tokens.get(1), Some((Token::Symbol("("), _)))
+            && let Some((name, most)) = CONVERSIONS.into_iter().find(|(name, _)| self.accept(name))
+        {
+            return self.conversion(name, most);
         }
         self.take(
             |token| if let Token::Word(key) | Token::String(key) = token { Some(Step::Key(key.clone())) } else { None },
         )
+    }
+
+    fn conversion(&mut self, name: &'static str, most: usize) -> SqlResult<Step> {
+        self.has_datetimes |= name == "date" || name.starts_with("time");
+        self.expect("(")?;
+        let mut modifiers = Vec::new();
+        while !self.accept(")") {
+            if modifiers.len() == most || !modifiers.is_empty() && !self.accept(",") {
+                return Err(self.error());
+            }
+            let sign = if name == "decimal" && !self.accept("+") && self.accept("-") { -1 } else { 1 };
+            let value: i32 =
+                self.take(|token| if let Token::Number(it) = token { it.to_string().parse().ok() } else { None })?;
+            modifiers.push(sign * value);
+        }
+        Ok(Step::Conversion(name, modifiers))
     }
 
     fn level(&mut self) -> SqlResult<u32> {

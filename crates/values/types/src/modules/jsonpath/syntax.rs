@@ -11,6 +11,8 @@ pub struct JsonPath {
     pub root: Node,
     /// The length of the source text, as a measure of the size of the tree.
     pub text_bytes: usize,
+    /// It makes dates or times, so its result may depend on the time zone.
+    pub has_datetimes: bool,
 }
 
 #[derive(Debug)]
@@ -52,10 +54,27 @@ pub enum Step {
     Filter(Node),
     /// By name. Only `datetime` has an argument.
     Method(&'static str, Option<String>),
+    /// A method that converts to an SQL type, with the modifiers of that type.
+    Conversion(&'static str, Vec<i32>),
 }
 
 pub const LAST_LEVEL: u32 = u32::MAX;
 pub(super) const METHODS: [&str; 8] = ["abs", "ceiling", "datetime", "double", "floor", "keyvalue", "size", "type"];
+
+/// With the number of arguments that each may have.
+pub(super) const CONVERSIONS: [(&str, usize); 11] = [
+    ("bigint", 0),
+    ("boolean", 0),
+    ("date", 0),
+    ("decimal", 2),
+    ("integer", 0),
+    ("number", 0),
+    ("string", 0),
+    ("time", 1),
+    ("time_tz", 1),
+    ("timestamp", 1),
+    ("timestamp_tz", 1),
+];
 
 pub(super) const COMPARISON: u8 = 2;
 pub(super) const ADDITION: u8 = 3;
@@ -148,6 +167,9 @@ impl Display for Step {
             Step::Descendants(from, to) if from == to => write!(f, ".**{{{}}}", level(from)),
             Step::Descendants(from, to) => write!(f, ".**{{{} to {}}}", level(from), level(to)),
             Step::Filter(predicate) => write!(f, "?({predicate})"),
+            Step::Conversion(name, modifiers) => {
+                write!(f, ".{name}({})", modifiers.iter().map(i32::to_string).collect::<Vec<_>>().join(","))
+            }
             Step::Method(name, argument) => {
                 write!(f, ".{name}(")?;
                 argument.iter().try_for_each(|argument| escape_into(f, argument))?;
