@@ -21,6 +21,7 @@ pub mod locale;
 mod lsn;
 pub mod quote;
 mod snapshot;
+pub mod sql_json;
 mod system_column;
 mod table_use;
 pub mod testing;

@@ -80,8 +80,11 @@ impl<'a> Fingerprint<'a> {
     fn push(&mut self, token: Token, source: &'a str) -> Option<()> {
         let text = token.text(source);
         let (kind, value) = match token.kind {
-            TokenKind::Integer => (integer_kind(text), Cow::Borrowed(text)),
-            TokenKind::Decimal => (LiteralKind::Numeric, Cow::Borrowed(text)),
+            TokenKind::Integer => {
+                let digits = token.number(source);
+                (integer_kind(&digits), digits)
+            }
+            TokenKind::Decimal => (LiteralKind::Numeric, token.number(source)),
             _ if token.is_string() => (LiteralKind::String, token.string(source).ok()??),
             other => {
                 self.has_parameters |= other == TokenKind::Param;

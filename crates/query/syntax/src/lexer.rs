@@ -84,6 +84,17 @@ impl Token {
         &source[self.start as usize..self.end as usize]
     }
 
+    /// The text of a number without underscores. It is decimal, unless it is an integer of more than 128 bits.
+    pub fn number<'a>(&self, source: &'a str) -> Cow<'a, str> {
+        let text = self.text(source);
+        if text.bytes().all(|byte| byte <= b'9') {
+            return text.into();
+        }
+        let digits = text.replace('_', "");
+        let value = radix_of(text.as_bytes()).and_then(|radix| u128::from_str_radix(&digits[2..], radix).ok());
+        value.map_or(digits, |value| value.to_string()).into()
+    }
+
     pub fn is_string(&self) -> bool {
         matches!(self.kind, TokenKind::Text | TokenKind::EscapeText | TokenKind::UnicodeText | TokenKind::DollarText)
     }
@@ -189,6 +200,16 @@ pub struct Lexer<'a> {
     source: &'a str,
     bytes: &'a [u8],
     at: usize,
+}
+
+/// The radix of a number that begins with `0x`, `0o` or `0b`.
+fn radix_of(number: &[u8]) -> Option<u32> {
+    match number {
+        [b'0', b'x' | b'X', ..] => Some(16),
+        [b'0', b'o' | b'O', ..] => Some(8),
+        [b'0', b'b' | b'B', ..] => Some(2),
+        _ => None,
+    }
 }
 
 fn is_identifier_start(byte: u8) -> bool {
@@ -423,14 +444,28 @@ impl<'a> Lexer<'a> {
     }
 
     fn digits(&mut self) -> bool {
+        self.peek(0) != Some(b'_') && self.digits_in(10)
+    }
+
+    /// Consumes digits, each of which may follow one underscore.
+    #[inline]
+    fn digits_in(&mut self, radix: u32) -> bool {
         let start = self.at;
-        while self.peek(0).is_some_and(|byte| byte.is_ascii_digit()) {
-            self.at += 1;
+        loop {
+            let gap = usize::from(self.peek(0) == Some(b'_'));
+            if !self.peek(gap).is_some_and(|byte| char::from(byte).is_digit(radix)) {
+                return self.at > start;
+            }
+            self.at += gap + 1;
         }
-        self.at > start
     }
 
     fn number(&mut self, start: usize) -> SyntaxResult<TokenKind> {
+        if let Some(radix) = radix_of(&self.bytes[start..]) {
+            self.at += 2;
+            let is_valid = self.digits_in(radix) && !self.peek(0).is_some_and(is_identifier);
+            return if is_valid { Ok(TokenKind::Integer) } else { Err(self.junk(start, "numeric literal")) };
+        }
         let mut kind = TokenKind::Integer;
         self.digits();
         if self.peek(0) == Some(b'.') && self.peek(1) != Some(b'.') {

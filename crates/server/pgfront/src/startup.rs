@@ -145,6 +145,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
         };
         let session = gateway.server.connect(startup).await?;
         let replication = if request.is_replication { Some(session.begin_replication().await?) } else { None };
+        session.note_authentication(method, &user);
         client.audit_login(method, session.id());
         Ok::<_, SqlError>(Admitted { session, replication, slot })
     };

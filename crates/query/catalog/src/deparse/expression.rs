@@ -77,7 +77,18 @@ impl<'a> ExprWriter<'a> {
         stacker::maybe_grow(64 << 10, 1 << 20, || self.node(expr, show_implicit));
     }
 
+    /// Returns the text of an expression, instead of appending it.
+    fn captured(&mut self, expr: &'a Expr) -> String {
+        let outer = std::mem::take(&mut self.out);
+        self.expr(expr, true);
+        std::mem::replace(&mut self.out, outer)
+    }
+
     fn node(&mut self, expr: &'a Expr, show_implicit: bool) {
+        let deparser = self.deparser;
+        if let Some(text) = deparser.json_construct(expr, &mut |operand| self.captured(operand)) {
+            return self.push(text);
+        }
         match expr {
             _ if let Some(keyword) = value_function(expr) => self.push(keyword),
             Expr::Const { value, ty } => self.push(self.deparser.constant(value, *ty)),
@@ -392,6 +403,7 @@ pub(super) fn truth_value(value: Option<bool>) -> &'static str {
 /// True if the expression is printed as `name(…)`.
 pub(super) fn looks_like_function(expr: &Expr) -> bool {
     match expr {
+        _ if let Some((form, _)) = functions::sql_json::Form::of(expr) => form.construct.is_query(),
         Expr::Call { function, args, .. } => operator_of(*function, args).is_none(),
         Expr::Routine { .. } | Expr::Coalesce { .. } | Expr::NullIf { .. } | Expr::Extreme { .. } => true,
         _ => false,
@@ -412,6 +424,7 @@ fn value_function(expr: &Expr) -> Option<String> {
         ("current_timestamp", SqlType::TIME) => "LOCALTIME",
         ("current_timestamp", SqlType::DATE) => "CURRENT_DATE",
         ("current_user", SqlType::NAME) => "CURRENT_USER",
+        ("system_user", SqlType::TEXT) => "SYSTEM_USER",
         ("session_user", SqlType::NAME) => "SESSION_USER",
         _ => return None,
     };

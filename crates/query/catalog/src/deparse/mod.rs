@@ -7,6 +7,7 @@ mod partition;
 mod query;
 mod relation;
 mod routine;
+mod sql_json;
 mod statistics;
 
 use std::sync::LazyLock;

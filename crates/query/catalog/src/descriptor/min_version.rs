@@ -77,6 +77,7 @@ impl TableDescriptor {
             || self.partition_scheme().is_some() && self.indexes.iter().any(|index| !index.exclusion.is_empty())
             || self.checks.iter().any(|check| check.not_enforced || check.not_null)
             || self.foreign_keys.iter().any(|key| key.not_enforced || key.period)
+            || self.calls_additions()
         {
             return Some(V8);
         }
@@ -85,6 +86,14 @@ impl TableDescriptor {
         }
         let is_sharded = self.indexes.iter().any(|index| index.shards.is_some());
         self.needs_version_4().then_some(USER_OBJECTS_SINCE).or(is_sharded.then_some(SHARDED_SINCE))
+    }
+
+    /// Whether writing a row needs a function that PostgreSQL 16 to 18 added.
+    fn calls_additions(&self) -> bool {
+        let of_columns = self.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
+        let of_indexes = self.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
+        let all = of_columns.chain(of_indexes).chain(self.checks.iter().map(|check| &check.condition));
+        all.filter_map(StoredExpr::tree).any(|tree| tree.any(&mut |node| node.is_addition()))
     }
 
     fn needs_version_4(&self) -> bool {

@@ -258,6 +258,10 @@ impl ExprDefinitions for CatalogDefinitions<'_> {
                 );
             }
         }
+        // A program for PostgreSQL 15 may define what later versions have built in. Its calls keep their meaning.
+        if found.iter().any(|function| matches!(function, Function::User(_))) {
+            found.retain(|function| !types::procs::is_addition(function.id()));
+        }
         found
     }
 
@@ -288,10 +292,9 @@ impl ExprDefinitions for CatalogDefinitions<'_> {
             let (context, method) = (CastContext::Implicit, CastMethod::InOut);
             Some(CastEntry { oid: Oid(0), from, to, function: None, context, method })
         };
-        BuiltIn
-            .cast(from, to)
-            .or_else(|| Some(self.catalog.cast(self.path.database, from, to)?.entry()))
-            .or_else(to_ancestor)
+        let built_in = BuiltIn.cast(from, to);
+        let of_user = || Some(self.catalog.cast(self.path.database, from, to)?.entry());
+        built_in.filter(|cast| !cast.is_addition()).or_else(of_user).or(built_in).or_else(to_ancestor)
     }
 
     fn bound_domain(&self, ty: SqlType) -> Option<Arc<Domain>> {

@@ -58,7 +58,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCast) -> SqlResult<(
             "source data type and target data type are the same",
         ));
     }
-    if editor.definitions().cast(from, to).is_some() {
+    if editor.definitions().cast(from, to).is_some_and(|existing| !existing.is_addition()) {
         let message =
             format!("cast from type {} to type {} already exists", editor.type_name(from), editor.type_name(to));
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));

@@ -88,10 +88,12 @@ impl<R: Runtime> Program<R> {
         if let Some(cached) = cached.as_ref().filter(|cached| cached.catalog.as_ptr() == Arc::as_ptr(catalog)) {
             return Ok(cached.types.clone());
         }
-        let resolve = |variable: &pl::Variable| match &variable.ty {
+        let resolve = |variable: &pl::Variable| match variable.ty.without_brackets() {
             VariableType::Named(name) => runtime.resolve_type(name),
             VariableType::RowOf(table) => runtime.resolve_row_type(table),
-            VariableType::Predeclared | VariableType::Like(..) | VariableType::Inferred => Ok(SqlType::UNKNOWN),
+            VariableType::Predeclared | VariableType::Like(..) | VariableType::Inferred | VariableType::ArrayOf(_) => {
+                Ok(SqlType::UNKNOWN)
+            }
         };
         let types: Arc<[SqlType]> =
             self.function().variables.iter().map(resolve).collect::<SqlResult<_>>().map_err(without_position)?;
@@ -207,12 +209,17 @@ impl Layout {
             declared[id] = ty;
         }
         for (id, variable) in variables.iter().enumerate() {
-            match &variable.ty {
+            match variable.ty.without_brackets() {
                 VariableType::Like(other, None) => declared[id] = declared[*other],
                 VariableType::Like(other, Some(field)) => {
                     declared[id] = field_of(definitions, declared[*other], &variables[*other].name, field)?.ty;
                 }
                 _ => {}
+            }
+            if matches!(variable.ty, VariableType::ArrayOf(_)) && declared[id].element().is_none() {
+                let message = format!("could not find array type for the type of variable \"{}\"", variable.name);
+                declared[id] =
+                    declared[id].array().ok_or_else(|| sqlstate::SqlError::new(sqlstate::UNDEFINED_OBJECT, message))?;
             }
         }
         let base = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();

@@ -32,6 +32,12 @@ pub fn fragment_over(
     ctx: &Context,
 ) -> Option<Fragment> {
     if let Reduction::Aggregate { calls, .. } = &reduction
+        && ctx.txn().cluster_version() < V8
+        && calls.iter().any(|call| types::procs::is_addition(types::FunctionId(call.function.0)))
+    {
+        return None;
+    }
+    if let Reduction::Aggregate { calls, .. } = &reduction
         && calls.iter().any(needs_catalog)
     {
         return None;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::TriggerEvent;
 use keyspace::Key;
-use types::Row;
+use types::{Datum, Row};
 
 use super::plan::WritePlan;
 
@@ -57,10 +57,26 @@ pub(super) fn differ(old: &Row, new: &Row, columns: &[usize]) -> bool {
 }
 
 /// A copy of `row` with `values` at the positions `columns`.
-pub(super) fn assign(row: &[types::Datum], columns: impl IntoIterator<Item = usize>, values: Row) -> Row {
+pub(super) fn assign(row: &[Datum], columns: impl IntoIterator<Item = usize>, values: Row) -> Row {
     let mut new = row.to_vec();
     for (column, value) in columns.into_iter().zip(values) {
         new[column] = value;
     }
     new
+}
+
+/// For each reported change, the values of [`planner::plan::write::LocationColumns::versions`].
+pub(super) fn versions(root: &Arc<WritePlan>, changes: &[Change]) -> Vec<Row> {
+    let table_oid = |change: &Change, row: &Option<Row>| {
+        if row.is_some() { Datum::Oid(change.plan.table.oid.0) } else { Datum::Null }
+    };
+    let of_change = |(position, change): (usize, &Change)| {
+        // The deleting half of a move precedes the inserting one.
+        let before = &changes[position - usize::from(change.is_move)];
+        let mut values = vec![table_oid(before, &before.old), table_oid(change, &change.new)];
+        values.extend(before.old.iter().flat_map(|old| before.plan.to_ancestor(root, old.clone())));
+        values.resize(2 + root.width, Datum::Null);
+        values
+    };
+    changes.iter().enumerate().filter(|(_, change)| change.is_reported()).map(of_change).collect()
 }

@@ -283,6 +283,11 @@ impl Modification {
             Box::pin(self.check_views(ctx, &changes)).await?;
         }
         if !self.node.returning.is_empty() {
+            let mut versions = match self.node.location.versions {
+                Some(_) => super::change::versions(&self.writer.root, &changes),
+                None => Vec::new(),
+            }
+            .into_iter();
             for Change { plan, old, new, rest, .. } in changes.into_iter().filter(Change::is_reported) {
                 let (stored, location) = (new.or(old).unwrap_or_default(), self.node.location);
                 let ctid = match location.ctid {
@@ -297,6 +302,10 @@ impl Modification {
                 for (position, value) in table_oid.into_iter().chain(location.ctid.zip(ctid)) {
                     row.resize(row.len().max(position + 1), Datum::Null);
                     row[position] = value;
+                }
+                if let Some((position, versions)) = location.versions.zip(versions.next()) {
+                    row.resize(position, Datum::Null);
+                    row.extend(versions);
                 }
                 returned.push(ctx.compute(&self.node.returning, &row).await?);
             }
@@ -415,7 +424,10 @@ impl Modification {
             Operation::Update(assignments) => Some(assignments),
             Operation::Delete => None,
             Operation::Merge(actions) => match chosen(actions, &values) {
-                MergeAction::Insert(exprs) => return Ok(self.insertion(ctx.compute(exprs, &values).await?)),
+                MergeAction::Insert(exprs) => {
+                    let insertion = self.insertion(ctx.compute(exprs, &values).await?);
+                    return Ok(Change { rest: values.split_off(root.width), ..insertion });
+                }
                 MergeAction::Update(assignments) => Some(assignments),
                 MergeAction::Delete => None,
             },

@@ -60,12 +60,23 @@ impl Binder<'_> {
     }
 
     pub(super) fn called(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<Called> {
+        if let Some(clauses) = self.json_clauses(call, at) {
+            return self.json(call, clauses, at).map(Called::Other);
+        }
         if call.args.len() > ARGUMENTS_MAX {
             let message = format!("cannot pass more than {ARGUMENTS_MAX} arguments to a function");
             return Err(self.error_at(at, sqlstate::TOO_MANY_ARGUMENTS, message));
         }
         let name = self.qualified_name(&call.name, at)?;
         let overloads = self.overloads(name, at);
+        if overloads.is_empty()
+            && (name.schema, name.name) == (None, "merge_action")
+            && call.args.is_empty()
+            && call.over.is_none()
+        {
+            self.refuse_aggregate_syntax(call, name.name, at)?;
+            return self.current_merge_action(at).map(Called::Other);
+        }
         let is_plain =
             |function: &Function| matches!(function.kind(), FunctionKind::Function | FunctionKind::Procedure);
         if call.over.is_some() {
@@ -126,6 +137,11 @@ impl Binder<'_> {
                 return Ok(Called::Other(Expr::Const { value: Datum::Oid(declared.oid.0), ty: SqlType::REGTYPE }));
             }
         }
+        if entry.name == "array_sort"
+            && let Some(array) = found.arg_types.first()
+        {
+            self.require_ordering((*array).into(), at)?;
+        }
         if let ("pg_collation_for", [arg]) = (entry.name, &args[..]) {
             return self.collation_for(arg, at).map(Called::Other);
         }
@@ -181,6 +197,9 @@ impl Binder<'_> {
         args: &[Expr],
         at: ast::At,
     ) -> SqlResult<FunctionMatch> {
+        if let Some(clauses) = call.json.as_ref().filter(|it| it.construct.is_aggregate() && overloads.is_empty()) {
+            return self.match_json_aggregate(clauses, name.name, args, at);
+        }
         let mut earlier = call.arg_names.iter().enumerate();
         if let Some((_, twice)) = earlier.find(|(position, name)| call.arg_names[..*position].contains(name)) {
             let message = format!("argument name \"{twice}\" used more than once");

@@ -98,13 +98,6 @@ impl Binder<'_> {
                 return Err(self.error_at(cte.name.at, sqlstate::DUPLICATE_ALIAS, message));
             }
 
-            if matches!(cte.statement, PreparableStatement::Merge(_)) {
-                return Err(self.error_at(
-                    cte.name.at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "MERGE not supported in WITH query",
-                ));
-            }
             if self.scopes.nesting > 1 && !matches!(cte.statement, PreparableStatement::Query(_)) {
                 let message = "WITH clause containing a data-modifying statement must be at the top level";
                 return Err(self.error_at(cte.name.at, sqlstate::FEATURE_NOT_SUPPORTED, message));

@@ -37,7 +37,16 @@ impl Binder<'_> {
             ExprKind::Text(text) => Ok(self.text(text, at)),
             ExprKind::Bits(digits) => self.bit_string(digits, at),
             ExprKind::Param(number) => self.param(*number, at),
-            ExprKind::Column(names) => self.name_reference(names, at),
+            ExprKind::Column(names) => match self.name_reference(names, at) {
+                // It is not reserved, because a column or a variable may have this name in PostgreSQL 15.
+                Err(error)
+                    if matches!(&names[..], [name] if name.text == "system_user")
+                        && error.state() != sqlstate::AMBIGUOUS_COLUMN =>
+                {
+                    self.catalog_function("system_user", Vec::new(), at)
+                }
+                reference => reference,
+            },
             // A table's row as a value: `t.* = u.*`.
             ExprKind::Star(table) if !table.is_empty() => self.whole_row_of(table, at),
             ExprKind::Star(_) | ExprKind::FieldStar(_) => {

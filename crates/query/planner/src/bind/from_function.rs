@@ -61,6 +61,14 @@ impl Binder<'_> {
         let mut functions = Vec::with_capacity(written.calls.len());
         for function in &written.calls {
             match &function.expr.kind {
+                ExprKind::Call(call)
+                    if let Some(clauses) = &call.json
+                        && clauses.construct == ast::JsonConstruct::Table
+                        && function.columns.is_empty() =>
+                {
+                    let (call, columns) = self.json_table(call, clauses, function.at)?;
+                    functions.push(TableFunction { call, columns, is_scalar: false });
+                }
                 // unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
                 ExprKind::Call(call) if is_unnest_of_several(call) && function.columns.is_empty() => {
                     for array in &call.args {

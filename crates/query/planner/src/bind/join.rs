@@ -66,7 +66,7 @@ impl Binder<'_> {
     }
 
     /// Notes that the join may fill the item with NULLs, and offers a witness column where one is missing.
-    fn nullable_side(&mut self, mut item: Item) -> Item {
+    pub(super) fn nullable_side(&mut self, mut item: Item) -> Item {
         let mut offered = None;
         for relation in &mut item.scope.relations {
             relation.nullable = true;

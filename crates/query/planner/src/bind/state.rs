@@ -23,6 +23,8 @@ pub(super) struct Scopes {
     pub finished_ctes: usize,
     /// The number of queries and data-modifying statements around the current position.
     pub nesting: usize,
+    /// Within the RETURNING list of MERGE: its level, and the value of `merge_action()` there.
+    pub merge_action: Option<(usize, functions::Expr)>,
 }
 
 /// The stored definitions whose text is being bound.

@@ -65,6 +65,7 @@ impl Deparse<'_> {
                 self.names.get(*index).cloned().unwrap_or_else(|| format!("column{}", index + 1))
             }
             Expr::Param { index, .. } => format!("${}", index + 1),
+            _ if let Some(text) = self.catalog.json_construct(expr, &mut |operand| self.expr(operand)) => text,
             Expr::Call { function, args, .. } => self.call(*function, args),
             Expr::Cast { arg, ty, explicit: true, .. } => {
                 format!("({})::{}", self.expr(arg), self.catalog.type_name(*ty))

@@ -37,6 +37,8 @@ pub struct Modify {
 pub struct LocationColumns {
     pub table_oid: Option<usize>,
     pub ctid: Option<usize>,
+    /// The values for OLD and NEW: the `tableoid` of each, which is NULL if that row does not exist, and then the old table row.
+    pub versions: Option<usize>,
 }
 
 #[derive(Clone, Debug)]

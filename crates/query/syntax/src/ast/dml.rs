@@ -22,7 +22,7 @@ pub struct Insert {
     /// `None`: DEFAULT VALUES.
     pub source: Option<Query>,
     pub on_conflict: Option<OnConflict>,
-    pub returning: Vec<Target>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub struct Update {
     pub assignments: Vec<Assignment>,
     pub from: Vec<TableRef>,
     pub filter: Option<Expr>,
-    pub returning: Vec<Target>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ pub struct Delete {
     pub alias: Option<Name>,
     pub using: Vec<TableRef>,
     pub filter: Option<Expr>,
-    pub returning: Vec<Target>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Debug)]
@@ -103,12 +103,31 @@ pub struct Merge {
     pub source: TableRef,
     pub condition: Expr,
     pub clauses: Vec<MergeClause>,
+    pub returning: Returning,
 }
 
-/// `WHEN [NOT] MATCHED [AND condition] THEN action`
+/// `RETURNING [WITH (OLD AS o, NEW AS n)] targets`
+#[derive(Clone, Debug, Default)]
+pub struct Returning {
+    /// Empty if the statement has no such clause.
+    pub targets: Vec<Target>,
+    /// For OLD and NEW.
+    pub aliases: [Option<Name>; 2],
+    /// False if the clause has neither word, and so cannot refer to those rows.
+    pub mentions_versions: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MergeMatch {
+    Matched,
+    NotMatchedBySource,
+    NotMatchedByTarget,
+}
+
+/// `WHEN [NOT] MATCHED [BY SOURCE | BY TARGET] [AND condition] THEN action`
 #[derive(Clone, Debug)]
 pub struct MergeClause {
-    pub matched: bool,
+    pub matched: MergeMatch,
     pub condition: Option<Expr>,
     pub action: MergeAction,
     pub at: At,

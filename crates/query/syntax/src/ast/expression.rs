@@ -1,6 +1,6 @@
 //! Scalar expressions.
 
-use super::{At, Name, OperatorName, OrderItem, Subquery};
+use super::{At, JsonBehavior, JsonConstruct, JsonFormat, JsonWrapper, Name, OperatorName, OrderItem, Subquery};
 
 #[derive(Clone, Debug)]
 pub struct Expr {
@@ -160,6 +160,73 @@ pub struct Call {
     pub over: Option<WindowSpec>,
     /// Written in SQL's own syntax (`EXTRACT(… FROM …)`, `x AT TIME ZONE y`), not as a call.
     pub sql_syntax: bool,
+    /// Set for an SQL/JSON construct. Without `sql_syntax` it may also be a call of a user's function of that name.
+    pub json: Option<Box<JsonClauses>>,
+}
+
+/// What an SQL/JSON construct has besides its operands. The keys and values of an object alternate among those.
+#[derive(Clone, Debug)]
+pub struct JsonClauses {
+    pub construct: JsonConstruct,
+    /// `JSON_ARRAY(SELECT …)`: the only operand is that query.
+    pub is_over_query: bool,
+    pub absent_on_null: bool,
+    pub unique_keys: bool,
+    pub passing: Vec<(Name, Expr)>,
+    pub returning: Option<TypeName>,
+    /// That of RETURNING, or of the operand of [`JsonConstruct::Format`].
+    pub format: Option<JsonFormat>,
+    pub wrapper: Option<JsonWrapper>,
+    pub omits_quotes: Option<bool>,
+    /// ON EMPTY and ON ERROR.
+    pub behaviors: [Option<JsonBehavior>; 2],
+    /// The expressions of those that are DEFAULT.
+    pub defaults: [Option<Expr>; 2],
+    pub path_name: Option<Name>,
+    pub columns: Vec<JsonColumn>,
+}
+
+/// An entry of COLUMNS in JSON_TABLE.
+#[derive(Clone, Debug)]
+pub enum JsonColumn {
+    Ordinality(Name),
+    /// The clauses are those of JSON_VALUE, JSON_QUERY or JSON_EXISTS, and have the column's type as RETURNING.
+    Value {
+        name: Name,
+        path: Option<Expr>,
+        clauses: Box<JsonClauses>,
+    },
+    Nested {
+        path: Expr,
+        name: Option<Name>,
+        columns: Vec<JsonColumn>,
+    },
+}
+
+impl JsonClauses {
+    pub fn new(construct: JsonConstruct) -> JsonClauses {
+        JsonClauses {
+            construct,
+            is_over_query: false,
+            absent_on_null: matches!(construct, JsonConstruct::Array | JsonConstruct::ArrayAgg),
+            unique_keys: false,
+            passing: Vec::new(),
+            returning: None,
+            format: None,
+            wrapper: None,
+            omits_quotes: None,
+            behaviors: [None; 2],
+            defaults: [None, None],
+            path_name: None,
+            columns: Vec::new(),
+        }
+    }
+
+    /// The construct over one operand. It has no name.
+    pub fn applied_to(self, operand: Expr, at: At) -> Expr {
+        let call = Call { sql_syntax: true, json: Some(Box::new(self)), ..Call::new(Vec::new(), vec![operand]) };
+        Expr::new(ExprKind::Call(Box::new(call)), at)
+    }
 }
 
 impl Call {
@@ -176,6 +243,7 @@ impl Call {
             filter: None,
             over: None,
             sql_syntax: false,
+            json: None,
         }
     }
 }

@@ -208,6 +208,10 @@ pub struct CopyOptions {
     pub force_null: Option<Vec<Name>>,
     pub encoding: Option<String>,
     pub default: Option<String>,
+    /// ON_ERROR: true for `ignore`, false for `stop`.
+    pub skips_errors: Option<bool>,
+    pub reject_limit: Option<u64>,
+    pub verbosity: CopyVerbosity,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -228,6 +232,11 @@ pub struct Explain {
     pub summary: Option<bool>,
     pub settings: bool,
     pub wal: bool,
+    /// Parameters need no values.
+    pub generic_plan: bool,
+    pub memory: bool,
+    /// The result is converted to this format, text or binary, and measured.
+    pub serialize: Option<CopyFormat>,
     /// Shows the nodes that run each scan.
     pub distributed: bool,
     /// Names the fast paths of the statement.
@@ -280,4 +289,13 @@ pub enum CopyFormat {
     Text,
     Csv,
     Binary,
+}
+
+/// LOG_VERBOSITY
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CopyVerbosity {
+    Silent,
+    #[default]
+    Default,
+    Verbose,
 }

@@ -40,11 +40,20 @@ impl Parser<'_> {
 
     fn call_arguments(&mut self, call: &mut Call) -> SyntaxResult<()> {
         self.expect(TokenKind::LeftParen)?;
-        if self.take(TokenKind::RightParen) {
+        match &call.name[..] {
+            [name] if let Some(construct) = JsonConstruct::named(name.as_str()) => {
+                self.json_arguments(construct, call)?
+            }
+            _ => self.ordinary_arguments(call)?,
+        }
+        self.expect(TokenKind::RightParen).map(drop)
+    }
+
+    pub(super) fn ordinary_arguments(&mut self, call: &mut Call) -> SyntaxResult<()> {
+        if self.peek() == TokenKind::RightParen {
             return Ok(());
         }
         if self.is_operator("*") && self.peek_at(1) == TokenKind::RightParen {
-            self.advance();
             self.advance();
             call.star = true;
             return Ok(());
@@ -73,7 +82,6 @@ impl Parser<'_> {
         if self.is(Kw::Order) {
             call.order_by = self.order_by()?;
         }
-        self.expect(TokenKind::RightParen)?;
         Ok(())
     }
 

@@ -95,6 +95,25 @@ impl Parser<'_> {
                     }
                 };
             }
+            "on_error" => options.skips_errors = Some(self.copy_choice(name, &[("stop", false), ("ignore", true)])?),
+            "log_verbosity" => {
+                let levels = [
+                    ("silent", CopyVerbosity::Silent),
+                    ("default", CopyVerbosity::Default),
+                    ("verbose", CopyVerbosity::Verbose),
+                ];
+                options.verbosity = self.copy_choice(name, &levels)?;
+            }
+            "reject_limit" => {
+                let limit = self.copy_required(name)?;
+                let invalid = || {
+                    SyntaxError::new(
+                        sqlstate::INVALID_PARAMETER_VALUE,
+                        format!("REJECT_LIMIT ({limit}) must be greater than zero"),
+                    )
+                };
+                options.reject_limit = Some(limit.parse::<u64>().ok().filter(|limit| *limit > 0).ok_or_else(invalid)?);
+            }
             "freeze" => options.freeze = self.copy_switch(name)?,
             "delimiter" => options.delimiter = Some(self.copy_required(name)?),
             "null" => options.null = Some(self.copy_required(name)?),
@@ -123,6 +142,16 @@ impl Parser<'_> {
         value.ok_or_else(|| self.error_at(format!("{name} requires a parameter"), name.at))
     }
 
+    fn copy_choice<T: Clone>(&mut self, name: &Name, choices: &[(&str, T)]) -> SyntaxResult<T> {
+        let word = self.copy_required(name)?;
+        choices.iter().find(|(choice, _)| word.eq_ignore_ascii_case(choice)).map(|(_, value)| value.clone()).ok_or_else(
+            || {
+                let message = format!("COPY {} \"{word}\" not recognized", name.text.to_uppercase());
+                self.locate(SyntaxError::new(sqlstate::INVALID_PARAMETER_VALUE, message), name.at)
+            },
+        )
+    }
+
     fn copy_switch(&mut self, name: &Name) -> SyntaxResult<bool> {
         match self.copy_value()?.map(|value| value.to_ascii_lowercase()).as_deref() {
             None | Some("true" | "on" | "1") => Ok(true),
@@ -144,6 +173,11 @@ impl Parser<'_> {
     /// `*` or `(a, b)`
     fn copy_columns(&mut self) -> SyntaxResult<Vec<Name>> {
         if self.take_operator("*") { Ok(Vec::new()) } else { self.parenthesized_names() }
+    }
+
+    /// `*` or `a, b`
+    fn bare_copy_columns(&mut self) -> SyntaxResult<Vec<Name>> {
+        if self.take_operator("*") { Ok(Vec::new()) } else { self.name_list() }
     }
 
     /// `CSV HEADER DELIMITER ',' …` without parentheses.
@@ -174,10 +208,12 @@ impl Parser<'_> {
                 }
                 Kw::Encoding => options.encoding = Some(self.string()?),
                 Kw::Force if self.take_kw(Kw::Quote) => {
-                    options.force_quote = Some(if self.take_operator("*") { Vec::new() } else { self.name_list()? });
+                    options.force_quote = Some(self.bare_copy_columns()?);
                 }
-                Kw::Force if self.take_kws(&[Kw::Not, Kw::Null]) => options.force_not_null = Some(self.name_list()?),
-                Kw::Force if self.take_kw(Kw::Null) => options.force_null = Some(self.name_list()?),
+                Kw::Force if self.take_kws(&[Kw::Not, Kw::Null]) => {
+                    options.force_not_null = Some(self.bare_copy_columns()?)
+                }
+                Kw::Force if self.take_kw(Kw::Null) => options.force_null = Some(self.bare_copy_columns()?),
                 _ => {
                     self.back_to(mark);
                     return Ok(());

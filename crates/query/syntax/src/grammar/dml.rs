@@ -39,7 +39,7 @@ impl Parser<'_> {
             overriding: None,
             source: None,
             on_conflict: None,
-            returning: Vec::new(),
+            returning: Returning::default(),
         };
         let begins_values = self.is_at(1, Kw::Values) && self.peek_at(2) == TokenKind::LeftParen;
         if self.peek() == TokenKind::LeftParen && self.could_be_name_at(1) && !begins_values {
@@ -118,8 +118,30 @@ impl Parser<'_> {
         Ok(Assignment::One(target, self.expression()?))
     }
 
-    fn returning(&mut self) -> SyntaxResult<Vec<Target>> {
-        if self.take_kw(Kw::Returning) { self.targets() } else { Ok(Vec::new()) }
+    pub(super) fn returning(&mut self) -> SyntaxResult<Returning> {
+        if !self.take_kw(Kw::Returning) {
+            return Ok(Returning::default());
+        }
+        let (mark, mut aliases) = (self.mark(), [None, None]);
+        if self.take_kw(Kw::With) {
+            self.parenthesized(|parser| {
+                let (at, version) = (parser.at(), usize::from(parser.either(Kw::New, Kw::Old)?));
+                parser.expect_kw(Kw::As)?;
+                match aliases[version].replace(parser.name()?) {
+                    Some(_) => {
+                        Err(parser
+                            .error_at(format!("{} cannot be specified multiple times", ["OLD", "NEW"][version]), at))
+                    }
+                    None => Ok(()),
+                }
+            })?;
+        }
+        let targets = self.targets()?;
+        let mentions_versions = self.tokens[mark..self.next].iter().any(|token| match token.kind {
+            TokenKind::Keyword(Kw::Old | Kw::New) | TokenKind::UnicodeQuoted => true,
+            _ => matches!(token.text(self.source), "\"old\"" | "\"new\""),
+        });
+        Ok(Returning { targets, aliases, mentions_versions })
     }
 
     /// The alias of an UPDATE's or DELETE's table; SET is none.

@@ -19,6 +19,9 @@ impl Parser<'_> {
             summary: None,
             settings: false,
             wal: false,
+            generic_plan: false,
+            memory: false,
+            serialize: None,
             distributed: false,
             fast_paths: false,
             format: ExplainFormat::Text,
@@ -34,6 +37,9 @@ impl Parser<'_> {
             explain.verbose = self.take_kw(Kw::Verbose);
         }
         explain.statement = self.nested(Self::explainable)?;
+        if explain.generic_plan {
+            self.parameter = None;
+        }
         Ok(Statement::Explain(Box::new(explain)))
     }
 
@@ -69,6 +75,14 @@ impl Explain {
             "summary" => self.summary = Some(on),
             "settings" => self.settings = on,
             "wal" => self.wal = on,
+            "generic_plan" => self.generic_plan = on,
+            "memory" => self.memory = on,
+            "serialize" => match option.value.as_ref().map(|value| value.to_text().to_ascii_lowercase()).as_deref() {
+                None | Some("text") => self.serialize = Some(CopyFormat::Text),
+                Some("binary") => self.serialize = Some(CopyFormat::Binary),
+                Some("none" | "off") => self.serialize = None,
+                Some(_) => self.unknown = Some(option),
+            },
             "distributed" => self.distributed = on,
             "fast_paths" => self.fast_paths = on,
             "format" => {

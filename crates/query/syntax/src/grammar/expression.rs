@@ -126,7 +126,7 @@ impl Parser<'_> {
                 .any(|&next| self.is_at(1, next))
                 .then_some(LIKE),
             Kw::Operator if self.peek_at(1) == TokenKind::LeftParen => Some(OPERATOR),
-            Kw::At => self.is_at(1, Kw::Time).then_some(AT_TIME_ZONE),
+            Kw::At => self.is_one_of_at(1, &[Kw::Time, Kw::Local]).then_some(AT_TIME_ZONE),
             Kw::Collate => Some(COLLATE),
             Kw::Overlaps => Some(OPERATOR),
             _ => None,
@@ -164,6 +164,9 @@ impl Parser<'_> {
             }
             TokenKind::Keyword(Kw::Is) => self.is_test(left, restricted),
             TokenKind::Keyword(Kw::At) => {
+                if self.take_kws(&[Kw::At, Kw::Local]) {
+                    return Ok((sql_call("timezone", vec![left], at), false));
+                }
                 self.expect_kws(&[Kw::At, Kw::Time, Kw::Zone])?;
                 let zone = self.operand(AT_TIME_ZONE + 1, restricted)?;
                 Ok((sql_call("timezone", vec![zone, left], at), false))
@@ -203,6 +206,7 @@ impl Parser<'_> {
             TokenKind::Keyword(Kw::True) => ExprKind::IsBool { arg, value: Some(true), negated },
             TokenKind::Keyword(Kw::False) => ExprKind::IsBool { arg, value: Some(false), negated },
             TokenKind::Keyword(Kw::Unknown) => ExprKind::IsBool { arg, value: None, negated },
+            _ if self.is_word("json") => return Ok((self.json_predicate(*arg, negated, at), false)),
             _ => return Ok((self.is_normalized(*arg, negated, at)?, false)),
         };
         self.advance();

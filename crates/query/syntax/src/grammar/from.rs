@@ -152,7 +152,7 @@ impl Parser<'_> {
         let with_as = self.take_kw(Kw::As);
         if with_as && self.peek() == TokenKind::LeftParen {
             self.define_columns(&mut functions)?;
-        } else if with_as || self.could_be_name() {
+        } else if with_as || self.could_be_name() && !self.begins_json_format() {
             let name = self.name()?;
             let mut columns = Vec::new();
             if self.peek() == TokenKind::LeftParen {
@@ -205,7 +205,10 @@ impl Parser<'_> {
     fn after_table_parentheses(&mut self, inside: TableParentheses, lateral: bool, at: At) -> SyntaxResult<TableRef> {
         let alias = self.alias()?;
         match inside {
-            TableParentheses::Query(query) => Ok(TableRef::Query { query: Box::new(query), lateral, alias, at }),
+            TableParentheses::Query(query) => {
+                let alias = alias.or_else(|| Some(self.unused_alias(at)));
+                Ok(TableRef::Query { query: Box::new(query), lateral, alias, at })
+            }
             TableParentheses::Table(TableRef::Join(mut join)) if !lateral => {
                 if alias.is_some() {
                     join.alias = alias;
@@ -216,8 +219,23 @@ impl Parser<'_> {
         }
     }
 
+    /// The alias that PostgreSQL prints for a subquery without one. The text does not contain it, so nothing refers to it.
+    fn unused_alias(&mut self, at: At) -> Alias {
+        loop {
+            interrupt::advance(self.source.len());
+            let name = match self.unnamed_subqueries {
+                0 => "unnamed_subquery".to_owned(),
+                number => format!("unnamed_subquery_{number}"),
+            };
+            self.unnamed_subqueries += 1;
+            if !self.source.contains(&name) {
+                return Alias { name: Name::new(name, at), columns: Vec::new() };
+            }
+        }
+    }
+
     fn alias(&mut self) -> SyntaxResult<Option<Alias>> {
-        if self.begins_system_time() || !self.take_kw(Kw::As) && !self.could_be_name() {
+        if self.begins_system_time() || self.begins_json_format() || !self.take_kw(Kw::As) && !self.could_be_name() {
             return Ok(None);
         }
         let name = self.name()?;

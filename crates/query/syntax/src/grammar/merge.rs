@@ -19,20 +19,26 @@ impl Parser<'_> {
         while self.is(Kw::When) {
             clauses.push(self.merge_clause()?);
         }
-        Ok(Merge { with, table, only, alias, source, condition, clauses })
+        Ok(Merge { with, table, only, alias, source, condition, clauses, returning: self.returning()? })
     }
 
     fn merge_clause(&mut self) -> SyntaxResult<MergeClause> {
         let at = self.at();
         self.expect_kw(Kw::When)?;
-        let matched = !self.take_kw(Kw::Not);
-        self.expect_kw(Kw::Matched)?;
+        let matched = if self.take_phrase("not matched by source") {
+            MergeMatch::NotMatchedBySource
+        } else if self.take_phrase("not matched by target") || self.take_phrase("not matched") {
+            MergeMatch::NotMatchedByTarget
+        } else {
+            self.expect_kw(Kw::Matched)?;
+            MergeMatch::Matched
+        };
         let condition = if self.take_kw(Kw::And) { Some(self.expression()?) } else { None };
         self.expect_kw(Kw::Then)?;
         let action = if self.take_kw(Kw::Do) {
             self.expect_kw(Kw::Nothing)?;
             MergeAction::DoNothing
-        } else if !matched {
+        } else if matched == MergeMatch::NotMatchedByTarget {
             self.merge_insert()?
         } else if self.take_kw(Kw::Delete) {
             MergeAction::Delete

@@ -9,6 +9,7 @@ mod explain;
 mod expression;
 mod from;
 mod job;
+mod json;
 mod maintenance;
 mod merge;
 mod names;
@@ -40,6 +41,8 @@ pub struct Parser<'a> {
     depth: u32,
     /// The height of the tallest tree built since the current production began.
     height: u32,
+    /// The number of names that have been made up for subqueries without an alias.
+    unnamed_subqueries: u32,
     /// [`ParsedStatement::parameter`] of the current statement.
     pub(crate) parameter: Option<(u32, At)>,
 }
@@ -48,7 +51,7 @@ impl<'a> Parser<'a> {
     /// `tokens` are those of `source`, `End` last.
     pub(crate) fn new(source: &'a str, tokens: &'a [Token]) -> Parser<'a> {
         assert!(tokens.last().is_some_and(|token| token.kind == TokenKind::End), "the token list has an end");
-        Parser { source, tokens, next: 0, depth: 0, height: 0, parameter: None }
+        Parser { source, tokens, next: 0, depth: 0, height: 0, unnamed_subqueries: 0, parameter: None }
     }
 
     /// Runs a production that may contain itself: limits the recursion depth and the height of the tree.

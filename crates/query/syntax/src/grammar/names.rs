@@ -55,6 +55,7 @@ impl Parser<'_> {
     /// `BareColLabel`: a word that can be a column alias without AS.
     pub(crate) fn could_be_bare_label(&self) -> bool {
         match self.peek() {
+            _ if self.begins_json_format() => false,
             TokenKind::Word | TokenKind::Quoted | TokenKind::UnicodeQuoted => true,
             TokenKind::Keyword(keyword) => keyword.is_bare_label(),
             _ => false,
@@ -148,7 +149,7 @@ impl Parser<'_> {
         if self.peek() != TokenKind::Integer {
             return Err(self.unexpected());
         }
-        let value = self.text().parse().map_err(|_| self.unexpected())?;
+        let value = self.token().number(self.source).parse().map_err(|_| self.unexpected())?;
         self.advance();
         Ok(value)
     }
@@ -162,8 +163,8 @@ impl Parser<'_> {
         if self.peek() != TokenKind::Integer {
             return Err(self.unexpected());
         }
-        let digits = self.text();
-        let text = if negative { format!("-{digits}") } else { digits.to_owned() };
+        let digits = self.token().number(self.source);
+        let text = if negative { format!("-{digits}") } else { digits.into_owned() };
         let value = text.parse().map_err(|_| {
             let message = format!("value \"{text}\" is out of range for type bigint");
             SyntaxError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
@@ -185,7 +186,7 @@ impl Parser<'_> {
         if !matches!(self.peek(), TokenKind::Integer | TokenKind::Decimal) {
             return Err(self.unexpected());
         }
-        Ok(self.advance().text(self.source).to_owned())
+        Ok(self.advance().number(self.source).into_owned())
     }
 
     /// `(item, …)` or `()`

@@ -14,7 +14,7 @@ impl Parser<'_> {
         let kind = match token.kind {
             TokenKind::Integer | TokenKind::Decimal => {
                 self.advance();
-                ExprKind::Number(token.text(self.source).to_owned())
+                ExprKind::Number(token.number(self.source).into_owned())
             }
             TokenKind::Bits | TokenKind::Hex => {
                 self.advance();

@@ -90,8 +90,16 @@ pub enum VariableType {
     Like(VariableId, Option<String>),
     /// `table%ROWTYPE`
     RowOf(Vec<Name>),
+    /// `…%TYPE[]` or `…%ROWTYPE[]`
+    ArrayOf(Box<VariableType>),
     /// The operand of CASE, which takes the type of its value.
     Inferred,
+}
+
+impl VariableType {
+    pub fn without_brackets(&self) -> &VariableType {
+        if let VariableType::ArrayOf(element) = self { element } else { self }
+    }
 }
 
 /// `name CURSOR (arguments) FOR query`

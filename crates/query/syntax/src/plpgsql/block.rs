@@ -151,6 +151,17 @@ impl BodyParser<'_> {
     }
 
     pub(super) fn variable_type(&mut self) -> SyntaxResult<VariableType> {
+        let ty = self.element_type()?;
+        let mut is_array = self.take("array");
+        while self.take("[") {
+            self.sql.take(crate::lexer::TokenKind::Integer);
+            self.expect("]")?;
+            is_array = true;
+        }
+        Ok(if is_array { VariableType::ArrayOf(Box::new(ty)) } else { ty })
+    }
+
+    fn element_type(&mut self) -> SyntaxResult<VariableType> {
         if self.is_one_of(&[";", ",", ")"]) {
             return Err(self.sql.error_near("missing data type declaration"));
         }

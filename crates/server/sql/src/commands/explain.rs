@@ -2,6 +2,7 @@
 
 mod fast_paths;
 mod fragments;
+mod serialization;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use types::{Datum, SqlType};
 
 use self::fast_paths::Uses;
 use self::fragments::Fragment;
+use self::serialization::Serialization;
 use super::fields::text_field;
 use super::prepare;
 use super::schema_change::{self, Analysis, Change};
@@ -45,7 +47,11 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
     let planned = invocation.planned.clone();
     planned.check_privileges()?;
     let elapsed = |since| statement.summary.unwrap_or(statement.analyze).then(|| ms(cx.env().now().since(since)));
-    let mut summary = Summary { planning: elapsed(began), ..Summary::default() };
+    let mut summary = Summary {
+        planning: elapsed(began),
+        memory_kb: statement.memory.then(|| planned.bytes.div_ceil(1024) as u64),
+        ..Summary::default()
+    };
     let (mut plan, mut profile) = (PlanRef::within(planned, |planned| &planned.plan), Profile::default());
     if statement.fast_paths && !statement.analyze {
         summary.fast_paths = Some(fast_paths::expected(&snapshot.executor(cx), &invocation.planned)?);
@@ -69,7 +75,12 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
             let invocation = runner::admit(cx, request, &mut snapshot).await?;
             plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
             let mut execution = runner::open(cx, &snapshot, invocation, Consumer::Profiling(&profile)).await?;
-            while cx.guard(execution.next(usize::MAX)).await?.is_some() {}
+            summary.serialization = statement.serialize.map(|format| Serialization::new(format, statement.timing));
+            while let Some(rows) = cx.guard(execution.next(usize::MAX)).await? {
+                if let Some(serialization) = &mut summary.serialization {
+                    serialization.add(cx, plan.result_fields(), &rows)?;
+                }
+            }
         }
         summary.execution = elapsed(began);
         summary.fast_paths = uses.map(|uses| uses.taken_since(cx.fast_paths()));
@@ -111,6 +122,8 @@ struct Summary {
     waits: Option<(f64, f64)>,
     restarts: u64,
     planning: Option<f64>,
+    memory_kb: Option<u64>,
+    serialization: Option<Serialization>,
     execution: Option<f64>,
 }
 
@@ -179,7 +192,11 @@ impl Summary {
         if self.restarts > 0 {
             lines.push(format!("Restarts: {}", self.restarts));
         }
+        if let Some(kb) = self.memory_kb {
+            lines.extend(["Planning:".to_owned(), format!("  Memory: used={kb}kB  allocated={kb}kB")]);
+        }
         lines.extend(self.planning.iter().map(|ms| format!("Planning Time: {ms:.3} ms")));
+        lines.extend(self.serialization.as_ref().map(Serialization::line));
         lines.extend(self.execution.iter().map(|ms| format!("Execution Time: {ms:.3} ms")));
     }
 
@@ -199,10 +216,17 @@ impl Summary {
         if self.restarts > 0 {
             object.push(("Restarts", Value::Count(self.restarts)));
         }
+        if let Some(kb) = self.memory_kb {
+            object.push((
+                "Planning",
+                Value::Object(vec![("Memory Used", Value::Count(kb)), ("Memory Allocated", Value::Count(kb))]),
+            ));
+        }
         object.extend(self.planning.map(|ms| ("Planning Time", time(ms))));
         if analyze {
             object.push(("Triggers", Value::Objects(Vec::new())));
         }
+        object.extend(self.serialization.as_ref().map(|it| ("Serialization", Value::Object(it.to_json()))));
         object.extend(self.execution.map(|ms| ("Execution Time", time(ms))));
     }
 }
@@ -214,7 +238,21 @@ pub(crate) fn plan_field(statement: &Explain) -> Field {
 }
 
 fn check_options(statement: &Explain) -> SqlResult<()> {
+    let invalid = |message: &str| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    if statement.generic_plan && statement.analyze {
+        return invalid("EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together");
+    }
+    if statement.serialize.is_some() && !statement.analyze {
+        return invalid("EXPLAIN option SERIALIZE requires ANALYZE");
+    }
     if let Some(option) = &statement.unknown {
+        if let ("format" | "serialize", Some(value)) = (option.name.as_str(), &option.value) {
+            return invalid(&format!(
+                "unrecognized value for EXPLAIN option \"{}\": \"{}\"",
+                option.name,
+                value.to_text()
+            ));
+        }
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("unrecognized EXPLAIN option \"{}\"", option.name)));
     }
     if statement.wal && !statement.analyze {

@@ -145,7 +145,7 @@ fn check_plpgsql_routine(catalog: &Catalog, path: &SearchPath, routine: &Routine
 pub(super) fn check_plpgsql(catalog: &Catalog, path: &SearchPath, function: &Function, source: &str) -> SqlResult<()> {
     let environment = Environment::new(catalog, path, source);
     for variable in &function.variables {
-        let ty = match &variable.ty {
+        let ty = match variable.ty.without_brackets() {
             VariableType::Named(name) => bind::bind_type(name, environment)?,
             VariableType::RowOf(table) => row_type(table, environment)?,
             _ => continue,

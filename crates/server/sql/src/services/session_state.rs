@@ -38,6 +38,10 @@ pub(crate) struct SessionState {
     pub advisory: Arc<AdvisoryLocks>,
     pub cancel: Arc<CancelToken>,
     pub random: SeededRandom,
+    /// The time in the last UUID of version 7.
+    pub uuid_time: Mutex<i64>,
+    /// `method:identity`, unless the client was trusted.
+    pub system_user: std::sync::OnceLock<String>,
     pub fast_paths: FastPaths,
     pub memory: SessionMemory,
     pub ddl: DdlScope,
@@ -129,6 +133,8 @@ impl SessionState {
             cancel: CancelToken::new(),
             random: SeededRandom::default(),
             ddl: DdlScope::default(),
+            uuid_time: Mutex::new(i64::MIN),
+            system_user: std::sync::OnceLock::new(),
             fast_paths: inner.settings.fast_paths().clone(),
             memory,
             inner: Mutex::new(inner),

@@ -61,6 +61,14 @@ impl Session {
         self.context.state.id
     }
 
+    /// Records how the client has proved that it is `user`, for SYSTEM_USER.
+    pub fn note_authentication(&self, method: &str, user: &str) {
+        let prefix = if method == "cert" { "CN=" } else { "" };
+        if method != "trust" {
+            self.context.state.system_user.get_or_init(|| format!("{method}:{prefix}{user}"));
+        }
+    }
+
     /// The secret of BackendKeyData, for [`Server::cancel_query`].
     pub fn cancel_key(&self) -> u32 {
         self.cancel_key

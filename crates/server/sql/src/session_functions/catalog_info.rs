@@ -50,6 +50,10 @@ impl Functions {
             "pg_identify_object_as_address" => self.identify_as_address(addresses::in_arguments(args)),
             "pg_get_object_address" => self.object_address(text(args[0]), args[1], args[2])?,
             "pg_get_statisticsobjdef_expressions" => self.deparser().statistics_expressions(first).to_datum(),
+            "pg_basetype" => present(self.catalog.type_identity(self.path().database, first), |_| {
+                Datum::Oid(self.catalog.base_type(first.into()).oid.0)
+            }),
+            "pg_get_acl" => self.acl(first, Oid(oid(args[1])), integer(args[2])).unwrap_or_default(),
             "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
             "pg_sequence_parameters" => self.sequence_parameters(first)?,
             "pg_partition_root" => present(self.partition_ancestors(first).last(), |root| Datum::Oid(root.0)),

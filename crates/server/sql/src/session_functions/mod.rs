@@ -7,6 +7,7 @@ mod catalog_info;
 mod counters;
 mod ddl_scope;
 mod definitions;
+mod input;
 mod monitoring;
 mod sequence;
 mod signal;
@@ -234,6 +235,10 @@ impl Environment for Functions {
         Ok(match entry.source {
             "current_user" => Datum::text(&*self.state.role().name),
             "session_user" => Datum::text(&*self.state.session_user().name),
+            "system_user" => self.state.system_user.get().map_or(Datum::Null, |user| Datum::text(user.as_str())),
+            "pg_input_is_valid" => Datum::Bool(self.input_error(text(args[0]), text(args[1]), ctx)?.is_none()),
+            "pg_input_error_info" => input::error_info(self.input_error(text(args[0]), text(args[1]), ctx)?),
+            "to_regtypemod" => self.type_modifier(text(args[0]))?,
             "current_database" => Datum::text(&*self.state.database.name),
             "current_schema" => match self.path().creation().as_ref().and_then(schema) {
                 Some(name) => Datum::text(name),
@@ -355,6 +360,12 @@ impl Environment for Functions {
     fn seedable_random_u64(&self) -> SqlResult<u64> {
         self.state.require_client()?;
         self.state.random.next().map_or_else(|| self.random_u64(), Ok)
+    }
+
+    fn ascending_time(&self, _ctx: &EvalContext<'_>) -> i64 {
+        let mut last = self.state.uuid_time.lock();
+        *last = self.server.now_micros().max(*last + 1);
+        *last
     }
 
     fn clock_time(&self, _ctx: &EvalContext<'_>) -> i64 {

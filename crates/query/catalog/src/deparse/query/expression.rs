@@ -232,7 +232,7 @@ impl QueryWriter<'_> {
     }
 
     /// A string or NULL. `labelled` appends the type that it was bound to.
-    fn literal(&self, expr: &Expr, labelled: bool) -> String {
+    pub(super) fn literal(&self, expr: &Expr, labelled: bool) -> String {
         let bound = match self.referent(expr.at) {
             Some(Referent::Literal(constant)) => constant.value().map(|value| (value, constant.ty())),
             _ => None,
@@ -375,6 +375,9 @@ impl QueryWriter<'_> {
             {
                 self.list(&format!("EXTRACT({field} FROM "), [source], ")");
             }
+            ("timezone", [value], _) if call.sql_syntax => {
+                self.enclosed_if(true, |writer| writer.postfix(value, " AT LOCAL"))
+            }
             ("timezone", [zone, value], _) if call.sql_syntax => {
                 self.enclosed_if(true, |writer| writer.binary(value, "AT TIME ZONE", zone))
             }
@@ -404,8 +407,13 @@ impl QueryWriter<'_> {
                     Some(Referent::Routine(oid)) => self.deparser.function_name(*oid),
                     _ => None,
                 };
-                self.push(bound.unwrap_or_else(|| quote_ident(written)));
-                self.arguments(call);
+                match call.json.as_ref().filter(|_| referent.is_none()) {
+                    Some(clauses) => self.json(call, clauses),
+                    None => {
+                        self.push(bound.unwrap_or_else(|| quote_ident(written)));
+                        self.arguments(call);
+                    }
+                }
                 call.filter.iter().for_each(|filter| self.list(" FILTER (WHERE ", [filter], ")"));
                 if let Some(window) = &call.over {
                     self.push(" OVER ");

@@ -41,7 +41,7 @@ impl<'a> QueryWriter<'a> {
         self.ranges.extend(name.map(|name| (name.text.clone(), relation)));
     }
 
-    fn table_ref(&mut self, item: &TableRef) {
+    pub(super) fn table_ref(&mut self, item: &TableRef) {
         match item {
             TableRef::Relation { name, only, alias, sampled } => {
                 self.push_if(*only, "ONLY ");

@@ -4,12 +4,13 @@
 
 mod expression;
 mod from;
+mod json;
 mod naming;
 mod policy;
 mod select;
 mod write;
 
-use syntax::ast::{self, At, Name, PreparableStatement, QueryBody, Statement};
+use syntax::ast::{self, At, Name, QueryBody, Statement};
 use types::Oid;
 
 use self::naming::Naming;
@@ -47,7 +48,7 @@ impl Deparser<'_> {
     /// A statement of `BEGIN ATOMIC`, whose later lines are indented by one more space.
     pub(super) fn body_statement(self, stored: &StoredQuery) -> String {
         match parse(stored).and_then(Statement::into_preparable) {
-            Some(PreparableStatement::Merge(_)) | None => format!(" {}", stored.text),
+            None => format!(" {}", stored.text),
             Some(statement) => {
                 self.print_query(stored, |writer| writer.indented(1, |writer| writer.statement(&statement)))
             }

@@ -1,8 +1,8 @@
-//! INSERT, UPDATE and DELETE, which the SQL-standard body of a routine can contain.
+//! INSERT, UPDATE, DELETE and MERGE, which the SQL-standard body of a routine can contain.
 
 use syntax::ast::{
-    Alias, AssignTarget, Assignment, ConflictTarget, Indirection, Insert, Name, ObjectName, OnConflict, Overriding,
-    PreparableStatement, Target,
+    Alias, AssignTarget, Assignment, ConflictTarget, Indirection, Insert, Merge, MergeAction, MergeMatch, Name,
+    ObjectName, OnConflict, Overriding, PreparableStatement, Returning,
 };
 
 use super::{LEVEL, QueryWriter};
@@ -43,9 +43,56 @@ impl QueryWriter<'_> {
                     writer.returning(&delete.returning);
                 });
             }
-            // The binder accepts MERGE neither in a CTE nor in a stored body.
-            PreparableStatement::Merge(_) => {}
+            PreparableStatement::Merge(merge) => {
+                self.with(merge.with.as_ref());
+                self.indented(LEVEL, |writer| writer.merge(merge));
+            }
         }
+    }
+
+    fn merge(&mut self, merge: &Merge) {
+        self.target(if merge.only { " MERGE INTO ONLY " } else { " MERGE INTO " }, &merge.table, merge.alias.as_ref());
+        self.clause(2, " USING ");
+        self.table_ref(&merge.source);
+        self.condition(2, " ON ", Some(&merge.condition));
+        for clause in &merge.clauses {
+            self.clause(
+                2,
+                match clause.matched {
+                    MergeMatch::Matched => " WHEN MATCHED",
+                    MergeMatch::NotMatchedBySource => " WHEN NOT MATCHED BY SOURCE",
+                    MergeMatch::NotMatchedByTarget => " WHEN NOT MATCHED",
+                },
+            );
+            self.condition(3, " AND ", clause.condition.as_ref());
+            self.clause(3, " THEN ");
+            match &clause.action {
+                MergeAction::DoNothing => self.push("DO NOTHING"),
+                MergeAction::Delete => self.push("DELETE"),
+                MergeAction::Update(assignments) => {
+                    self.push("UPDATE");
+                    self.assignments(&merge.table, assignments);
+                }
+                MergeAction::Insert { columns, overriding, values } => {
+                    self.push("INSERT");
+                    self.insert_columns(&merge.table, columns, *overriding);
+                    match values {
+                        Some(values) => self.list(" VALUES (", values, ")"),
+                        None => self.push(" DEFAULT VALUES"),
+                    }
+                }
+            }
+        }
+        self.returning(&merge.returning);
+    }
+
+    fn insert_columns(&mut self, table: &ObjectName, columns: &[AssignTarget], overriding: Option<Overriding>) {
+        if !columns.is_empty() {
+            self.push(" ");
+            self.assign_targets(table, columns);
+        }
+        self.push_if(overriding == Some(Overriding::UserValue), " OVERRIDING USER VALUE");
+        self.push_if(overriding == Some(Overriding::SystemValue), " OVERRIDING SYSTEM VALUE");
     }
 
     fn target(&mut self, keywords: &str, table: &ObjectName, alias: Option<&Name>) {
@@ -62,12 +109,7 @@ impl QueryWriter<'_> {
 
     fn insert(&mut self, insert: &Insert) {
         self.target(" INSERT INTO ", &insert.table, insert.alias.as_ref());
-        if !insert.columns.is_empty() {
-            self.push(" ");
-            self.assign_targets(&insert.table, &insert.columns);
-        }
-        self.push_if(insert.overriding == Some(Overriding::UserValue), " OVERRIDING USER VALUE");
-        self.push_if(insert.overriding == Some(Overriding::SystemValue), " OVERRIDING SYSTEM VALUE");
+        self.insert_columns(&insert.table, &insert.columns, insert.overriding);
         match &insert.source {
             Some(source) => {
                 self.clause(1, "");
@@ -140,9 +182,14 @@ impl QueryWriter<'_> {
         quote_ident(current.map_or(&written.text, |column| &column.name))
     }
 
-    fn returning(&mut self, targets: &[Target]) {
+    fn returning(&mut self, Returning { targets, aliases, .. }: &Returning) {
         if !targets.is_empty() {
             self.clause(1, " RETURNING");
+            let aliases = ["OLD", "NEW"].into_iter().zip(aliases);
+            let aliases: Vec<String> = aliases
+                .filter_map(|(row, alias)| Some(format!("{row} AS {}", quote_ident(&alias.as_ref()?.text))))
+                .collect();
+            self.push_if(!aliases.is_empty(), &format!(" WITH ({})", aliases.join(", ")));
             let outputs = self.outputs(targets);
             self.select_list(&outputs, &[]);
         }

@@ -106,6 +106,12 @@ fn shift(ctx: &Context, key: &Datum, offset: &Datum, subtract: bool) -> SqlResul
         (Datum::TimeTz(key, zone), Datum::Interval(offset)) => {
             integer(*key, offset.micros).map(|time| Datum::TimeTz(time, *zone))
         }
+        (_, Datum::Interval(length)) if !length.is_finite() => {
+            match apply_operator(ctx, if subtract { "-" } else { "+" }, key, offset) {
+                Err(error) if error.state() == sqlstate::DATETIME_FIELD_OVERFLOW => return Ok(Shifted::Indeterminate),
+                shifted => Some(shifted?),
+            }
+        }
         _ => Some(apply_operator(ctx, if subtract { "-" } else { "+" }, key, offset)?),
     };
     Ok(match shifted {

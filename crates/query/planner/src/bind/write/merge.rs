@@ -3,12 +3,12 @@
 use catalog::{RelationKind, TriggerEvent};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast;
-use types::SqlType;
+use syntax::ast::{self, MergeMatch};
+use types::{Datum, SqlType};
 
 use super::assign::Assignments;
-use super::returning::Returning;
 use super::target::{Target, WrittenTarget};
+use super::view::{UpdatableView, has_instead_of_trigger};
 use crate::bind::columns::{ColumnIds, Positions};
 use crate::bind::from::Item;
 use crate::bind::row::is_star;
@@ -21,12 +21,14 @@ use crate::plan::{JoinKind, Plan};
 /// The joined rows, with the target's columns first.
 struct Joined {
     plan: Plan,
-    /// The names that WHEN MATCHED clauses see.
-    matched_scope: Scope,
-    /// The names that WHEN NOT MATCHED clauses see: only the source.
-    unmatched_scope: Scope,
-    /// A column that is NULL exactly where the source row has no match.
-    witness: Expr,
+    target: Side,
+    source: Side,
+}
+
+struct Side {
+    scope: Scope,
+    /// A column that is NULL exactly where this side has no row. The source has one only if that can happen.
+    witness: Option<Expr>,
 }
 
 impl Binder<'_> {
@@ -36,60 +38,126 @@ impl Binder<'_> {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "WITH RECURSIVE is not supported for MERGE statement"));
         }
         self.in_statement(merge.with.as_ref(), |binder| {
-            let mut target = binder.merge_target(&merge.table)?;
+            let mut target = binder.merge_target(merge)?;
             let joined = binder.merge_join(merge, &mut target)?;
             let (mut whens, mut actions) = (Vec::new(), Vec::new());
             for clause in &merge.clauses {
-                let scope = if clause.matched { &joined.matched_scope } else { &joined.unmatched_scope };
-                binder.level().scope = scope.clone();
-                let applies = binder.merge_condition(clause, &joined.witness)?;
+                binder.level().scope = joined.scope(clause.matched);
+                let applies = binder.merge_condition(clause, &joined)?;
                 let action = binder.merge_action(&clause.action, &target)?;
                 let number = action.as_ref().map(|_| literal::integer(actions.len() as i32));
                 whens.push((applies, number.unwrap_or_else(|| super::assign::null_of(SqlType::INT4))));
                 actions.extend(action);
             }
             let choice = Expr::Case { whens, otherwise: None, ty: SqlType::INT4 };
-            let input = binder.merge_input(joined.plan, choice, &mut actions)?;
+            binder.level().scope = joined.scope(MergeMatch::Matched);
+            let (mut input, chosen) = binder.merge_input(joined.plan, choice, &mut actions)?;
+            let name = binder.action_name(&chosen, &actions)?;
+            binder.scopes.merge_action = Some((binder.scopes.levels.len(), name));
+            let returning =
+                binder.returning_of_change(&merge.returning, &target, &mut input, joined.source.scope.visible.len())?;
+            binder.scopes.merge_action = None;
+
+            Positions::in_output_of(&input).resolve(actions.iter_mut().flat_map(values_of));
+            let input = binder.ids.extend(input, chosen).0;
             let node = binder.modify(&target, input, Operation::Merge(actions))?;
-            Ok(binder.with_returning(node, Returning::default()))
+            Ok(binder.with_returning(node, returning))
         })
     }
 
-    fn merge_target(&mut self, name: &ast::ObjectName) -> SqlResult<Target> {
-        let relation = self.resolve_table(name)?;
-        let kind = match relation.kind {
-            RelationKind::View { .. } => "views",
-            RelationKind::MaterializedView { .. } => "materialized views",
-            _ => return self.write_target(name, TriggerEvent::Update),
+    /// `merge_action()`
+    pub(in crate::bind) fn current_merge_action(&mut self, at: ast::At) -> SqlResult<Expr> {
+        let Some((depth, name)) = self.scopes.merge_action.clone() else {
+            let message = "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command";
+            return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
         };
-        let message = format!("cannot execute MERGE on relation \"{}\"", relation.name);
-        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
-            .with_detail(format!("This operation is not supported for {kind}.")))
+        Ok(self.reach(depth, name, at))
+    }
+
+    fn action_name(&mut self, chosen: &Expr, actions: &[MergeAction]) -> SqlResult<Expr> {
+        let mut whens = Vec::new();
+        for (number, action) in actions.iter().enumerate() {
+            let name = match action {
+                MergeAction::Insert(_) => "INSERT",
+                MergeAction::Update(_) => "UPDATE",
+                MergeAction::Delete => "DELETE",
+            };
+            let is_chosen =
+                self.catalog_function("int4eq", vec![chosen.clone(), literal::integer(number as i32)], 0)?;
+            whens.push((is_chosen, Expr::Const { value: Datum::text(name), ty: SqlType::TEXT }));
+        }
+        Ok(Expr::Case { whens, otherwise: None, ty: SqlType::TEXT })
+    }
+
+    /// A view must have INSTEAD OF triggers for all the actions or for none.
+    fn merge_target(&mut self, merge: &ast::Merge) -> SqlResult<Target> {
+        let relation = self.resolve_table(&merge.table)?;
+        if matches!(relation.kind, RelationKind::MaterializedView { .. }) {
+            let message = format!("cannot execute MERGE on relation \"{}\"", relation.name);
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .with_detail("This operation is not supported for materialized views."));
+        }
+        let event = |clause: &ast::MergeClause| match clause.action {
+            ast::MergeAction::Insert { .. } => Some(TriggerEvent::Insert),
+            ast::MergeAction::Update(_) => Some(TriggerEvent::Update),
+            ast::MergeAction::Delete => Some(TriggerEvent::Delete),
+            ast::MergeAction::DoNothing => None,
+        };
+        let events: Vec<TriggerEvent> = merge.clauses.iter().filter_map(event).collect();
+        let target = self.write_target(&merge.table, events.first().copied().unwrap_or(TriggerEvent::Delete))?;
+        for view in target.views.iter().map(|it| &it.view).chain([&target.table]) {
+            if let Some(missing) = events.iter().find(|event| !has_instead_of_trigger(view, **event))
+                && events.iter().any(|event| has_instead_of_trigger(view, *event))
+            {
+                self.updatable_view(view, *missing, &[])?;
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    format!("cannot merge into view \"{}\"", view.name),
+                )
+                .with_detail(
+                    "MERGE is not supported for views with INSTEAD OF triggers for some actions but not all.",
+                ));
+            }
+        }
+        if events.contains(&TriggerEvent::Insert) {
+            target.views.iter().try_for_each(UpdatableView::check_defaults)?;
+        }
+        Ok(Target { event: TriggerEvent::Update, ..target })
     }
 
     fn merge_join(&mut self, merge: &ast::Merge, target: &mut Target) -> SqlResult<Joined> {
         let written = WrittenTarget { name: &merge.table, alias: merge.alias.as_ref(), only: merge.only };
         let mut rows = self.target_rows(target, written, None)?;
-        let source = self.table_ref(&merge.source, &Scope::default())?;
+        let mut source = self.table_ref(&merge.source, &Scope::default())?;
         if self.refuse_same_names(&rows.scope, &source.scope).is_err() {
             let message = format!("name \"{}\" specified more than once", rows.scope.relations[0].name);
             let detail = "The name is used both as MERGE target table and data source.";
             return Err(SqlError::new(sqlstate::DUPLICATE_ALIAS, message).with_detail(detail));
         }
-        let witness = witness_column(&mut rows, &self.ids);
-        let matched_scope = rows.scope.clone().joined(source.scope.clone());
-        let unmatched_scope = source.scope.clone();
+        let has = |matched| merge.clauses.iter().any(|clause| clause.matched == matched);
+        let mut witness = None;
+        if has(MergeMatch::NotMatchedBySource) {
+            let (plan, present) = self.ids.extend(source.plan.take(), literal::boolean(true));
+            (source, witness) = (self.nullable_side(Item { plan, ..source }), Some(present));
+        }
+        let source_side = Side { scope: source.scope.clone(), witness };
+        let target_side = Side { witness: Some(witness_column(&mut rows, &self.ids)), scope: rows.scope.clone() };
         // The source is the outer side, so that the optimiser can look the target up by key.
-        let kind = if merge.clauses.iter().all(|clause| clause.matched) { JoinKind::Inner } else { JoinKind::Left };
+        let kind = match (has(MergeMatch::NotMatchedByTarget), has(MergeMatch::NotMatchedBySource)) {
+            (false, false) => JoinKind::Inner,
+            (true, false) => JoinKind::Left,
+            (false, true) => JoinKind::Right,
+            (true, true) => JoinKind::Full,
+        };
         let of_target = rows.plan.output_set();
         let plan = self.joined(source, rows, kind, Some(&merge.condition))?.plan;
         let mut row = plan.row_ids();
         row.sort_by_key(|id| !of_target.contains(*id));
-        Ok(Joined { plan: plan.with_row(&row), matched_scope, unmatched_scope, witness })
+        Ok(Joined { plan: plan.with_row(&row), target: target_side, source: source_side })
     }
 
-    fn merge_condition(&mut self, clause: &ast::MergeClause, witness: &Expr) -> SqlResult<Expr> {
-        let matches = Expr::IsNull { arg: Box::new(witness.clone()), negated: clause.matched };
+    fn merge_condition(&mut self, clause: &ast::MergeClause, joined: &Joined) -> SqlResult<Expr> {
+        let matches = joined.test(clause.matched);
         let Some(written) = &clause.condition else { return Ok(matches) };
         let condition = self.in_clause(Clause::MergeWhen, |binder| binder.expr(written))?;
         Ok(guarded(matches, self.condition(condition, "WHEN", written.at)?))
@@ -118,9 +186,13 @@ impl Binder<'_> {
         }))
     }
 
-    /// The rows that have an action, followed by the results of its subqueries and the action's index. The actions then
-    /// refer to positions in these rows.
-    fn merge_input(&mut self, mut plan: Plan, mut choice: Expr, actions: &mut [MergeAction]) -> SqlResult<Plan> {
+    /// The rows that have an action, followed by the results of its subqueries. Also returns the column with the action's index.
+    fn merge_input(
+        &mut self,
+        mut plan: Plan,
+        mut choice: Expr,
+        actions: &mut [MergeAction],
+    ) -> SqlResult<(Plan, Expr)> {
         self.late.supply(&mut plan);
         let subqueries = std::mem::take(&mut self.level().pending.subqueries);
         let mut applied = Applied::new(&self.ids);
@@ -138,8 +210,30 @@ impl Binder<'_> {
                 plan = apply_subqueries(plan, [value], &subqueries, &mut applied);
             }
         }
-        Positions::in_output_of(&plan).resolve(actions.iter_mut().flat_map(values_of));
-        Ok(self.ids.extend(plan, chosen).0)
+        Ok((plan, chosen))
+    }
+}
+
+impl Joined {
+    /// The names that a WHEN clause sees.
+    fn scope(&self, matched: MergeMatch) -> Scope {
+        match matched {
+            MergeMatch::Matched => self.target.scope.clone().joined(self.source.scope.clone()),
+            MergeMatch::NotMatchedBySource => self.target.scope.clone(),
+            MergeMatch::NotMatchedByTarget => self.source.scope.clone(),
+        }
+    }
+
+    /// The condition that a joined row is of this kind.
+    fn test(&self, matched: MergeMatch) -> Expr {
+        let sides = [(&self.target, MergeMatch::NotMatchedByTarget), (&self.source, MergeMatch::NotMatchedBySource)];
+        let mut tests: Vec<Expr> = sides
+            .into_iter()
+            .filter_map(|(side, absent)| {
+                Some(Expr::IsNull { arg: Box::new(side.witness.clone()?), negated: matched != absent })
+            })
+            .collect();
+        if tests.len() == 1 { tests.remove(0) } else { Expr::And(tests) }
     }
 }
 
@@ -167,7 +261,7 @@ fn witness_column(rows: &mut Item, ids: &ColumnIds) -> Expr {
 }
 
 fn check_clauses_are_reachable(clauses: &[ast::MergeClause]) -> SqlResult<()> {
-    for matched in [true, false] {
+    for matched in [MergeMatch::Matched, MergeMatch::NotMatchedBySource, MergeMatch::NotMatchedByTarget] {
         let clauses = clauses.iter().filter(|clause| clause.matched == matched);
         if clauses.skip_while(|clause| clause.condition.is_some()).nth(1).is_some() {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";

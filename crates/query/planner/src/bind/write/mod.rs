@@ -10,6 +10,7 @@ mod security;
 mod target;
 mod update;
 mod uses;
+mod versions;
 mod view;
 
 pub use load::load_rows;

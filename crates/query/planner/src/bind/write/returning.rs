@@ -17,12 +17,14 @@ use syntax::ast;
 use types::{CastMethod, Datum, FunctionId, SqlType};
 
 use super::target::Target;
+use super::versions::Added;
 use super::view::redirect;
 use crate::bind::columns::Positions;
 use crate::bind::from::scan_anchor;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries, substitute};
 use crate::bind::{Binder, cte};
+use crate::plan::expression::map_columns;
 use crate::plan::write::LocationColumns;
 use crate::plan::{Cte, Field, Modify, Node, Plan, deeper};
 
@@ -40,6 +42,9 @@ struct QueryAbove {
     id: usize,
     plan: Plan,
 }
+
+/// The number of positions after the input row that [`inserted_value`] may use.
+const INSERT_COLUMNS: usize = 3;
 
 /// `pg_current_xact_id()`.
 const CURRENT_TRANSACTION: FunctionId = FunctionId(5059);
@@ -69,22 +74,26 @@ fn inserted_value(column: SystemColumn, width: usize, may_update: bool) -> Expr 
 }
 
 impl Binder<'_> {
-    /// RETURNING of UPDATE and DELETE, over the names of the current level.
+    /// RETURNING of UPDATE, DELETE and MERGE, over the names of the current level. `*` begins with the last `leading` of them.
     pub(super) fn returning_of_change(
         &mut self,
-        targets: &[ast::Target],
+        written: &ast::Returning,
         target: &Target,
         input: &mut Plan,
+        leading: usize,
     ) -> SqlResult<Returning> {
-        if targets.is_empty() {
+        if written.targets.is_empty() {
             return Ok(Returning::default());
         }
         let scope = self.level().scope.clone();
-        let mut returning = self.returning(targets, target, scope, input)?;
+        let mut returning = self.returning(written, target, scope, input, leading)?;
         // The input has the system columns of the old row.
         let outdated = |column| self.system_position(input, column).filter(|_| target.event == TriggerEvent::Update);
-        returning.location =
-            LocationColumns { table_oid: outdated(SystemColumn::TableOid), ctid: outdated(SystemColumn::Ctid) };
+        returning.location = LocationColumns {
+            table_oid: outdated(SystemColumn::TableOid),
+            ctid: outdated(SystemColumn::Ctid),
+            ..returning.location
+        };
         if let Some(xmin) = outdated(SystemColumn::Xmin) {
             for expr in &mut returning.exprs {
                 substitute(expr, &mut |index| (index == xmin).then(own_xid));
@@ -100,7 +109,7 @@ impl Binder<'_> {
         target: &Target,
         may_update: bool,
     ) -> SqlResult<Returning> {
-        if insert.returning.is_empty() {
+        if insert.returning.targets.is_empty() {
             return Ok(Returning::default());
         }
         // This scan never runs. It stands for the new rows, and collects the system columns that the list reads.
@@ -109,7 +118,7 @@ impl Binder<'_> {
         let own = if target.views.is_empty() { rows.row_exprs() } else { Vec::new() };
         let mut scope = self.target_scope(target, insert.alias.as_ref(), &own);
         scope.relations[0].scan = scan_anchor(target.relation(), &rows);
-        let mut returning = self.returning(&insert.returning, target, scope, &mut rows)?;
+        let mut returning = self.returning(&insert.returning, target, scope, &mut rows, 0)?;
         let position = |column| Some((self.system_position(&rows, column)?, column));
         let read: BTreeMap<usize, SystemColumn> = SystemColumn::ALL.into_iter().filter_map(position).collect();
         for expr in &mut returning.exprs {
@@ -119,6 +128,7 @@ impl Binder<'_> {
         returning.location = LocationColumns {
             table_oid: is_read(SystemColumn::TableOid).then_some(width + 1),
             ctid: is_read(SystemColumn::Ctid).then_some(width + 2),
+            ..returning.location
         };
         Ok(returning)
     }
@@ -133,13 +143,16 @@ impl Binder<'_> {
     /// Binds the list over the columns of `input`, which have the names in `scope`.
     fn returning(
         &mut self,
-        targets: &[ast::Target],
+        written: &ast::Returning,
         target: &Target,
         mut scope: Scope,
         input: &mut Plan,
+        leading: usize,
     ) -> SqlResult<Returning> {
         let id = self.new_cte();
         let mut rows = Plan::defining(Node::CteScan { id }, input.outputs());
+        let before =
+            (written.mentions_versions && target.event != TriggerEvent::Insert).then(|| scope.relations[0].clone());
         // The columns of a view are computed from the new table row.
         if !target.views.is_empty() && target.event != TriggerEvent::Delete {
             let columns;
@@ -147,9 +160,16 @@ impl Binder<'_> {
             redirect(&mut scope.relations[0].columns, &columns);
             redirect(&mut scope.visible, &columns);
         }
+        scope.visible.rotate_right(leading);
+        let mut added = Added::new();
+        if written.mentions_versions {
+            let before = before.unwrap_or_else(|| scope.relations[0].clone());
+            added = self.add_versions(written, target, before, &input.row_ids(), &mut scope)?;
+            read_all_of(&returned_row(id, input, &added), &mut rows);
+        }
         let ((mut exprs, fields), level) = self.in_level(scope, Clause::Returning, |binder| {
             let (mut exprs, mut fields) = (Vec::new(), Vec::new());
-            for target in binder.targets(targets)? {
+            for target in binder.targets(&written.targets)? {
                 let expr = binder.settle(target.expr, target.at)?;
                 fields.push(Field { name: target.name, ty: expr.ty(), origin: target.origin });
                 exprs.push(expr);
@@ -158,16 +178,29 @@ impl Binder<'_> {
         })?;
         let mut rows = apply_subqueries(rows, &mut exprs, &level.pending.subqueries, &mut Applied::new(&self.ids));
         self.late.supply(input);
-        if matches!(rows.node, Node::CteScan { .. }) {
-            Positions::in_output_of(input).resolve(&mut exprs);
-            return Ok(Returning { exprs, fields, ..Returning::default() });
+        let row = returned_row(id, input, &added);
+        let mut returning = if matches!(rows.node, Node::CteScan { .. }) {
+            Returning { exprs, fields, ..Returning::default() }
+        } else {
+            read_all_of(&row, &mut rows);
+            let mut plan = self.ids.project_as(rows, exprs, fields);
+            self.ids.renew(&mut plan);
+            Returning {
+                exprs: row.row_exprs(),
+                fields: row.fields.clone(),
+                above: Some(QueryAbove { id, plan }),
+                ..Returning::default()
+            }
+        };
+        Positions::in_output_of(&row).resolve(&mut returning.exprs);
+        if !added.is_empty() {
+            let width = row.ids.len() - added.len();
+            for expr in &mut returning.exprs {
+                map_columns(expr, &mut |position| if position < width { position } else { position + INSERT_COLUMNS });
+            }
+            returning.location.versions = Some(width + INSERT_COLUMNS);
         }
-        read_all_of(input, &mut rows);
-        let mut plan = self.ids.project_as(rows, exprs, fields);
-        self.ids.renew(&mut plan);
-        let fields: Vec<Field> = input.outputs().iter().map(|column| column.field.clone()).collect();
-        let exprs = fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
-        Ok(Returning { exprs, fields, location: LocationColumns::default(), above: Some(QueryAbove { id, plan }) })
+        Ok(returning)
     }
 
     /// The plan of a whole statement.
@@ -187,4 +220,14 @@ fn read_all_of(input: &Plan, rows: &mut Plan) {
     }
     deeper(|| read_all_of(input, rows.node.inputs_mut().swap_remove(0)));
     input.row_ids().into_iter().for_each(|id| rows.pass_on(id));
+}
+
+/// A scan of the CTE `id` that has all the columns that RETURNING can read.
+fn returned_row(id: usize, input: &Plan, added: &Added) -> Plan {
+    let mut row = Plan::defining(Node::CteScan { id }, input.outputs());
+    for (id, field) in added {
+        row.ids.push(*id);
+        row.fields.push(field.clone());
+    }
+    row
 }

@@ -74,10 +74,10 @@ impl Binder<'_> {
         target: &Target,
         mut input: Plan,
         mut operation: Operation,
-        returning: &[ast::Target],
+        returning: &ast::Returning,
     ) -> SqlResult<Plan> {
         self.late.supply(&mut input);
-        let returning = self.returning_of_change(returning, target, &mut input)?;
+        let returning = self.returning_of_change(returning, target, &mut input, 0)?;
         if let Operation::Update(assignments) = &mut operation {
             Positions::in_output_of(&input).resolve(assignments.iter_mut().map(|it| &mut it.value));
         }

@@ -9,6 +9,8 @@ use syntax::ast::{Name, Query, QueryBody};
 pub(crate) struct Column {
     pub name: Name,
     pub ty: SqlType,
+    /// It may be a domain.
+    pub declared: SqlType,
 }
 
 /// The named columns; without names, all that are not generated.
@@ -16,7 +18,13 @@ pub(crate) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Col
     if names.is_empty() {
         let is_given = |column: &&ColumnDescriptor| column.generated.is_none();
         let columns = table.visible_columns().filter(is_given);
-        return Ok(columns.map(|column| Column { name: Name::new(column.name.clone(), 0), ty: column.ty }).collect());
+        return Ok(columns
+            .map(|column| Column {
+                name: Name::new(column.name.clone(), 0),
+                ty: column.ty,
+                declared: column.declared_type(),
+            })
+            .collect());
     }
     let mut columns: Vec<Column> = Vec::with_capacity(names.len());
     for name in names {
@@ -37,7 +45,7 @@ pub(crate) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Col
                 format!("column \"{name}\" specified more than once"),
             ));
         }
-        columns.push(Column { name: name.clone(), ty: column.ty });
+        columns.push(Column { name: name.clone(), ty: column.ty, declared: column.declared_type() });
     }
     Ok(columns)
 }

@@ -16,6 +16,7 @@ pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut F
     out.clear();
     let mut at = 0;
     loop {
+        let start = at;
         let mut was_quoted = false;
         let mut in_quotes = false;
         loop {
@@ -54,7 +55,8 @@ pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut F
         let flag = |flags: &[bool]| flags.get(column).copied().unwrap_or(false);
         let looks_null = out.current() == options.null;
         let is_null = looks_null && if was_quoted { flag(&forced.null) } else { !flag(&forced.not_null) };
-        out.end(is_null);
+        let is_default = out.note_default(&line[start..at]);
+        out.end(is_null || is_default);
         if at >= line.len() {
             return Ok(());
         }

@@ -9,12 +9,16 @@ pub(crate) struct Fields {
     /// The offsets of each field in `bytes`; `None` for NULL.
     pub(super) bounds: Vec<Option<(usize, usize)>>,
     start: usize,
+    /// The text that stands for a column's default, and the positions of the fields that are this text.
+    pub(super) default_marker: Option<Vec<u8>>,
+    pub(super) defaulted: Vec<usize>,
 }
 
 impl Fields {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.bounds.clear();
+        self.defaulted.clear();
         self.start = 0;
     }
 
@@ -24,6 +28,16 @@ impl Fields {
 
     pub fn extend(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
+    }
+
+    /// Takes note if `raw`, the current field with its quotes and escapes, is the marker for a default.
+    #[inline]
+    pub fn note_default(&mut self, raw: &[u8]) -> bool {
+        let is_default = self.default_marker.as_deref() == Some(raw);
+        if is_default {
+            self.defaulted.push(self.bounds.len());
+        }
+        is_default
     }
 
     /// Ends the current field.

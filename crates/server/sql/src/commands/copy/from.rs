@@ -12,7 +12,9 @@ use types::{Datum, Oid, SqlType};
 use super::batches::{Batches, ParsedLines};
 use super::columns::{Column, copied_columns, query};
 use super::csv::Forced;
+use super::defaults::Defaults;
 use super::options::Options;
+use super::rejects::Rejects;
 use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
@@ -61,13 +63,18 @@ pub async fn run(
         not_null: options.force_not_null.flags("FORCE_NOT_NULL", &names)?,
         null: options.force_null.flags("FORCE_NULL", &names)?,
     };
+    let (catalog, marker) = (&snapshot.catalog, &copy.options.default);
+    let defaults =
+        marker.as_ref().map(|_| Defaults::of(catalog, &cx.search_path(catalog), &table, &columns)).transpose()?;
+    let rejects = Rejects::of(&copy.options, &cx.session().state);
     let plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
     let ctx = runner::executor_context(cx, &snapshot, invocation);
     let out = client.begin_copy();
     let work = async {
         out.copy_in(options.format, columns.len()).await?;
         let mut input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
-        let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns);
+        let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns)
+            .tolerating(marker.clone(), rejects.clone());
         let mut batches = Batches::new(cx.env(), out, reader, cx.eval_scope());
         let mut progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
         let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
@@ -81,13 +88,19 @@ pub async fn run(
             let Some(ParsedLines { rows: lines, numbers }) = batches.next().await? else { break };
             progress.bytes = batches.bytes_received;
             let parts = if needs_single_rows { single_lines(lines) } else { vec![lines] };
-            for lines in parts {
+            for mut lines in parts {
+                if let Some(defaults) = &defaults {
+                    lines = Box::pin(defaults.fill(&ctx, lines)).await?;
+                }
                 let count = lines.len() as u64;
                 let rows = input.rows_of(lines).await?;
                 progress.rows += rows.len() as u64;
                 progress.rows_excluded += count - rows.len() as u64;
                 modification.write(&ctx, rows).await.map_err(|error| in_lines(error, &table, numbers.clone()))?;
             }
+        }
+        if let Some(rejects) = &rejects {
+            rejects.report_total();
         }
         modification.finish(&ctx).await
     };
@@ -157,7 +170,7 @@ fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> State
         overriding: Some(syntax::ast::Overriding::SystemValue),
         source: Some(source),
         on_conflict: None,
-        returning: Vec::new(),
+        returning: syntax::ast::Returning::default(),
     }))
 }
 

@@ -144,9 +144,8 @@ impl Options {
         let encoding =
             encoding.ok_or_else(|| invalid("argument to option \"encoding\" must be a valid encoding name"))?;
         let converter = encoding.converter()?;
-        if given.default.is_some() {
-            return Err(SqlError::not_supported("the option DEFAULT of COPY"));
-        }
+        check_default(copy, &null, delimiter, is_csv.then_some(quote))?;
+        check_error_handling(copy)?;
         let (format, header) = (given.format, given.header);
         Ok(Options {
             format,
@@ -160,6 +159,40 @@ impl Options {
             force_null,
             converter,
         })
+    }
+}
+
+fn check_default(copy: &CopyStatement, null: &[u8], delimiter: u8, quote: Option<u8>) -> SqlResult<()> {
+    let Some(marker) = &copy.options.default else { return Ok(()) };
+    if marker.contains(['\n', '\r']) {
+        return Err(invalid("COPY default representation cannot use newline or carriage return"));
+    }
+    let marker = marker.as_bytes();
+    let problems = [
+        (!copy.from, "COPY DEFAULT cannot be used with COPY TO"),
+        (marker.contains(&delimiter), "COPY delimiter character must not appear in the DEFAULT specification"),
+        (
+            quote.is_some_and(|quote| marker.contains(&quote)),
+            "CSV quote character must not appear in the DEFAULT specification",
+        ),
+        (marker == null, "NULL specification and DEFAULT specification cannot be the same"),
+    ];
+    problems
+        .into_iter()
+        .find(|(applies, _)| *applies)
+        .map_or(Ok(()), |(_, message)| Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)))
+}
+
+fn check_error_handling(copy: &CopyStatement) -> SqlResult<()> {
+    match copy.options.skips_errors {
+        Some(_) if !copy.from => Err(invalid("COPY ON_ERROR cannot be used with COPY TO")),
+        Some(true) if copy.options.format == CopyFormat::Binary => {
+            Err(SqlError::new(sqlstate::SYNTAX_ERROR, "only ON_ERROR STOP is allowed in BINARY mode"))
+        }
+        None | Some(false) if copy.options.reject_limit.is_some() => {
+            Err(invalid("COPY REJECT_LIMIT requires ON_ERROR to be set to IGNORE"))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -11,6 +11,7 @@ use super::csv::Forced;
 use super::fields::{Fields, bad_format};
 use super::lines::Lines;
 use super::options::Options;
+use super::rejects::Rejects;
 use super::{binary, csv, text};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyHeader};
@@ -37,8 +38,16 @@ impl RowReader {
             CopyFormat::Binary => Source::Binary(binary::Reader::default()),
         };
         let awaits_header = options.header != CopyHeader::No;
-        let parser = RowParser { options, forced, relation, columns, fields: Fields::default(), line: 0 };
+        let parser =
+            RowParser { options, forced, relation, columns, fields: Fields::default(), line: 0, rejects: None };
         RowReader { source, parser, awaits_header, is_complete: false }
+    }
+
+    /// Applies the options DEFAULT and ON_ERROR.
+    pub fn tolerating(mut self, default_marker: Option<String>, rejects: Option<Arc<Rejects>>) -> RowReader {
+        self.parser.fields.default_marker = default_marker.map(String::into_bytes);
+        self.parser.rejects = rejects;
+        self
     }
 
     pub fn feed(&mut self, data: &[u8]) -> SqlResult<()> {
@@ -63,7 +72,7 @@ impl RowReader {
         self.parser.line
     }
 
-    /// Appends the next row. Returns false until more is fed, and after the last.
+    /// Appends the next row, unless it is rejected. Returns false until more is fed, and after the last.
     pub fn next(&mut self, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<bool> {
         let parser = &mut self.parser;
         match &mut self.source {
@@ -109,6 +118,7 @@ struct RowParser {
     relation: String,
     columns: Vec<Column>,
     fields: Fields,
+    rejects: Option<Arc<Rejects>>,
     /// The number of the line, for errors.
     line: u64,
 }
@@ -141,7 +151,48 @@ impl RowParser {
             let value = text.and_then(|text| Datum::parse(text, column.ty, eval));
             value.map_err(|error| self.in_context(error, format!(", column {}: \"{}\"", column.name, shown(bytes))))
         };
-        rows.try_push(self.columns.iter().enumerate().map(value))
+        let values = self.columns.iter().enumerate().map(value);
+        if self.rejects.is_none() && self.fields.default_marker.is_none() {
+            return rows.try_push(values);
+        }
+        self.tolerant_row(values, eval, rows)
+    }
+
+    fn tolerant_row(
+        &self,
+        values: impl Iterator<Item = SqlResult<Datum>>,
+        eval: &EvalContext<'_>,
+        rows: &mut Batch,
+    ) -> SqlResult<()> {
+        let is_default = |at: usize| self.fields.defaulted.binary_search(&at).is_ok();
+        let mut row = Vec::with_capacity(self.columns.len());
+        for ((at, column), value) in self.columns.iter().enumerate().zip(values) {
+            let Some(rejects) = self.rejects.as_ref().filter(|_| !is_default(at)) else {
+                row.push(value?);
+                continue;
+            };
+            match value.and_then(|value| eval.check_domain(value, column.declared)) {
+                Err(error)
+                    if types::io::is_invalid_input(&error)
+                        && !matches!(
+                            error.state(),
+                            sqlstate::BAD_COPY_FILE_FORMAT | sqlstate::CHARACTER_NOT_IN_REPERTOIRE
+                        ) =>
+                {
+                    let input =
+                        self.fields.get(at).map_or("null input".to_owned(), |bytes| format!("\"{}\"", shown(bytes)));
+                    return rejects
+                        .skip(self.line, column.name.as_str(), &input)
+                        .map_err(|error| self.in_context(error, format!(", column {}: {input}", column.name)));
+                }
+                value => row.push(value?),
+            }
+        }
+        if self.fields.default_marker.is_some() {
+            row.extend((0..self.columns.len()).map(|at| Datum::Bool(is_default(at))));
+        }
+        rows.push(row);
+        Ok(())
     }
 
     fn binary_row(&mut self, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<()> {

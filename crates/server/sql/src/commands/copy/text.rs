@@ -20,7 +20,7 @@ pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -
         }
         let end = at.min(line.len());
         let raw = &line[start..end];
-        let is_null = raw == null;
+        let is_null = raw == null || out.note_default(raw);
         if !is_null {
             out.extend(&raw[..ordinary]);
             unescape(&raw[ordinary..], out);

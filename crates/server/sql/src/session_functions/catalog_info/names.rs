@@ -3,7 +3,7 @@
 use catalog::quote::split_name;
 use catalog::{Named, TextSearchKind};
 use functions::ExprDefinitions;
-use planner::bind;
+
 use sqlstate::{SqlError, SqlResult};
 use types::{Collation, Environment, Oid, SqlType};
 
@@ -38,7 +38,7 @@ impl Functions {
     }
 
     fn type_named(&self, text: &str) -> SqlResult<Oid> {
-        Ok(bind::bind_type(&syntax::parse_type(text)?, bind::Environment::new(&self.catalog, self.path(), text))?.oid)
+        Ok(self.written_type(text)?.oid)
     }
 
     /// The schema and the last part of a name.

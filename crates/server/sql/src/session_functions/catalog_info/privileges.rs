@@ -158,6 +158,28 @@ impl Functions {
         Ok(Datum::Bool(holds))
     }
 
+    /// `pg_get_acl`: the ACL that the system catalog `class` shows for an object, or for one of its columns.
+    pub(super) fn acl(&self, class: Oid, object: Oid, attnum: i64) -> Option<Datum> {
+        let catalog = &self.catalog;
+        let object = match catalog.table(class)?.name.as_str() {
+            "pg_class" if attnum != 0 => {
+                let table = catalog.table(object)?;
+                let items = table.column_acl(column_of(table, &Datum::Int8(attnum)).ok()??);
+                return (!items.is_empty()).then(|| system_views::acl_array(catalog, items));
+            }
+            "pg_class" => Securable::Relation(catalog.table(object)?.oid),
+            "pg_namespace" => Securable::Schema(object),
+            "pg_database" => Securable::Database(object),
+            "pg_proc" => Securable::Routine(object),
+            "pg_type" => Securable::Type(object),
+            "pg_language" => Securable::Language(object),
+            "pg_tablespace" => Securable::Tablespace(object),
+            _ => return None,
+        };
+        let protection = catalog.protection(self.state.database.oid, &object)?;
+        Some(system_views::acl_array(catalog, &protection.shown()?))
+    }
+
     /// `row_security_active(table)`.
     pub(super) fn is_row_security_active(&self, table: &Datum) -> SqlResult<Datum> {
         let table = self.catalog.table(resolve(table, |name| self.relation(name))?);
