@@ -90,6 +90,18 @@ fn a_dump_restores_to_an_equal_database() {
 }
 
 #[test]
+fn newer_expressions_survive_a_dump() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let [original, restored] = ["original", "restored"].map(|name| database(&node, name));
+    psql(&original, "-f", "tests/pg_dump/events.sql");
+    copy_as_text(folder.path(), &original, &restored);
+
+    assert_eq!(dump_lines(&restored), dump_lines(&original));
+    assert_eq!(psql(&restored, "-c", "TABLE items; SELECT expire()"), "1016|[2, 1]|f\nUPDATE infinity 1 day\n");
+}
+
+#[test]
 fn every_kind_of_object_survives_a_dump() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &[]);

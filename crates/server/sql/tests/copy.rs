@@ -72,3 +72,37 @@ fn the_size_of_the_messages_changes_neither_rows_nor_errors() {
         }
     });
 }
+
+#[test]
+fn invalid_lines_are_skipped_and_markers_take_defaults() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "CREATE DOMAIN d AS int NOT NULL; CREATE TABLE t (a serial, b d, c varchar(1) DEFAULT 'z')")
+            .await
+            .unwrap();
+        let mixed = "x,1,a\n7,,a\n7,1,long\n7,1,\"\"\n";
+        // The options, the data, and the number of notices or the error.
+        for (options, data, expected) in [
+            ("ON_ERROR ignore, FORCE_NULL *", mixed, Ok(1)),
+            ("ON_ERROR ignore, LOG_VERBOSITY verbose, REJECT_LIMIT 3", mixed, Ok(4)),
+            ("ON_ERROR ignore, LOG_VERBOSITY silent", "x,1,a\n", Ok(0)),
+            ("ON_ERROR ignore, REJECT_LIMIT 2", mixed, Err("22P02")),
+            ("ON_ERROR stop", mixed, Err("22P02")),
+            ("REJECT_LIMIT 2", "", Err("22023")),
+            ("ON_ERROR ignore", "1,1\n", Err("22P04")),
+            ("ON_ERROR ignore", ",1,a\n", Err("23502")),
+            ("DEFAULT 'D'", "D,2,D\nD,3,\"D\"\n", Ok(0)),
+            ("DEFAULT 'D'", "1,D,a\n", Err("22P04")),
+        ] {
+            let mut answer = Answer { copy_in: vec![data.into()], ..Answer::default() };
+            let outcome = session.simple(&format!("COPY t FROM STDIN (FORMAT csv, {options})"), &mut answer).await;
+            assert_eq!(
+                outcome.as_ref().map(|_| answer.notices.len()).map_err(|error| error.state()),
+                expected,
+                "{options}"
+            );
+        }
+        let rows = run(&mut session, "SELECT string_agg(t::text, '' ORDER BY a, c) FROM t").await.unwrap().rows;
+        assert_eq!(rows, [[Some("(1,2,z)(2,3,D)(7,1,\"\")(7,1,)".to_owned())]]);
+    });
+}

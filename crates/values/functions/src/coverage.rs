@@ -20,7 +20,10 @@ pub fn functions() -> impl Iterator<Item = &'static FunctionEntry> {
             FunctionKind::Aggregate => Accumulator::supports(entry),
             _ => scalar::native(entry.id).is_some() || set_returning::is_native(entry.id),
         };
-        has_code && entry.args.iter().chain([&entry.result]).all(|oid| has_input((*oid).into()))
+        // SQL cannot call the functions behind the SQL/JSON constructs.
+        has_code
+            && !entry.source.starts_with("sql_json")
+            && entry.args.iter().chain([&entry.result]).all(|oid| has_input((*oid).into()))
     })
 }
 

@@ -187,5 +187,8 @@ fn any_template_does_as_in_postgres() {
     cases.extend(number_cases(count, &mut random, &ctx));
     // In PostgreSQL 15 the thousands of a year wrap around.
     let overflows = |case: &Case, _: &str| case.ours == "!22008: value for \"Y,YYY\" in source string is out of range";
-    assert_eq!(differences(&cases, overflows), 0, "they are listed above");
+    // It cannot read TZ and OF, as later versions do.
+    let accepted =
+        |case: &Case, theirs: &str| overflows(case, theirs) || theirs.ends_with("is only supported in to_char");
+    assert_eq!(differences(&cases, accepted), 0, "they are listed above");
 }

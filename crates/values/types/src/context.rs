@@ -129,8 +129,8 @@ pub trait Environment: Send + Sync {
     }
 
     /// Like [`Environment::clock_time`], but later with each call in a session.
-    fn ascending_time(&self, ctx: &EvalContext<'_>) -> i64 {
-        self.clock_time(ctx)
+    fn ascending_time(&self, ctx: &EvalContext<'_>) -> SqlResult<i64> {
+        Ok(self.clock_time(ctx))
     }
 
     /// `clock_timestamp()`: the time now, in microseconds of UTC since 2000-01-01.

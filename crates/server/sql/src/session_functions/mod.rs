@@ -362,10 +362,11 @@ impl Environment for Functions {
         self.state.random.next().map_or_else(|| self.random_u64(), Ok)
     }
 
-    fn ascending_time(&self, _ctx: &EvalContext<'_>) -> i64 {
+    fn ascending_time(&self, _ctx: &EvalContext<'_>) -> SqlResult<i64> {
+        self.state.require_client()?;
         let mut last = self.state.uuid_time.lock();
         *last = self.server.now_micros().max(*last + 1);
-        *last
+        Ok(*last)
     }
 
     fn clock_time(&self, _ctx: &EvalContext<'_>) -> i64 {

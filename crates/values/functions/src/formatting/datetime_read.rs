@@ -4,7 +4,7 @@
 //! with its pattern (`YYYYMMDD`) or with its digits (`YYYY-MM-DD`) depends on the next node of the template.
 
 use sqlstate::{SqlError, SqlResult};
-use types::datetime::{DAY_NAMES, MONTH_NAMES};
+use types::datetime::{Abbreviation, DAY_NAMES, MONTH_NAMES};
 
 use super::datetime_template::{Field, Node, Pattern, is_separator, parse};
 use super::literal::{is_space, split_first};
@@ -50,6 +50,7 @@ pub(super) struct Found {
     pub offset_sign: i32,
     pub offset_hours: i32,
     pub offset_minutes: i32,
+    pub abbreviation: Option<Abbreviation>,
 }
 
 fn invalid(message: String) -> SqlError {
@@ -237,6 +238,20 @@ impl<'a> Reader<'a> {
             .with_detail("The given value did not match any of the allowed values for this field."))
     }
 
+    /// The longest time zone abbreviation with which the text continues.
+    fn abbreviation(&mut self, field: &Field<'_>) -> SqlResult<Abbreviation> {
+        const LENGTH_MAX: usize = 10;
+        let rest = self.rest();
+        let found =
+            (1..=LENGTH_MAX).rev().find_map(|length| Abbreviation::find(&rest.get(..length)?.to_ascii_lowercase()));
+        let found = found.ok_or_else(|| {
+            invalid(format!("invalid value \"{rest}\" for \"{}\"", field.written))
+                .with_detail("Time zone abbreviation is not recognized.")
+        })?;
+        self.at += found.name.len();
+        Ok(found)
+    }
+
     /// Reads `12,345`. Each part may have leading blanks and a sign, as with C's `scanf`.
     fn year_with_comma(&mut self) -> SqlResult<i32> {
         let wrong = || invalid("invalid input string for \"Y,YYY\"".to_owned());
@@ -307,14 +322,17 @@ impl Found {
         self.agree(field.pattern)?;
         match field.pattern {
             Pattern::Fixed => reader.is_fixed = true,
-            Pattern::ZoneName | Pattern::Offset => {
-                let message = format!("formatting field \"{}\" is only supported in to_char", field.written);
-                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            Pattern::ZoneName if reader.next_byte().is_ascii_alphabetic() => {
+                self.abbreviation = Some(reader.abbreviation(field)?)
             }
-            Pattern::OffsetHours => {
+            Pattern::ZoneName | Pattern::Offset | Pattern::OffsetHours => {
                 self.offset_sign = offset_sign(reader);
                 let (hours, _) = reader.integer(field, 2, open)?;
                 set(&mut self.offset_hours, hours, field)?;
+                if field.pattern != Pattern::OffsetHours && reader.next_byte() == b':' {
+                    reader.at += 1;
+                    set(&mut self.offset_minutes, reader.integer(field, 2, open)?.0, field)?;
+                }
             }
             Pattern::OffsetMinutes => {
                 if self.offset_sign == 0 {

@@ -115,7 +115,7 @@ impl Moment {
             ));
         }
         civil.micros = micros as i32;
-        Ok(Moment { civil, offset: offset(&found, text)? })
+        Ok(Moment { civil, offset: offset(&found, &civil, text)? })
     }
 }
 
@@ -243,7 +243,11 @@ fn is_date(civil: &Civil, given: &Given) -> bool {
     is_month && is_day && (!is_whole || civil.day <= days_in_month(civil.year, civil.month))
 }
 
-fn offset(found: &Found, text: &str) -> SqlResult<Option<i32>> {
+fn offset(found: &Found, civil: &Civil, text: &str) -> SqlResult<Option<i32>> {
+    if let Some(abbreviation) = found.abbreviation {
+        let local = Moment { civil: *civil, offset: None }.utc(&TimeZone::utc())?;
+        return Ok(Some(abbreviation.zone().offset_of_local(local)));
+    }
     if found.offset_sign == 0 {
         return Ok(None);
     }

@@ -60,7 +60,7 @@ fn versioned(bits: u128, version: u128) -> [u8; 16] {
 
 /// Version 7: 48 bits of Unix milliseconds, and 12 bits of their fraction, so that the UUIDs of a session ascend.
 fn time_ordered(shift: &Interval, ctx: &EvalContext<'_>) -> SqlResult<[u8; 16]> {
-    let time = timestamptz_plus_interval(ctx.environment.ascending_time(ctx), shift, &ctx.settings.time_zone)?;
+    let time = timestamptz_plus_interval(ctx.environment.ascending_time(ctx)?, shift, &ctx.settings.time_zone)?;
     let micros = u128::try_from(i128::from(time) + i128::from(UNIX_EPOCH_SECONDS * SECOND)).ok();
     let micros = micros.filter(|micros| micros / 1000 < 1 << 48).ok_or_else(timestamp_out_of_range)?;
     Ok(versioned(
