@@ -85,6 +85,7 @@ impl Generator<'_> {
         let values = table.columns.iter().zip(source).map(|(column, field)| self.assigned(column, field.sql));
         let insert = sql!(" WHEN NOT MATCHED THEN INSERT ({}) VALUES ({})", names, Sql::commas(values));
         let clauses = sql!("WHEN MATCHED{} THEN {}{}", condition, action, self.maybe(60, |_| insert));
+        let clauses = if self.schema.additions { sql!("{}{}", clauses, self.merge_additions(&table)) } else { clauses };
         self.finish(
             Kind::Write,
             sql!("MERGE INTO {} {} USING ({}) source ON {} {}", &table.name, TARGET, query, join, clauses),
@@ -282,8 +283,13 @@ impl Generator<'_> {
         sql!(" ON CONFLICT {} DO UPDATE SET {}{}", target, assignments, condition)
     }
 
-    fn returning(&mut self, table: &Table, outputs: &[Output]) -> Sql {
-        let scope = target_scope(table, &Scope::default());
+    pub(super) fn returning(&mut self, table: &Table, outputs: &[Output]) -> Sql {
+        let mut scope = target_scope(table, &Scope::default());
+        if self.schema.additions {
+            scope
+                .local
+                .extend(["old", "new"].into_iter().flat_map(|row| Field::all_of(row, &table.relation().columns)));
+        }
         let values = outputs.iter().map(|output| self.expression(&scope, output.family, 1));
         sql!(" RETURNING {}", Output::select_list(outputs, values))
     }

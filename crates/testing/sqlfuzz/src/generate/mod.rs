@@ -3,6 +3,7 @@
 //! [`Round`] decides what kind of statement comes next. A [`Generator`] builds one statement; its grammar is spread
 //! over the modules below, one for each part of SQL.
 
+mod additions;
 mod aggregate;
 mod alter;
 mod constant;

@@ -127,6 +127,7 @@ impl Round {
         let choice = self.random.below(100);
         let generator = Generator::new(&mut self.random, &self.schema);
         let (statement, chance_of_repetition) = match choice {
+            90.. if self.schema.additions => (generator.json_statement(), 10),
             0..19 => (generator.with_features().write_statement(), 5),
             19..22 => (generator.with_features().merge_statement(), 5),
             22..27 => (generator.with_features().point_write(), 50),
