@@ -19,7 +19,7 @@ pub fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -> SqlRe
 
 fn usable_index(table: &TableDescriptor, name: &Name) -> SqlResult<Oid> {
     let index = define::named(table, name)?;
-    if !index.unique {
+    if !index.unique && !index.without_overlaps {
         return Err(SqlError::new(
             sqlstate::WRONG_OBJECT_TYPE,
             format!("cannot use non-unique index \"{name}\" as replica identity"),

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{ColumnDescriptor, Named, Table};
+use catalog::{ColumnDescriptor, Named, Securable, Table};
 use env::BoxFuture;
 use executor::Context;
 use planner::statistics::{ColumnStatistics, TableStatistics};
@@ -173,9 +173,9 @@ impl<'a> Import<'a> {
             ));
         }
         if !catalog.database_by_oid(table.database).is_some_and(|database| principal.has_privileges_of(database.owner))
-            && !principal.has_privileges_of(table.owner)
+            && !principal.may_maintain(table)
         {
-            return Err(principal.denied(&catalog::Securable::Relation(oid)));
+            return Err(principal.denied(&Securable::Relation(oid)));
         }
         Ok((named.oid() == oid).then_some(table))
     }

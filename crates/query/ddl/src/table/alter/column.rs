@@ -28,7 +28,8 @@ impl Alteration {
         let id = columns::add(editor, &mut table, definition).await?;
         generated::add(editor, &mut table, &definition.name, &definition.constraints)?;
         let column = columns::column_mut(&mut table, id);
-        if column.identity.is_some() && inheritance::has_children(editor, &self.original) {
+        if column.identity.is_some() && self.original.stores_rows() && inheritance::has_children(editor, &self.original)
+        {
             return Err(SqlError::new(
                 sqlstate::INVALID_TABLE_DEFINITION,
                 "cannot recursively add identity column to table that has child tables",

@@ -151,7 +151,7 @@ impl Binder<'_> {
         for (number, written) in row.iter().enumerate() {
             let destination = columns.destination(number)?;
             if matches!(written.kind, ExprKind::Default) {
-                let source = columns.target.default_source(destination.column);
+                let source = columns.target.default_source(self.catalog(), destination.column);
                 self.assign_default(destination, source, written.at, &mut assignments)?;
                 continue;
             }
@@ -216,7 +216,9 @@ impl Binder<'_> {
         }
         let values = target.columns().zip(given);
         values
-            .map(|(column, given)| given.map_or_else(|| self.default_value(target.default_source(column)), Ok))
+            .map(|(column, given)| {
+                given.map_or_else(|| self.default_value(target.default_source(self.catalog(), column)), Ok)
+            })
             .collect()
     }
 }

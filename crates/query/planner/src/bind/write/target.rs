@@ -1,6 +1,6 @@
 //! The relation that a statement writes to.
 
-use catalog::{ColumnDescriptor, PolicyCommand, Privileges, RelationKind, Table, TableUse, TriggerEvent};
+use catalog::{Catalog, ColumnDescriptor, PolicyCommand, Privileges, RelationKind, Table, TableUse, TriggerEvent};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
@@ -61,13 +61,19 @@ impl Target {
     }
 
     /// The column whose default applies to a position in the table row. A view's default overrides those below it.
-    pub fn default_source<'t>(&'t self, column: TargetColumn<'t>) -> &'t ColumnDescriptor {
+    /// A partition without one uses the identity of its partitioned table.
+    pub fn default_source<'t>(&'t self, catalog: &'t Catalog, column: TargetColumn<'t>) -> &'t ColumnDescriptor {
         let of_view = |(depth, view): (usize, &'t UpdatableView)| {
             let base = |ordinal| self.views[depth..].iter().try_fold(ordinal, |at, view| view.base_columns[at]);
             let mut columns = view.view.visible_columns().enumerate();
             columns.find(|(ordinal, it)| it.default.is_some() && base(*ordinal) == Some(column.position))
         };
-        self.views.iter().enumerate().find_map(of_view).map_or(column.descriptor, |(_, it)| it)
+        let own = self.views.iter().enumerate().find_map(of_view).map_or(column.descriptor, |(_, it)| it);
+        if self.table.partition_of.is_none() || !own.not_null || own.default.is_some() {
+            return own;
+        }
+        let mut above = catalog.ancestors(&self.table).into_iter().filter_map(|table| table.column_named(&own.name));
+        above.find(|it| it.identity.is_some()).unwrap_or(own)
     }
 
     pub fn columns(&self) -> impl Iterator<Item = TargetColumn<'_>> {

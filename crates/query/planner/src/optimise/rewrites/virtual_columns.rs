@@ -66,10 +66,12 @@ fn in_write(node: &mut Modify, cx: &mut PassContext<'_>) -> SqlResult<()> {
     for RowQuery { id, plan } in of_views.chain(node.policy_checks.iter_mut().map(|check| &mut check.passing)) {
         above_working_table(plan, *id, &table, &[0], cx)?;
     }
+    // RETURNING finds the old row after the two `tableoid`s of OLD and NEW.
+    let rows: Vec<usize> = [0].into_iter().chain(node.location.versions.map(|first| first + 2)).collect();
     let mut result = Ok(());
     node.exprs_mut(&mut |expr| {
         if result.is_ok() {
-            result = expand(expr, &table, &[0]);
+            result = expand(expr, &table, &rows);
         }
     });
     result

@@ -252,7 +252,7 @@ impl Parser<'_> {
                 (name, parameters.map(Signature::Parameters))
             }
         };
-        Ok(ObjectReference { kind, name, member: None, signature: signature.map(Box::new) })
+        Ok(ObjectReference { kind, name, member: None, only: false, signature: signature.map(Box::new) })
     }
 
     /// ALTER FUNCTION, PROCEDURE, ROUTINE, AGGREGATE and OPERATOR.
