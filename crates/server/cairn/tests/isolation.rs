@@ -8,7 +8,7 @@ use crate::isolation_runner;
 use crate::process;
 
 /// Every spec, with the statements that split its tables after its setup.
-const SEVERAL_RANGES: [(&str, &str); 18] = [
+const SEVERAL_RANGES: [(&str, &str); 20] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("partition_keys", ""),
@@ -25,6 +25,8 @@ const SEVERAL_RANGES: [(&str, &str); 18] = [
     ("undone_ddl", "ALTER TABLE item SPLIT AT VALUES (2)"),
     ("skipped_rows", "ALTER TABLE parent SPLIT AT VALUES (2)"),
     ("validate", ""),
+    ("temporal_keys", ""),
+    ("inheritance", ""),
     ("routine_ddl", "ALTER TABLE item SPLIT AT VALUES (2)"),
     ("retried_transactions", ""),
 ];

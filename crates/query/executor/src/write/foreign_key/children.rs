@@ -33,6 +33,8 @@ pub(super) struct Children<'k> {
     /// Encoded primary keys, and the first that has not been read.
     candidates: Spool,
     next: usize,
+    /// The position of a further column that the caller reads.
+    period: Option<usize>,
 }
 
 impl<'k> Children<'k> {
@@ -44,11 +46,15 @@ impl<'k> Children<'k> {
                 distinct.push(values);
             }
         }
-        let mut children = Children { key, parents, candidates: Spool::default(), next: 0 };
+        let mut children = Children { key, parents, candidates: Spool::default(), next: 0, period: None };
         if !distinct.is_empty() {
             children.search(ctx, &distinct).await?;
         }
         Ok(children)
+    }
+
+    pub fn with_period(self, position: usize) -> Children<'k> {
+        Children { period: Some(position), ..self }
     }
 
     /// The position of a parent key that a row references.
@@ -69,8 +75,9 @@ impl<'k> Children<'k> {
             };
             let row_keys: Vec<Key> = candidates.iter().map(row_key).collect();
             // Rows are locked in order to be changed, and that needs all their values.
-            let columns = &self.key.child;
-            let is_wanted = |position: usize| lock.is_some() || columns.columns.contains(&position);
+            let (columns, period) = (&self.key.child, self.period);
+            let is_wanted =
+                |position: usize| lock.is_some() || columns.columns.contains(&position) || period == Some(position);
             let rows = latest::rows(ctx, &columns.format, &row_keys, lock.map(row_lock), &is_wanted).await?;
             // A row may have changed while its lock was awaited, so its reference is compared again.
             let child = |(_, row)| Some(Child { parent: self.parent_of(ctx, &row)?, row });

@@ -97,7 +97,7 @@ impl ForeignKey {
             }
             let (search, period) = self.search_in(ctx, table, &self.parent.ids_in(table))?;
             let compared = [&search.child.columns[..], &[period]].concat();
-            let mut parents = Children::find(ctx, &search, &groups.prefixes).await?;
+            let mut parents = Children::find(ctx, &search, &groups.prefixes).await?.with_period(period);
             while let Some(batch) = parents.next_batch(ctx, None).await? {
                 let mut needed: BTreeMap<Key, Row> = BTreeMap::new();
                 for Child { row, parent: group } in batch {
@@ -108,8 +108,9 @@ impl ForeignKey {
                 }
                 if matches!(read, ParentRead::Locked) {
                     let row_keys: Vec<Key> = needed.keys().cloned().collect();
+                    let lock = Some(row_lock(LockMode::Share));
                     let locked =
-                        latest::rows(ctx, &search.child.format, &row_keys, Some(row_lock(LockMode::Share))).await?;
+                        latest::rows(ctx, &search.child.format, &row_keys, lock, &|at| compared.contains(&at)).await?;
                     if locked.len() < needed.len()
                         || locked.iter().any(|(key, row)| differ(&needed[key], row, &compared))
                     {
@@ -126,7 +127,7 @@ impl ForeignKey {
     pub(super) async fn check_lost_periods(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
         let groups = Groups::new(ctx, self, parent_keys.iter().collect())?;
         let (search, period) = self.search_in(ctx, self.child.table(), &self.descriptor.columns)?;
-        let mut children = Children::find(ctx, &search, &groups.prefixes).await?;
+        let mut children = Children::find(ctx, &search, &groups.prefixes).await?.with_period(period);
         while let Some(batch) = children.next_batch(ctx, None).await? {
             let (mut lost, mut wanted) = (Vec::new(), Vec::new());
             for Child { row, parent: group } in batch {
