@@ -41,7 +41,7 @@ fn encode(changes: &BTreeSet<DescriptorId>) -> Bytes {
     let mut value = vec![COMPLETE];
     for (kind, oid) in changes {
         put_uint(&mut value, *kind as u64);
-        put_uint(&mut value, u64::from(oid.0));
+        put_uint(&mut value, u64::from(oid.stored()));
     }
     value.into()
 }
@@ -52,7 +52,7 @@ pub(crate) fn decode(value: &[u8]) -> Option<Vec<DescriptorId>> {
     let mut changes = Vec::new();
     while !rest.is_empty() {
         let kind = DescriptorKind::from_code(take_uint(&mut rest)?)?;
-        changes.push((kind, Oid(take_uint(&mut rest)?.try_into().ok()?)));
+        changes.push((kind, Oid::from_stored(take_uint(&mut rest)?.try_into().ok()?)));
     }
     Some(changes)
 }

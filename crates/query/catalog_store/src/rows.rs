@@ -56,7 +56,7 @@ fn index_prefix(table: TableId, index: IndexId) -> Vec<u8> {
 pub fn descriptor_key(kind: DescriptorKind, oid: Oid) -> Key {
     let mut key = prefix(DESCRIPTOR);
     put_uint(&mut key, kind as u64);
-    put_uint(&mut key, u64::from(oid.0));
+    put_uint(&mut key, u64::from(oid.stored()));
     key.into()
 }
 
@@ -89,7 +89,7 @@ pub fn descriptor_span() -> Span {
 pub fn parse_descriptor_key(key: &[u8]) -> Option<(DescriptorKind, Oid)> {
     let mut rest = key.strip_prefix(&prefix(DESCRIPTOR)[..])?;
     let kind = DescriptorKind::from_code(take_uint(&mut rest)?)?;
-    let oid = Oid(take_uint(&mut rest)?.try_into().ok()?);
+    let oid = Oid::from_stored(take_uint(&mut rest)?.try_into().ok()?);
     rest.is_empty().then_some((kind, oid))
 }
 

@@ -78,7 +78,7 @@ fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency
 }
 
 fn is_built_in(oid: Oid) -> bool {
-    oid.0 < FIRST_USER_OID
+    oid.0 < FIRST_USER_OID || oid.is_extension_type()
 }
 
 fn translate(catalog: &Catalog, edge: Dependency) -> Option<Edge> {

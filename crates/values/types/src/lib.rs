@@ -27,6 +27,7 @@ mod definitions;
 pub mod encoding;
 pub mod enum_keys;
 mod error;
+mod float_text;
 pub mod hash;
 mod identifier;
 pub mod io;

@@ -37,7 +37,7 @@ fn copy_value(input: &mut &[u8], out: &mut Vec<u8>, map: OidMap<'_>, depth: u32)
     let (start, mut copy) = (*input, Vec::new());
     match take_u8(input)? {
         kind @ (tag::ENUM | tag::CUSTOM) => {
-            let ty = SqlType::from(Oid(narrow(take_int(input)?)?));
+            let ty = SqlType::from(Oid::from_stored(narrow(take_int(input)?)?));
             let mut body = take_body(input)?;
             // The only user-defined custom types are ranges and multiranges: a byte of flags before each pair of bounds.
             let has_bounds = kind == tag::CUSTOM && ty.user_id().is_some();
@@ -46,7 +46,7 @@ fn copy_value(input: &mut &[u8], out: &mut Vec<u8>, map: OidMap<'_>, depth: u32)
                 (0..finite_bounds(*flags)).try_for_each(|_| copy_value(&mut body, &mut copy, map, depth + 1))?;
             }
             copy.extend_from_slice(body);
-            put_tagged_int(out, kind, i64::from(map(ty.oid).0));
+            put_tagged_int(out, kind, i64::from(map(ty.oid).stored()));
             put_body(out, &copy);
         }
         kind @ (tag::ARRAY | tag::RECORD) => {

@@ -103,7 +103,7 @@ pub fn put(out: &mut Vec<u8>, value: &Datum) {
             put_body(out, value.key());
         }
         Datum::Custom(value) => {
-            put_tagged_int(out, tag::CUSTOM, i64::from(value.ty().oid.0));
+            put_tagged_int(out, tag::CUSTOM, i64::from(value.ty().oid.stored()));
             let mut body = Vec::new();
             value.store(&mut body);
             put_body(out, &body);
@@ -207,7 +207,9 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
             Datum::Interval(Box::new(Interval { months, days, micros }))
         }
         tag::ENUM => Datum::Enum(EnumValue::new(Oid(narrow(take_int(input)?)?), take_body(input)?)),
-        tag::CUSTOM => modules::load(Oid(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?,
+        tag::CUSTOM => {
+            modules::load(Oid::from_stored(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?
+        }
         tag::UUID => Datum::Uuid(take_array(input)?),
         tag::OID => Datum::Oid(u32::try_from(take_int(input)?).map_err(|_| Malformed)?),
         tag::JSONB => Datum::Jsonb(Arc::new(Jsonb::from_stored(take_body(input)?)?)),
@@ -218,13 +220,13 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
 }
 
 pub fn put_type(out: &mut Vec<u8>, ty: SqlType) {
-    put_uint(out, u64::from(ty.oid.0));
+    put_uint(out, u64::from(ty.oid.stored()));
     put_int(out, i64::from(ty.typmod));
 }
 
 pub fn take_type(input: &mut &[u8]) -> Result<SqlType, Malformed> {
     let oid = u32::try_from(take_uint(input)?).map_err(|_| Malformed)?;
-    Ok(SqlType::from(Oid(oid)).with_typmod(narrow(take_int(input)?)?))
+    Ok(SqlType::from(Oid::from_stored(oid)).with_typmod(narrow(take_int(input)?)?))
 }
 
 fn put_list(out: &mut Vec<u8>, list: &[Datum]) {

@@ -113,7 +113,8 @@ fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
 
 /// The conditions of a domain. All user-defined objects in them get the same OID, because theirs differ between databases.
 fn conditions(descriptor: &Descriptor) -> Vec<StoredExpr> {
-    let objects = mentions(descriptor).into_iter().map(|oid| defining_object(oid).0);
+    let objects =
+        mentions(descriptor).into_iter().filter(|oid| !oid.is_extension_type()).map(|oid| defining_object(oid).0);
     let blanks: BTreeMap<u32, u32> =
         objects.filter(|oid| *oid >= FIRST_USER_OID).map(|oid| (oid, FIRST_USER_OID)).collect();
     let Descriptor::Type(ty) = descriptor.remapped(&mut |oid| translate(&blanks, oid)) else { return Vec::new() };

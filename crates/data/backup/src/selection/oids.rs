@@ -56,7 +56,7 @@ impl<'c> Renumbering<'c> {
     pub fn is_open(&mut self, oid: Oid) -> bool {
         self.types.extend(UserTypeId::of(oid).map(|ty| ty.object.0));
         let object = defining_object(oid).0;
-        object >= FIRST_USER_OID && !self.objects.contains_key(&object)
+        object >= FIRST_USER_OID && !oid.is_extension_type() && !self.objects.contains_key(&object)
     }
 
     pub fn contains(&self, oid: Oid) -> bool {

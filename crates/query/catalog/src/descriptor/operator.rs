@@ -48,6 +48,6 @@ pub enum CastConversion {
 impl CastDescriptor {
     /// The name under which the cast between two types is found.
     pub fn key(from: Oid, to: Oid) -> String {
-        format!("{from} {to}")
+        format!("{} {}", from.stored(), to.stored())
     }
 }

@@ -23,7 +23,7 @@ pub struct OperatorClass {
 }
 
 /// OID, method, name, input type, whether it is the default, and extension. The OIDs are stored in descriptors.
-const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 9] = [
+const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 17] = [
     (9800, Gin, "gin_trgm_ops", "text", false, "pg_trgm"),
     (9801, Gist, "gist_trgm_ops", "text", false, "pg_trgm"),
     (9802, BTree, "citext_ops", "citext", true, "citext"),
@@ -33,6 +33,14 @@ const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 9] = [
     (9806, Gin, "gin_hstore_ops", "hstore", true, "hstore"),
     (9807, Gist, "gist_hstore_ops", "hstore", true, "hstore"),
     (9808, BTree, "vector_ops", "vector", true, "vector"),
+    (9810, BTree, "ltree_ops", "ltree", true, "ltree"),
+    (9811, Gist, "gist_ltree_ops", "ltree", true, "ltree"),
+    (9812, Gist, "gist__ltree_ops", "_ltree", true, "ltree"),
+    (9813, BTree, "cube_ops", "cube", true, "cube"),
+    (9814, Gist, "gist_cube_ops", "cube", true, "cube"),
+    (9815, Gist, "gist__int_ops", "_int4", true, "intarray"),
+    (9816, Gist, "gist__intbig_ops", "_int4", false, "intarray"),
+    (9817, Gin, "gin__int_ops", "_int4", false, "intarray"),
 ];
 
 static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {
@@ -51,7 +59,7 @@ static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {
         })
     });
     let of_extensions = OF_EXTENSIONS.into_iter().filter_map(|(oid, method, name, input, is_default, extension)| {
-        let (oid, input, extension) = (Oid(oid), types::by_name(input)?.oid, Some(extension));
+        let (oid, input, extension) = (Oid::from_stored(oid), types::by_name(input)?.oid, Some(extension));
         Some(OperatorClass { oid, method, name, family: oid, input, is_default, key_type: Oid(0), extension })
     });
     of_postgresql.chain(of_extensions).collect()

@@ -274,7 +274,7 @@ integers! {
     i32: |value| zigzag(value.into()), |value| unzigzag(value).try_into().ok();
     i16: |value| zigzag(value.into()), |value| unzigzag(value).try_into().ok();
     f32: |value| value.to_bits().into(), |value| Some(f32::from_bits(value.try_into().ok()?));
-    Oid: |value| value.0.into(), |value| Some(Oid(value.try_into().ok()?));
+    Oid: |value| value.stored().into(), |value| Some(Oid::from_stored(value.try_into().ok()?));
     ColumnId: |value| value.0.into(), |value| Some(ColumnId(value.try_into().ok()?));
     Privileges: |value| value.0.into(), |value| Some(Privileges(value.try_into().ok()?));
     IndexId: |value| value.0, |value| Some(IndexId(value));

@@ -75,7 +75,7 @@ impl Securable {
 
     /// The descriptor that stores the ACL; `None` for a built-in object.
     pub fn descriptor(&self) -> Option<DescriptorId> {
-        let is_stored = |oid: &Oid| oid.0 >= FIRST_USER_OID;
+        let is_stored = |oid: &Oid| oid.0 >= FIRST_USER_OID && !oid.is_extension_type();
         match *self {
             Securable::Database(oid) => Some((DescriptorKind::Database, oid)),
             Securable::Schema(oid) => (!builtin::is_builtin_schema(oid)).then_some((DescriptorKind::Schema, oid)),

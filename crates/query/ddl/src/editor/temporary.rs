@@ -38,7 +38,12 @@ impl Editor<'_> {
             ids.extend(self.catalog.types_stored_in(table));
         }
         let is_temporary = |id| self.descriptor(id).is_some_and(|it| self.catalog.is_temporary(&it));
-        ids.retain(|id| id.0 != DescriptorKind::Schema && id.1.0 >= FIRST_USER_OID && !is_temporary(*id));
+        ids.retain(|id| {
+            id.0 != DescriptorKind::Schema
+                && id.1.0 >= FIRST_USER_OID
+                && !id.1.is_extension_type()
+                && !is_temporary(*id)
+        });
         ids
     }
 

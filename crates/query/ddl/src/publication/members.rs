@@ -243,7 +243,7 @@ fn row_filter(editor: &Editor<'_>, table: &Table, written: &ast::Expr) -> SqlRes
         error.0.message = error.0.message.replace("index predicates", "WHERE");
         error
     })?;
-    if filter.any(&mut |part| part.ty().oid.0 >= FIRST_USER_OID || matches!(part, Expr::CheckDomain { .. })) {
+    if filter.any(&mut |part| part.ty().oid.stored() >= FIRST_USER_OID || matches!(part, Expr::CheckDomain { .. })) {
         return Err(refusal("User-defined types are not allowed."));
     }
     if filter.calls_routine() || filter.volatility() != Volatility::Immutable {

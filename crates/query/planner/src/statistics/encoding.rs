@@ -73,7 +73,7 @@ impl ColumnStatistics {
     fn to_record(&self) -> Datum {
         record([
             Datum::Oid(self.column.0),
-            Datum::Oid(self.ty.oid.0),
+            Datum::Oid(self.ty.oid.stored()),
             Datum::Oid(self.ty.collation.oid().0),
             Datum::Float8(self.null_fraction),
             Datum::Float8(self.width),
@@ -99,7 +99,7 @@ impl ColumnStatistics {
         };
         let [nulls, width, distinct, values, fractions, histogram, correlation, later @ ..] = rest else { return None };
         let common = fields(values)?.iter().zip(fields(fractions)?);
-        let ty = SqlType::from(Oid(*ty)).with_collation(Collation::from_oid(Oid(*collation)));
+        let ty = SqlType::from(Oid::from_stored(*ty)).with_collation(Collation::from_oid(Oid(*collation)));
         Some(ColumnStatistics {
             column: ColumnId(*column),
             ty,
@@ -146,7 +146,11 @@ impl GroupStatistics {
             record([record(it.values.iter().cloned()), Datum::Float8(it.fraction), Datum::Float8(it.independent)])
         };
         record([
-            record(self.members.iter().map(|(id, ty)| record([id.0, ty.oid.0, ty.collation.oid().0].map(Datum::Oid)))),
+            record(
+                self.members
+                    .iter()
+                    .map(|(id, ty)| record([id.0, ty.oid.stored(), ty.collation.oid().0].map(Datum::Oid))),
+            ),
             Datum::Bytea(self.kinds.iter().map(|kind| kind.letter() as u8).collect()),
             record(self.distinct.iter().map(|(members, count)| record([set(*members), Datum::Float8(*count)]))),
             record(self.dependencies.iter().map(dependency)),
@@ -162,7 +166,10 @@ impl GroupStatistics {
         Some(GroupStatistics {
             members: list(members, |it| {
                 let [Datum::Oid(id), Datum::Oid(ty), Datum::Oid(collation), ..] = fields(it)? else { return None };
-                Some((ColumnId(*id), SqlType::from(Oid(*ty)).with_collation(Collation::from_oid(Oid(*collation)))))
+                Some((
+                    ColumnId(*id),
+                    SqlType::from(Oid::from_stored(*ty)).with_collation(Collation::from_oid(Oid(*collation))),
+                ))
             })?,
             kinds: StatisticsKind::ALL.into_iter().filter(|kind| kinds.contains(&(kind.letter() as u8))).collect(),
             distinct: list(distinct, |it| set(fields(it)?.first()?).zip(float(fields(it)?.get(1)?)))?,

@@ -82,6 +82,10 @@ struct Writer<'a>(&'a mut Vec<u8>);
 impl Writer<'_> {
     fn expr(&mut self, expr: &Expr) -> &mut Self {
         match expr {
+            Expr::Const { value: types::Datum::Oid(oid), ty: SqlType::REGTYPE } => {
+                stored::put(self.byte(tag::CONST).ty(SqlType::REGTYPE).0, &types::Datum::Oid(Oid(*oid).stored()));
+                self
+            }
             Expr::Const { value, ty } => {
                 stored::put(self.byte(tag::CONST).ty(*ty).0, value);
                 self
@@ -176,7 +180,7 @@ impl Writer<'_> {
     /// The upper half of the first number is the collation, or 0 for the default.
     fn ty(&mut self, ty: SqlType) -> &mut Self {
         let collation = if ty.collation == Collation::DEFAULT { 0 } else { ty.collation.oid().0 };
-        put_uint(self.0, u64::from(collation) << 32 | u64::from(ty.oid.0));
+        put_uint(self.0, u64::from(collation) << 32 | u64::from(ty.oid.stored()));
         let Some(columns) = ty.element().unwrap_or(ty).record_columns() else {
             stored::put_int(self.0, i64::from(ty.typmod));
             return self;
@@ -222,7 +226,12 @@ impl Reader<'_, '_> {
 
     fn node(&mut self) -> Result<Expr, Malformed> {
         Ok(match take_u8(self.input)? {
-            tag::CONST => Expr::Const { ty: self.ty()?, value: stored::take(self.input)? },
+            tag::CONST => match (self.ty()?, stored::take(self.input)?) {
+                (ty @ SqlType::REGTYPE, types::Datum::Oid(oid)) => {
+                    Expr::Const { ty, value: types::Datum::Oid(Oid::from_stored(oid).0) }
+                }
+                (ty, value) => Expr::Const { ty, value },
+            },
             tag::COLUMN => Expr::Column { index: self.number()?, ty: self.ty()? },
             tag::PARAM => Expr::Param { index: self.number()?, ty: self.ty()? },
             tag::CALL => Expr::Call { function: self.function()?, ty: self.ty()?, args: self.list()? },
@@ -321,7 +330,11 @@ impl Reader<'_, '_> {
             }
             typmod => i32::try_from(typmod).map_err(|_| Malformed)?,
         };
-        Ok(SqlType { oid: Oid(packed as u32), typmod, collation: Collation::from_oid(Oid((packed >> 32) as u32)) })
+        Ok(SqlType {
+            oid: Oid::from_stored(packed as u32),
+            typmod,
+            collation: Collation::from_oid(Oid((packed >> 32) as u32)),
+        })
     }
 
     fn routine(&mut self) -> Result<Arc<Routine>, Malformed> {

@@ -7,6 +7,13 @@ pub struct Extension {
     pub comment: &'static str,
 }
 
+impl Extension {
+    /// The statements that create those of its objects that are not compiled in.
+    pub fn script(&self) -> Option<&'static str> {
+        (self.name == "earthdistance").then_some(include_str!("../../data/earthdistance.sql"))
+    }
+}
+
 const fn extension(name: &'static str, version: &'static str, comment: &'static str) -> Extension {
     Extension { name, version, comment }
 }
@@ -16,8 +23,12 @@ pub const ALL: &[Extension] = &[
     extension("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     extension("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     extension("citext", "1.6", "data type for case-insensitive character strings"),
+    extension("cube", "1.5", "data type for multidimensional cubes"),
+    extension("earthdistance", "1.1", "calculate great-circle distances on the surface of the Earth"),
     extension("fuzzystrmatch", "1.1", "determine similarities and distance between strings"),
     extension("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
+    extension("intarray", "1.5", "functions, operators, and index support for 1-D arrays of integers"),
+    extension("ltree", "1.2", "data type for hierarchical tree-like structures"),
     extension("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
     extension("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     extension("pgcrypto", "1.3", "cryptographic functions"),

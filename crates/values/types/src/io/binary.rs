@@ -199,7 +199,7 @@ fn read_numeric(input: &mut Input<'_>) -> SqlResult<Numeric> {
 
 fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let wanted = ty.element().unwrap_or(SqlType::TEXT);
-    let (count, has_null, element) = (input.i32()?, input.i32()?, Oid(input.i32()? as u32));
+    let (count, has_null, element) = (input.i32()?, input.i32()?, Oid::from_stored(input.i32()? as u32));
     let count = usize::try_from(count).map_err(|_| invalid("invalid number of dimensions"))?;
     if count > DIMENSIONS_MAX {
         return Err(too_many_dimensions(count));

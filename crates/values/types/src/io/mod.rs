@@ -8,7 +8,6 @@ mod binary;
 mod bytea;
 mod character;
 mod enums;
-mod float;
 mod number;
 mod record;
 mod reg;
@@ -19,8 +18,8 @@ use std::fmt::Write;
 pub use array::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
 pub use bytea::{parse as parse_bytea, parse_hex, write_escaped, write_hex};
 pub use character::{apply_length, byte_of_char, char_count, char_end, char_of_byte};
-pub use float::general as write_general;
-pub(crate) use float::{write_f32, write_f64};
+pub use crate::float_text::general as write_general;
+pub(crate) use crate::float_text::{write_f32, write_f64};
 pub use number::parse_i32;
 pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i64};
 

@@ -80,7 +80,7 @@ pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>)
     }
     let mut columns = Vec::new();
     let field = |position: usize| {
-        let given = SqlType::from(Oid(input.i32()? as u32));
+        let given = SqlType::from(Oid::from_stored(input.i32()? as u32));
         let ty = declared.as_ref().map_or(given, |types| types[position]);
         // The OIDs of user-defined types differ between databases, so only built-in types must match.
         if given.oid != ty.oid && given.entry().is_some() && ty.entry().is_some() {

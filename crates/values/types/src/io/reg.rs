@@ -106,7 +106,11 @@ pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'
         _ if session.is_pushed_down() => {
             return Err(SqlError::not_supported(format!("output of type {base} without the catalog")));
         }
-        _ => session.name_of_oid(base, oid).or_else(|| built_in_name(oid, base, session)),
+        _ => {
+            // An earlier release may have stored the value.
+            let oid = if base == SqlType::REGTYPE { Oid::from_stored(oid).0 } else { oid };
+            session.name_of_oid(base, oid).or_else(|| built_in_name(oid, base, session))
+        }
     };
     match name {
         Some(name) => out.push_str(&name),

@@ -71,8 +71,11 @@ impl SqlType {
         ANYCOMPATIBLENONARRAY = 5079, ANYCOMPATIBLERANGE = 5080, ANYCOMPATIBLEMULTIRANGE = 4538,
         REGCONFIG = 3734, REGDICTIONARY = 3769, REGCOLLATION = 4191, XID = 28, XID8 = 5069, CID = 29, TID = 27,
         XML = 142, MONEY = 790, INET = 869, CIDR = 650, MACADDR = 829, MACADDR8 = 774, BIT = 1560, VARBIT = 1562,
-        PG_LSN = 3220, TSVECTOR = 3614, TSQUERY = 3615, JSONPATH = 4072, CITEXT = 9800, HSTORE = 9802, VECTOR = 9804,
+        PG_LSN = 3220, TSVECTOR = 3614, TSQUERY = 3615, JSONPATH = 4072,
         PG_SNAPSHOT = 5038, TXID_SNAPSHOT = 2970,
+        POINT = 600, LSEG = 601, PATH = 602, BOX = 603, POLYGON = 604, LINE = 628, CIRCLE = 718,
+        CITEXT = 390_000_000, HSTORE = 390_000_002, VECTOR = 390_000_004, LTREE = 390_000_006, LQUERY = 390_000_008,
+        LTXTQUERY = 390_000_010, CUBE = 390_000_012, QUERY_INT = 390_000_014,
     }
 
     #[inline]
@@ -141,6 +144,13 @@ impl SqlType {
                 | T::REGDICTIONARY
                 | T::REGCOLLATION
         )
+    }
+
+    /// Whether it is a geometric type or an array of one. Their `=` and `<` are inexact, and define no order.
+    pub fn is_geometric(self) -> bool {
+        use SqlType as T;
+        let scalar = self.element().unwrap_or(self).base();
+        matches!(scalar, T::POINT | T::LSEG | T::PATH | T::BOX | T::POLYGON | T::LINE | T::CIRCLE)
     }
 
     /// Whether the type is in the string category: `text`, `varchar`, `bpchar`, `name`, `citext`.

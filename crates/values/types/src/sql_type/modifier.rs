@@ -24,17 +24,17 @@ pub(crate) mod interval_field {
 /// The modifier of `type(args)`. The error is 22023 if the arguments are invalid for the type.
 pub fn typmod_in(oid: Oid, args: &[i32]) -> SqlResult<i32> {
     match SqlType::from(oid) {
-        SqlType::VARCHAR => length(args, "varchar").map(|n| n + HEADER),
-        SqlType::BPCHAR => length(args, "char").map(|n| n + HEADER),
+        SqlType::VARCHAR => length(args, "varchar", LENGTH_MAX).map(|n| n + HEADER),
+        SqlType::BPCHAR => length(args, "char", LENGTH_MAX).map(|n| n + HEADER),
         SqlType::NUMERIC => numeric(args),
         SqlType::TIME => precision(args, "TIME", ""),
         SqlType::TIMETZ => precision(args, "TIME", " WITH TIME ZONE"),
         SqlType::TIMESTAMP => precision(args, "TIMESTAMP", ""),
         SqlType::TIMESTAMPTZ => precision(args, "TIMESTAMP", " WITH TIME ZONE"),
         SqlType::INTERVAL => interval(args),
-        SqlType::BIT => length(args, "bit"),
-        SqlType::VARBIT => length(args, "varbit"),
-        SqlType::VECTOR => length(args, "vector"),
+        SqlType::BIT => length(args, "bit", LENGTH_MAX * 8),
+        SqlType::VARBIT => length(args, "varbit", LENGTH_MAX * 8),
+        SqlType::VECTOR => length(args, "vector", LENGTH_MAX),
         ty => match ty.entry() {
             Some(entry) if entry.is_array() => typmod_in(entry.element, args),
             _ => Err(SqlError::new(
@@ -49,14 +49,14 @@ fn type_name(oid: Oid) -> &'static str {
     super::by_oid(oid).map_or("???", |entry| entry.name)
 }
 
-fn length(args: &[i32], name: &str) -> SqlResult<i32> {
+fn length(args: &[i32], name: &str, most: i32) -> SqlResult<i32> {
     match args {
         [n] if *n < 1 => {
             Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("length for type {name} must be at least 1")))
         }
-        [n] if *n > LENGTH_MAX => Err(SqlError::new(
+        [n] if *n > most => Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
-            format!("length for type {name} cannot exceed {LENGTH_MAX}"),
+            format!("length for type {name} cannot exceed {most}"),
         )),
         [n] => Ok(*n),
         _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
