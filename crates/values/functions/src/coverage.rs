@@ -41,13 +41,13 @@ mod tests {
     #[test]
     fn only_what_works_is_listed() {
         let has_type = |name| types().any(|entry| entry.name == name);
-        assert!(has_type("int4range") && has_type("hstore") && !has_type("point") && !has_type("anyarray"));
+        assert!(has_type("int4range") && has_type("hstore") && !has_type("gtsvector") && !has_type("anyarray"));
         let has_function = |name| functions().any(|entry| entry.name == name);
         assert!(has_function("lower") && has_function("unnest") && has_function("range_agg"));
         assert!(
             !has_function("xmlagg")
-                && !has_function("area")
-                && !has_function("point_in")
+                && !has_function("table_to_xml")
+                && !has_function("gtsvectorin")
                 && !has_function("pgp_pub_encrypt")
         );
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::io::{ELEMENTS_MAX, check_dimensions, too_large};
+use crate::modules::geometry;
 use crate::modules::hstore::Hstore;
 use crate::subscript::{integer, position, positions};
 use crate::{ArrayValue, Datum, RowType, SqlType, json};
@@ -34,6 +35,10 @@ impl Datum {
             (Datum::Array(array), ..) => set_in_array(Arc::make_mut(array), subscripts, value)?,
             (document, SqlType::JSONB, _) => json::assign(document, subscripts, value)?,
             (map, SqlType::HSTORE, [key]) => *map = Hstore::assign(map, key, &value)?,
+            (shape, ..) if let Some(element) = geometry::subscript::element_type(ty) => {
+                let subscripts = subscripts.iter().map(required).collect::<SqlResult<Vec<i64>>>()?;
+                geometry::subscript::assign(shape, element, &subscripts, &value)?;
+            }
             (null, ..) => *null = Datum::Array(array_or_empty(Datum::Null, ty)).with_element(ty, subscripts, value)?,
         }
         Ok(())

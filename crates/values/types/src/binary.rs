@@ -39,6 +39,10 @@ impl<'a> Input<'a> {
         self.take().map(i64::from_be_bytes)
     }
 
+    pub fn f64(&mut self) -> SqlResult<f64> {
+        self.take().map(f64::from_be_bytes)
+    }
+
     /// The number of items that follow, each of at least `item_bytes`. The check precedes any allocation.
     pub fn count(&mut self, item_bytes: usize) -> SqlResult<usize> {
         usize::try_from(self.i32()?).ok().filter(|count| *count <= self.0.len() / item_bytes).ok_or_else(insufficient)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::modules::geometry;
 use crate::modules::hstore::Hstore;
 use crate::{ArrayValue, Datum, json};
 
@@ -23,6 +24,7 @@ pub fn element(container: &Datum, subscripts: &[Datum]) -> Datum {
         Datum::Custom(_) if let [Datum::Text(key)] = subscripts => {
             container.downcast::<Hstore>().and_then(|map| map.get(key).cloned())
         }
+        Datum::Custom(_) if let [Datum::Int4(index)] = subscripts => geometry::subscript::element(container, *index),
         _ => None,
     };
     found.unwrap_or_default()

@@ -3,11 +3,15 @@
 //! A module exports a [`Module`] and is listed in [`MODULES`].
 
 mod bits;
+mod cube;
 mod enums;
 mod fuzzy;
+mod geometry;
 mod hstore;
+mod intarray;
 mod jsonpath;
 mod lsn;
+pub(crate) mod ltree;
 mod money;
 mod network;
 mod range;
@@ -20,11 +24,15 @@ use crate::native::Module;
 
 pub(crate) static MODULES: &[Module] = &[
     bits::MODULE,
+    cube::MODULE,
     enums::MODULE,
     fuzzy::MODULE,
+    geometry::MODULE,
     hstore::MODULE,
+    intarray::MODULE,
     jsonpath::MODULE,
     lsn::MODULE,
+    ltree::MODULE,
     money::MODULE,
     network::MODULE,
     range::MODULE,

@@ -90,6 +90,12 @@ pub fn by_function(function: FunctionId) -> Option<&'static OperatorEntry> {
     OPERATORS.by_function.get(&function.0).map(|at| &OPERATORS.entries[*at])
 }
 
+/// Like [`by_function`], for code that reasons from the operator's name. It leaves out the operators of geometric types,
+/// whose `=` and `<` compare areas or lengths with a tolerance.
+pub fn conventional(function: FunctionId) -> Option<&'static OperatorEntry> {
+    by_function(function).filter(|operator| operator.can_merge || !crate::SqlType::from(operator.right).is_geometric())
+}
+
 /// The function of the commutator of the operator after `function`.
 pub fn commutator(function: FunctionId) -> Option<FunctionId> {
     Some(by_oid(by_function(function)?.commutator?)?.function)

@@ -3,14 +3,20 @@
 //! A module exports a `CustomType`, which is listed in `TYPES`. Its operators and functions are in the crate `functions`.
 
 pub mod bits;
+pub mod boolean_query;
+pub mod cube;
 mod custom_type;
+pub mod geometry;
 pub mod hstore;
 pub mod inet;
 pub mod jsonpath;
 pub mod lsn;
+pub mod ltree;
 pub mod mac;
 pub mod money;
+pub mod query_int;
 pub mod range;
+mod scanner;
 pub mod snapshot;
 pub mod text_search;
 pub mod vector;
@@ -32,6 +38,11 @@ static TYPES: &[CustomType] = &[
     text_search::query::TYPE,
     text_search::vector::TYPE,
     vector::TYPE,
+    cube::TYPE,
+    ltree::TYPE,
+    ltree::PATTERN_TYPES,
+    query_int::TYPE,
+    geometry::TYPE,
 ];
 
 pub(crate) fn custom_type(ty: SqlType) -> Option<&'static CustomType> {
