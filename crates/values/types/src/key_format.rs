@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::{Datum, Definitions, PartTypes, SqlType, range_keys};
+use crate::{Datum, Definitions, PartTypes, SqlType, range_keys, spatial_keys};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyFormat {
@@ -30,6 +30,9 @@ pub enum KeyRule {
     Typed(PartTypes),
     /// For a part that is stored as [`range_keys`].
     Range(Option<PartTypes>),
+    /// For a part of an exclusion constraint that is stored as [`spatial_keys`]. It has the form of the first part's term in an
+    /// inverted index. A cube's ordinary key follows, because the cube may be what identifies the row.
+    Spatial,
 }
 
 impl KeyFormat {
@@ -76,6 +79,15 @@ impl KeyRule {
                 types.iter().for_each(|types| types.restore(&mut value));
                 return range_keys::key_of(&value).unwrap_or(value);
             }
+            KeyRule::Spatial => {
+                let mut key = [vec![0], spatial_keys::key_of(&value)].concat();
+                if let Datum::Custom(cube) = &value
+                    && cube.ty() == SqlType::CUBE
+                {
+                    cube.write_key(&mut key);
+                }
+                return Datum::Bytea(key.into());
+            }
             KeyRule::Untyped(ty) if ty.base() == SqlType::CHAR => text_to_bytes(&mut value),
             KeyRule::Untyped(_) => value.remove_part_types(&|inner| {
                 if let Datum::Array(array) = inner
@@ -91,7 +103,7 @@ impl KeyRule {
     /// The value to [hash](crate::hash) in place of `value`. A `"char"` has the same hash in both formats.
     pub fn for_hash(&self, value: &Datum) -> Datum {
         match self {
-            KeyRule::Typed(_) | KeyRule::Range(_) => self.for_order(value),
+            KeyRule::Typed(_) | KeyRule::Range(_) | KeyRule::Spatial => self.for_order(value),
             KeyRule::Untyped(_) => value.without_part_types(),
         }
     }

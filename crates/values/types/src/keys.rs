@@ -256,7 +256,8 @@ pub(crate) fn take_word(input: &mut &[u8], column: &KeyColumn) -> Option<(Kind, 
 fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
     let form = match ty.base() {
         SqlType::INT4 | SqlType::INT8 => KeyForm::Int,
-        _ => ty.capabilities().key?,
+        // A shape has no order, but its spatial key does.
+        _ => ty.capabilities().key.or_else(|| ty.is_geometric().then_some(KeyForm::Opaque))?,
     };
     if matches!(form, KeyForm::Bool | KeyForm::Int) {
         return int_of_type(encoding::take_int(input)?, ty);

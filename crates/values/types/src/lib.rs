@@ -50,6 +50,7 @@ mod remap;
 mod round_trips;
 pub mod rows;
 pub mod size;
+pub mod spatial_keys;
 pub mod spilled;
 mod sql_type;
 pub mod stored;

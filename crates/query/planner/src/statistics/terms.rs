@@ -76,7 +76,7 @@ impl TermStatistics {
     pub fn fraction(&self, query: &Query) -> f64 {
         let from = |term: &Vec<u8>| self.common[self.common.partition_point(|(own, _)| own < term)..].iter();
         match query {
-            Query::All => 1.0,
+            Query::All | Query::Region(_) => 1.0,
             Query::Entry(term) => from(term).next().filter(|(own, _)| own == term).map_or(self.rare, |it| it.1),
             Query::Prefix(prefix) => {
                 let matches = from(prefix).take_while(|(own, _)| own.starts_with(prefix));

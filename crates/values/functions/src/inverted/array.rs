@@ -1,21 +1,43 @@
-//! `array_ops`: an entry for each element.
+//! `array_ops` and the classes of intarray: an entry for each element.
 
-use types::Datum;
+use sqlstate::SqlResult;
+use types::convert::FromDatum;
+use types::modules::query_int::IntQuery;
+use types::{Datum, EvalContext, SqlType};
 
 use super::{Methods, Query, key_of};
 
 pub(super) const METHODS: Methods = Methods {
     entries: |array, _| entries(array),
     strategies: &[
-        ("arraycontains", |array, _| Ok(Query::and(element_keys(array).map(Query::entry)))),
-        ("arrayoverlap", |array, _| Ok(Query::or(element_keys(array).map(Query::entry)))),
-        ("arraycontained", |array, _| Ok(Query::or(element_keys(array).chain([EMPTY]).map(Query::entry)))),
+        ("arraycontains", containing),
+        ("_int_contains", containing),
+        ("arrayoverlap", overlapping),
+        ("_int_overlap", overlapping),
+        ("arraycontained", contained),
+        ("_int_contained", contained),
+        ("boolop", |query, _| {
+            let has = |value: &i32| Query::entry(key_of(&Datum::Int4(*value), SqlType::INT4));
+            Ok(Query::of_boolean(<&IntQuery>::from_datum(query)?, has))
+        }),
         ("array_eq", |array, _| Ok(Query::and(entries(array).into_iter().map(Query::entry)))),
     ],
 };
 
 /// The entry of an empty array, which every array contains.
 const EMPTY: Vec<u8> = Vec::new();
+
+fn containing(array: &Datum, _: &EvalContext<'_>) -> SqlResult<Query> {
+    Ok(Query::and(element_keys(array).map(Query::entry)))
+}
+
+fn overlapping(array: &Datum, _: &EvalContext<'_>) -> SqlResult<Query> {
+    Ok(Query::or(element_keys(array).map(Query::entry)))
+}
+
+fn contained(array: &Datum, _: &EvalContext<'_>) -> SqlResult<Query> {
+    Ok(Query::or(element_keys(array).chain([EMPTY]).map(Query::entry)))
+}
 
 fn entries(array: &Datum) -> Vec<Vec<u8>> {
     let keys: Vec<_> = element_keys(array).collect();

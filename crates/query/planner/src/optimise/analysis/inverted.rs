@@ -64,7 +64,9 @@ impl InvertedSize {
     fn of_query(terms: &TermStatistics, query: &Query, table_rows: f64) -> InvertedSize {
         let each = |parts: &[Query]| parts.iter().map(|part| Self::of_query(terms, part, table_rows)).collect();
         match query {
-            Query::All | Query::Entry(_) | Query::Prefix(_) => Self::of_list(table_rows * terms.fraction(query)),
+            Query::All | Query::Entry(_) | Query::Prefix(_) | Query::Region(_) => {
+                Self::of_list(table_rows * terms.fraction(query))
+            }
             Query::Or(parts) => Self::union(each(parts), table_rows),
             Query::And(parts) => {
                 let size = Self::intersection(each(parts), table_rows);

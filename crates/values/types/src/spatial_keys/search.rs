@@ -1,0 +1,180 @@
+//! Decides which keys a search reads next. The caller does the reading.
+
+use keyspace::Key;
+
+use super::bounds::{AXES, bounds_of, coordinate, position};
+use super::entry::{Entry, Group, NULL, leading_axis, z_order};
+use crate::Datum;
+use crate::modules::geometry::real::TOLERANCE;
+
+/// Covers the tolerance of the operators, their rounding, and that of positions.
+const SLACK: f64 = 4.0 * TOLERANCE;
+const RELATIVE_SLACK: f64 = 1e-12;
+
+/// How the box of an indexed value lies to that of an operand.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    Overlaps,
+    Contains,
+    ContainedBy,
+    Same,
+    EndsBefore { axis: usize, may_overlap: bool },
+    BeginsAfter { axis: usize, may_overlap: bool },
+}
+
+/// A condition on boxes: for each axis, the least and greatest position of the lower bound, and those of the upper one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Region([[[u64; 2]; 2]; AXES]);
+
+const ANYWHERE: [u64; 2] = [0, u64::MAX];
+
+/// Adjacent keys.
+#[derive(Clone, Copy, Debug)]
+pub enum Piece {
+    /// All groups from the one with these bytes.
+    Groups([u8; 2]),
+    /// The keys from one corner of this box to the other, which include all whose lower corner is in it.
+    Cell(Entry),
+    Nulls,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Metric {
+    Euclidean,
+    Taxicab,
+    Chebyshev,
+}
+
+/// The value whose nearest neighbours are wanted.
+pub struct Target {
+    bounds: Vec<[f64; 2]>,
+    metric: Metric,
+}
+
+impl Piece {
+    pub const VALUES: Piece = Piece::Groups([0, 0]);
+
+    /// The inclusive start and the exclusive end.
+    pub fn bounds(&self) -> [Vec<u8>; 2] {
+        match self {
+            Piece::Groups(first) => [first.to_vec(), vec![NULL]],
+            Piece::Cell(cell) => {
+                [cell.group.key(cell.low), Key::from(cell.group.key(cell.high)).prefix_end()[..].to_vec()]
+            }
+            Piece::Nulls => [vec![NULL], vec![NULL + 1]],
+        }
+    }
+}
+
+impl Region {
+    pub const ALL: Region = Region([[ANYWHERE; 2]; AXES]);
+
+    pub fn of(relation: Relation, operand: &Datum) -> Region {
+        let mut region = Region::ALL;
+        for (number, bounds) in bounds_of(operand).into_iter().enumerate() {
+            let [low, high] = bounds.map(|bound| widened(bound).map(position));
+            let (up_to, from) = (|it: [u64; 2]| [0, it[1]], |it: [u64; 2]| [it[0], u64::MAX]);
+            region.0[number] = match relation {
+                Relation::Overlaps => [up_to(high), from(low)],
+                Relation::Contains => [up_to(low), from(high)],
+                Relation::ContainedBy => [from(low), up_to(high)],
+                Relation::Same => [low, high],
+                Relation::EndsBefore { axis, .. } | Relation::BeginsAfter { axis, .. } if axis != number => continue,
+                Relation::EndsBefore { may_overlap, .. } => [ANYWHERE, up_to(if may_overlap { high } else { low })],
+                Relation::BeginsAfter { may_overlap, .. } => [from(if may_overlap { low } else { high }), ANYWHERE],
+            };
+        }
+        region
+    }
+
+    pub fn has(&self, entry: &Entry) -> bool {
+        entry.group.axes().all(|axis| {
+            let [low, high] = self.0[axis];
+            (low[0]..=low[1]).contains(&entry.low[axis]) && (high[0]..=high[1]).contains(&entry.high[axis])
+        })
+    }
+
+    /// Disjoint pieces with the region's entries in the rest of `piece`, of which a page from `first` to `last` has been read.
+    /// They may begin before `last`.
+    pub fn divide_rest(&self, piece: Piece, first: &Entry, last: &Entry) -> Vec<Piece> {
+        let (mut pieces, mut rest) = match piece {
+            Piece::Groups(_) => (
+                vec![Piece::Groups([last.group.dimensions, last.group.class.saturating_add(1)])],
+                self.cell(last.group),
+            ),
+            Piece::Cell(cell) => (Vec::new(), Some(cell)),
+            Piece::Nulls => return vec![piece],
+        };
+        while let Some(cell) = rest.take().filter(|cell| z_order(last.low, cell.high).is_le()) {
+            // Cells that are smaller than the page would cost more seeks than they save entries.
+            let has_page = first.group == cell.group && z_order(cell.low, first.low).is_le();
+            match halves(cell).filter(|_| has_page) {
+                Some([_, upper]) if z_order(upper.low, last.low).is_le() => rest = Some(upper),
+                Some([lower, upper]) => {
+                    pieces.push(Piece::Cell(upper));
+                    rest = Some(lower);
+                }
+                None => pieces.push(Piece::Cell(cell)),
+            }
+        }
+        pieces
+    }
+
+    /// The lower corners that its entries of one group can have.
+    fn cell(&self, group: Group) -> Option<Entry> {
+        let mut cell = Entry { group, low: [0; AXES], high: [0; AXES] };
+        for axis in group.axes() {
+            let [low, high] = self.0[axis];
+            cell.low[axis] = low[0].max(high[0].saturating_sub(group.side_max()));
+            cell.high[axis] = low[1].min(high[1]);
+        }
+        group.axes().all(|axis| cell.low[axis] <= cell.high[axis]).then_some(cell)
+    }
+}
+
+impl Target {
+    pub fn new(value: &Datum, metric: Metric) -> Target {
+        let bounds = bounds_of(value).into_iter().map(|[low, high]| [widened(low)[0], widened(high)[1]]).collect();
+        Target { bounds, metric }
+    }
+
+    /// At most the distance of the value that has this entry.
+    pub fn distance_min(&self, entry: &Entry) -> f64 {
+        let gaps = entry.group.axes().zip(&self.bounds).map(|(axis, &[low, high])| {
+            (coordinate(entry.low[axis]) - high).max(low - coordinate(entry.high[axis])).max(0.0)
+        });
+        let distance = match self.metric {
+            Metric::Euclidean => gaps.fold(0.0, f64::hypot),
+            Metric::Taxicab => gaps.sum::<f64>(),
+            Metric::Chebyshev => gaps.fold(0.0, f64::max),
+        };
+        distance * (1.0 - RELATIVE_SLACK)
+    }
+
+    /// The same for all values in a piece of [`Region::ALL`]. `None` if they are NULL.
+    pub fn piece_distance_min(&self, piece: &Piece) -> Option<f64> {
+        match piece {
+            Piece::Groups(_) => Some(0.0),
+            Piece::Cell(cell) => {
+                let high = cell.high.map(|position| position.saturating_add(cell.group.side_max()));
+                Some(self.distance_min(&Entry { high, ..*cell }))
+            }
+            Piece::Nulls => None,
+        }
+    }
+}
+
+fn widened(bound: f64) -> [f64; 2] {
+    let slack = SLACK + bound.abs().min(f64::MAX) * RELATIVE_SLACK;
+    [bound - slack, bound + slack]
+}
+
+/// Cuts a cell at its highest bit, so that all keys of one half precede those of the other. `None` for a single position.
+fn halves(cell: Entry) -> Option<[Entry; 2]> {
+    let axis = leading_axis(cell.low, cell.high);
+    let bit = (cell.low[axis] ^ cell.high[axis]).checked_ilog2()?;
+    let (mut lower, mut upper) = (cell, cell);
+    upper.low[axis] = (cell.high[axis] >> bit) << bit;
+    lower.high[axis] = upper.low[axis] - 1;
+    Some([lower, upper])
+}
