@@ -39,6 +39,7 @@ use rpc::cluster::Versions;
 /// | 8 | event triggers, text search objects, members of extensions, options of role memberships, MAINTAIN |
 /// | 8 | requests for the wall clocks of nodes, and for the voters that lag |
 /// | 8 | columns with an enum default or a time zone that older rows lack; the request that waits for the users of a table |
+/// | 8 | geometric types and spatial keys; ltree, cube, earthdistance and intarray; shell types |
 /// | 8 | ranges by length class in GiST and SP-GiST indexes; the descriptors of CREATE STATISTICS |
 pub const VERSIONS: Versions = Versions { min: 1, max: V8 };
 

@@ -10,6 +10,7 @@
 
 mod fragment;
 mod merge;
+mod nearest;
 mod pending;
 mod push_down;
 mod reader;

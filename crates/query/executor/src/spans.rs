@@ -7,6 +7,7 @@ mod interval;
 mod inverted;
 mod scans;
 mod skip;
+mod spatial;
 
 use functions::Expr;
 use keyspace::{Key, Span};
@@ -19,6 +20,7 @@ pub use self::entries::Entries;
 pub use self::interval::Interval;
 pub use self::scans::SpanScans;
 pub use self::skip::SkipScan;
+pub use self::spatial::{SpatialSearch, SpatialSpan};
 use super::row_format::IndexFormat;
 use crate::Context;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
@@ -70,6 +72,8 @@ pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer
         KeyRanges::Union(scans) => Box::pin(combine::union(ctx, &*table()?, scans)).await,
         KeyRanges::Intersection(scans) => Box::pin(combine::intersection(ctx, &*table()?, scans)).await,
         KeyRanges::Ctids(values) => Box::pin(ctid_targets(ctx, index, values, outer)).await,
+        // The scan finds its keys as it goes.
+        KeyRanges::Nearest(_) => Ok(Targets::Points(Vec::new())),
         KeyRanges::Inverted(search) => {
             let keys = Box::pin(inverted::candidates(ctx, &*table()?, search)).await?;
             Ok(keys.map_or_else(|| Targets::of_index(index), |keys| Targets::of(index, keys, Vec::new())))
@@ -86,6 +90,7 @@ pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, out
         | KeyRanges::Union(_)
         | KeyRanges::Intersection(_)
         | KeyRanges::Inverted(_)
+        | KeyRanges::Nearest(_)
         | KeyRanges::Ctids(_) => Ok(Targets::of_index(index)),
     }
 }

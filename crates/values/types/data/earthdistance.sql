@@ -1,19 +1,10 @@
--- The objects of the extension earthdistance that are written in SQL. A place is a point in space, in metres from the
+-- The objects of the extension earthdistance that need its domain. A place is a point in space, in metres from the
 -- centre of a spherical Earth. The bodies are bound at creation, so they work under any search path.
-
-CREATE FUNCTION earth() RETURNS float8 IMMUTABLE PARALLEL SAFE RETURN 6378168::float8;
 
 CREATE DOMAIN earth AS cube
   CONSTRAINT not_point CHECK (cube_is_point(VALUE))
   CONSTRAINT not_3d CHECK (cube_dim(VALUE) <= 3)
   CONSTRAINT on_surface CHECK (abs(cube_distance(VALUE, '(0)'::cube) / earth() - 1::float8) < 1e-6::float8);
-
--- From the length of a chord to that of its arc, and back.
-CREATE FUNCTION sec_to_gc(float8) RETURNS float8 IMMUTABLE STRICT PARALLEL SAFE
-  RETURN 2 * earth() * asin(least(greatest($1, 0) / (2 * earth()), 1));
-
-CREATE FUNCTION gc_to_sec(float8) RETURNS float8 IMMUTABLE STRICT PARALLEL SAFE
-  RETURN 2 * earth() * sin(least(greatest($1, 0) / (2 * earth()), pi() / 2));
 
 CREATE FUNCTION ll_to_earth(float8, float8) RETURNS earth IMMUTABLE STRICT PARALLEL SAFE
   RETURN cube(ARRAY[

@@ -26,6 +26,9 @@ impl Descriptor {
     pub fn required_version(&self) -> Option<u32> {
         match self {
             Descriptor::Relation(table) => table.required_version(),
+            Descriptor::Extension(it) if matches!(&*it.name, "cube" | "earthdistance" | "intarray" | "ltree") => {
+                Some(V8)
+            }
             Descriptor::Type(_)
             | Descriptor::Routine(_)
             | Descriptor::Operator(_)
@@ -81,6 +84,9 @@ impl TableDescriptor {
         {
             return Some(V8);
         }
+        if self.uses_geometry() {
+            return Some(V8);
+        }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {
             return Some(V5);
         }
@@ -94,6 +100,14 @@ impl TableDescriptor {
         let of_indexes = self.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
         let all = of_columns.chain(of_indexes).chain(self.checks.iter().map(|check| &check.condition));
         all.filter_map(StoredExpr::tree).any(|tree| tree.any(&mut |node| node.is_addition()))
+    }
+
+    fn uses_geometry(&self) -> bool {
+        let of_columns = self.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
+        let of_indexes = self.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
+        let stored = of_columns.chain(of_indexes).chain(self.checks.iter().map(|check| &check.condition));
+        self.columns.iter().any(|column| column.ty.is_geometric())
+            || stored.filter_map(StoredExpr::tree).any(|tree| tree.any(&mut |node| node.ty().is_geometric()))
     }
 
     fn needs_version_4(&self) -> bool {

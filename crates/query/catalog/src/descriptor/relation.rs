@@ -295,6 +295,15 @@ impl TableDescriptor {
         parts.iter().filter(is_range).map(|part| part.column).collect()
     }
 
+    /// The key parts of an exclusion constraint that are stored as [`types::spatial_keys`].
+    pub fn spatial_parts(&self, index: &IndexDescriptor) -> Vec<ColumnId> {
+        let is_spatial = |(part, operator): &(&IndexColumn, &Oid)| {
+            types::spatial_keys::is_spatial(self.key_type(part, index.expression(part)))
+                && types::operators::by_oid(**operator).is_some_and(|operator| operator.name != "=")
+        };
+        index.columns.iter().zip(&index.exclusion).filter(is_spatial).map(|(part, _)| part.column).collect()
+    }
+
     /// The OID and name of each constraint.
     pub fn constraints(&self) -> impl Iterator<Item = (Oid, &str)> {
         let of_indexes = self.indexes.iter().filter_map(|index| Some((index.constraint?, index.name.as_str())));

@@ -7,6 +7,7 @@ use functions::in_place::Part;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
+use types::modules::geometry::subscript::{element_type, no_slices};
 use types::{Datum, Row, RowType, SqlType};
 
 use super::Runtime;
@@ -177,7 +178,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// Evaluates subscripts of a value of type `ty`. Returns them with the type of the part that they select.
     async fn subscripts(&mut self, subscripts: &[Subscript], ty: SqlType) -> SqlResult<(Step, SqlType)> {
-        let (index_type, part) = match ty.element() {
+        let (index_type, part) = match ty.element().or(element_type(ty)) {
             Some(element) => (SqlType::INT4, element),
             None if ty.base() == SqlType::JSONB => (SqlType::TEXT, ty),
             None => {
@@ -197,6 +198,9 @@ impl<R: Runtime> Interpreter<'_, R> {
         }
         if subscripts.iter().all(|subscript| matches!(subscript, Subscript::Index(_))) {
             return Ok((Step::Element(bounds.into_iter().filter_map(|(_, index)| index).collect()), part));
+        }
+        if element_type(ty).is_some() {
+            return Err(no_slices());
         }
         if ty.element().is_none() {
             return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, "jsonb subscript does not support slices"));

@@ -182,7 +182,10 @@ impl IndexFormat {
 
     /// Whether the keys are in the order of their values. Range keys are not, and those of an earlier release may not be.
     pub fn is_in_value_order(&self) -> bool {
-        !self.part_rules.iter().any(|(_, rule)| matches!(rule, KeyRule::Untyped(_) | KeyRule::Range(_)))
+        !self
+            .part_rules
+            .iter()
+            .any(|(_, rule)| matches!(rule, KeyRule::Untyped(_) | KeyRule::Range(_) | KeyRule::Spatial))
     }
 
     /// Whether the encoded key part with this number is stored as [`range_keys`].
@@ -355,11 +358,14 @@ fn part_rules(
     definitions: &dyn Definitions,
 ) -> Vec<(usize, KeyRule)> {
     let has_range_keys = index.has_range_keys() && inverted_classes(table, index).is_empty();
-    let rule = |ty: SqlType| match has_range_keys && range_keys::is_range(ty) {
+    let spatial = table.spatial_parts(index);
+    let rule = |part: &IndexColumn, ty: SqlType| match has_range_keys && range_keys::is_range(ty) {
+        _ if spatial.contains(&part.column) => Some(KeyRule::Spatial),
         true => Some(KeyRule::of_range(ty, definitions)),
         false => index.key_format.rule(ty, definitions),
     };
-    declared.iter().filter_map(|(column, position)| Some((*position, rule(column.ty)?))).collect()
+    let parts = index.columns.iter().zip(declared);
+    parts.filter_map(|(part, (column, position))| Some((*position, rule(part, column.ty)?))).collect()
 }
 
 /// The declared key parts of an index, with their positions.

@@ -1,12 +1,14 @@
-//! Where the entries of a scan come from: single keys, spans, or the shards of an index.
+//! Where the entries of a scan come from: single keys, spans, the shards of an index, or a search for neighbours.
 
 use std::collections::VecDeque;
 
 use keyspace::{Key, Span};
+use planner::plan::KeyRanges;
 use sqlstate::SqlResult;
 use txn::ScanSpec;
 
 use super::merge::Merge;
+use super::nearest::Nearest;
 use super::request::{Page, Request, in_order};
 use crate::spans::{SkipScan, SpanScans, Targets};
 use crate::{BATCH_ROWS, Context};
@@ -22,11 +24,16 @@ pub(super) enum Source {
     Points(VecDeque<Key>),
     Spans { scans: SpanScans, skip: Option<Box<SkipScan>> },
     Shards(Box<Merge>),
+    Nearest(Box<Nearest>, VecDeque<Key>),
 }
 
 impl Source {
     pub async fn open(ctx: &Context, request: &Request<'_>, targets: Targets) -> SqlResult<Source> {
         let Request { node, reader, .. } = *request;
+        if let KeyRanges::Nearest(term) = &node.ranges {
+            let nearest = Box::pin(Nearest::open(ctx, node, term)).await?;
+            return Ok(Source::Nearest(Box::new(nearest), VecDeque::new()));
+        }
         let spans = match targets {
             Targets::Points(keys) => return Ok(Source::Points(in_order(keys, node.reverse))),
             Targets::Spans(spans) if node.shards_read().is_some() => {
@@ -64,26 +71,19 @@ impl Source {
         match self {
             Source::Points(keys) => keys.is_empty(),
             Source::Spans { scans, skip } => scans.has_ended() && skip.as_deref().is_none_or(SkipScan::has_ended),
-            Source::Shards(_) => false,
+            Source::Shards(_) | Source::Nearest(..) => false,
         }
     }
 
     /// Entries, at least one; `None` at the end.
     pub async fn next(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Page>> {
         match self {
-            Source::Points(keys) => {
-                while !keys.is_empty() {
-                    ctx.yield_if_due().await?;
-                    let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
-                    let lock = request.lock_spec(false);
-                    let values = ctx.txn().get(ctx.snapshot(), &now, lock).await?;
-                    let found = now.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
-                    let entries: Vec<_> = found.collect();
-                    if !entries.is_empty() {
-                        return Ok(Some(Page { entries, is_pushed: false, is_locked: lock.is_some() }));
-                    }
+            Source::Points(keys) => next_points(ctx, request, keys).await,
+            Source::Nearest(nearest, keys) => {
+                if keys.is_empty() {
+                    *keys = Box::pin(nearest.next_keys(ctx, request.rows_wanted().unwrap_or(BATCH_ROWS))).await?;
                 }
-                Ok(None)
+                next_points(ctx, request, keys).await
             }
             Source::Spans { scans, skip } => loop {
                 let entries = scans.next(ctx).await?;
@@ -102,4 +102,19 @@ impl Source {
             Source::Shards(merge) => Box::pin(merge.next(ctx, request.reader.index())).await,
         }
     }
+}
+
+async fn next_points(ctx: &Context, request: &Request<'_>, keys: &mut VecDeque<Key>) -> SqlResult<Option<Page>> {
+    while !keys.is_empty() {
+        ctx.yield_if_due().await?;
+        let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
+        let lock = request.lock_spec(false);
+        let values = ctx.txn().get(ctx.snapshot(), &now, lock).await?;
+        let found = now.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+        let entries: Vec<_> = found.collect();
+        if !entries.is_empty() {
+            return Ok(Some(Page { entries, is_pushed: false, is_locked: lock.is_some() }));
+        }
+    }
+    Ok(None)
 }

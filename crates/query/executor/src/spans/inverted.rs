@@ -11,9 +11,11 @@ use planner::plan::{InvertedSearch, InvertedTerm};
 use sqlstate::SqlResult;
 use txn::{KeyValue, ScanSpec};
 use types::Datum;
+use types::spatial_keys::Piece;
 
 use super::convert::Position;
 use super::interval::Interval;
+use super::spatial::{SpatialSearch, SpatialSpan};
 use crate::Context;
 use crate::row_format::missing_index;
 use crate::row_format::{IndexFormat, TableFormat};
@@ -45,6 +47,8 @@ struct List<'f> {
     /// They are decoded only if the list is read to its end.
     entries: Vec<KeyValue>,
     unread: Span,
+    /// What a search of a spatial index has left to read, in place of `unread`.
+    spatial: Vec<SpatialSpan>,
     is_complete: bool,
 }
 
@@ -68,6 +72,12 @@ pub(super) async fn candidates(
     while !postings.is_complete() {
         let mut pages = Vec::new();
         postings.next_pages(false, &mut pages);
+        for (list, _) in &mut pages {
+            if !list.spatial.is_empty() && !read_spatial(ctx, list, &mut held).await? {
+                return Ok(None);
+            }
+        }
+        pages.retain(|(list, _)| list.spatial.is_empty() && !list.is_complete);
         for pages in pages.chunks_mut(ROUND_LISTS) {
             if !read_pages(ctx, pages, &mut held).await? {
                 return Ok(None);
@@ -97,6 +107,23 @@ async fn read_pages(ctx: &Context, pages: &mut [(&mut List<'_>, usize)], held: &
     Ok(held.grow(bytes).is_ok())
 }
 
+/// One round of a spatial search. Returns false if the entries do not fit into memory.
+async fn read_spatial(ctx: &Context, list: &mut List<'_>, held: &mut Reservation) -> SqlResult<bool> {
+    let count = SpatialSpan::round_size(list.spatial.iter());
+    let round: Vec<SpatialSpan> = list.spatial.drain(..count).collect();
+    let (pages, mut bytes) = (SpatialSpan::read(ctx, &round).await?, 0);
+    for (span, page) in round.into_iter().zip(pages) {
+        let (found, rest) = span.advance(page)?;
+        list.spatial.extend(rest);
+        for (entry, _) in found {
+            bytes += ENTRY_OVERHEAD + entry.key.len() + entry.value.len();
+            list.entries.push(entry);
+        }
+    }
+    list.is_complete = list.spatial.is_empty();
+    Ok(held.grow(bytes).is_ok())
+}
+
 impl<'f> Postings<'f> {
     /// `queries` has one entry for each term of `search`, in order.
     fn of_search(
@@ -122,11 +149,19 @@ impl<'f> Postings<'f> {
         let each = |queries: Vec<Query>| -> SqlResult<Vec<_>> {
             queries.into_iter().map(|query| Postings::of_query(index, term, query)).collect()
         };
+        let list = |unread: Span, spatial: Vec<SpatialSpan>| {
+            Postings::List(List { index, entries: Vec::new(), unread, spatial, is_complete: false })
+        };
         let is_prefix = matches!(query, Query::Prefix(_));
         let entry = match query {
             Query::All => return Ok(Postings::All),
             Query::And(queries) => return each(queries).map(Postings::intersection),
             Query::Or(queries) => return each(queries).map(Postings::union),
+            Query::Region(region) => {
+                let search = |prefix: Vec<u8>| SpatialSearch { prefix, part: term.part as u8, region: *region };
+                let spans = index.shard_prefixes().map(|prefix| search(prefix).begin(Piece::VALUES));
+                return Ok(list(Span::default(), spans.collect()));
+            }
             Query::Entry(entry) | Query::Prefix(entry) => Key::from([&[term.part as u8], &entry[..]].concat()),
         };
         let position = |key: &Key| Position::At(Datum::Bytea(key[..].into()));
@@ -135,7 +170,7 @@ impl<'f> Postings<'f> {
         interval.below(position(&if is_prefix { entry.prefix_end() } else { entry }), !is_prefix);
         let span = |prefix| {
             let unread = interval.span(prefix, &index.key[0].0)?;
-            Ok(Postings::List(List { index, entries: Vec::new(), unread, is_complete: false }))
+            Ok(list(unread, Vec::new()))
         };
         index.shard_prefixes().map(span).collect::<SqlResult<_>>().map(Postings::union)
     }

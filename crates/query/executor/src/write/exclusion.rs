@@ -72,6 +72,7 @@ impl Exclusion {
         }
         let scope = match others[..] {
             [("&&" | "-|-", _), ..] if format.is_range_part(format.key.len() - others.len()) => ExclusionScope::Windows,
+            [("&&" | "~=", ty), ..] if types::spatial_keys::is_spatial(ty) => ExclusionScope::Boxes,
             [("&&", ty)] if ty.multirange().is_some() && format.is_in_value_order() => ExclusionScope::Neighbours,
             _ => ExclusionScope::Prefix,
         };
@@ -84,7 +85,7 @@ impl Exclusion {
             (ExclusionScope::Prefix, _) | (ExclusionScope::Neighbours, ExclusionRead::AmongUnchecked) => false,
             (ExclusionScope::Neighbours, ExclusionRead::BeforeInsert) => !index.descriptor().deferrable,
             (ExclusionScope::Neighbours, ExclusionRead::Locked | ExclusionRead::Snapshot)
-            | (ExclusionScope::Windows, _) => true,
+            | (ExclusionScope::Windows | ExclusionScope::Boxes, _) => true,
         };
         if is_enough && ctx.fast_paths().take(FastPath::AdjacentRanges) { self.scope } else { ExclusionScope::Prefix }
     }

@@ -172,6 +172,8 @@ pub(super) enum ExclusionScope {
     Prefix,
     /// Those whose range touches its own. The first other key part is stored as [`types::range_keys`].
     Windows,
+    /// Those whose bounding box touches its own. The first other key part is stored as [`types::spatial_keys`].
+    Boxes,
     /// The two beside it, for `&&` in an index from before cluster version 8, which is ordered by lower bound. If any two
     /// ranges overlap, then two adjacent ones do, and one of these is unchecked. So this is enough if all unchecked rows
     /// are checked before any row is written again.

@@ -359,7 +359,7 @@ impl<'a> Binder<'a> {
         let oid = ty.element().unwrap_or(ty).oid;
         let operators = BuiltIn.operators(None, symbol);
         let candidates = Candidates { definitions: self.definitions(), functions: &[], operators: &operators };
-        Resolver::new(&candidates).operator(None, symbol, Some(oid), oid).is_ok()
+        !ty.is_geometric() && Resolver::new(&candidates).operator(None, symbol, Some(oid), oid).is_ok()
     }
 
     // ---- collations ----

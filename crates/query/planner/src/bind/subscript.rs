@@ -1,9 +1,10 @@
-//! Subscripts of arrays, jsonb, hstore and `name`.
+//! Subscripts of arrays, jsonb, hstore, `name` and geometric types.
 
 use functions::Expr;
 use functions::resolve::Resolver;
 use types::SqlType;
 use types::casts::CastContext;
+use types::modules::geometry;
 
 use super::{Binder, literal};
 use sqlstate::{SqlError, SqlResult};
@@ -31,7 +32,7 @@ impl Binder<'_> {
                 format!("number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})");
             return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        match (ty.base(), ty.element(), indexes.as_deref()) {
+        match (ty.base(), ty.element().or(geometry::subscript::element_type(ty)), indexes.as_deref()) {
             (SqlType::JSONB, _, Some(indexes)) => {
                 let indexes = indexes.iter().map(|index| self.jsonb_index(index)).collect::<SqlResult<_>>()?;
                 Ok(Expr::Subscript { array: Box::new(value), indexes, ty })
@@ -62,6 +63,7 @@ impl Binder<'_> {
                 let indexes = indexes.iter().map(|index| self.array_index(index)).collect::<SqlResult<_>>()?;
                 Ok(Expr::Subscript { array: Box::new(value), indexes, ty: element })
             }
+            (_, Some(_), None) if ty.element().is_none() => Err(geometry::subscript::no_slices()),
             // A slice of int2vector or oidvector is an ordinary array.
             (_, Some(element), None) => self.slice(value, subscripts, element.array().unwrap_or(ty)),
             (_, None, _) => {

@@ -227,7 +227,8 @@ pub fn sort_alike(a: Collation, b: Collation) -> bool {
 }
 
 fn is_total(function: FunctionId) -> bool {
-    if let Some(operator) = operators::by_function(function) {
+    // The operators of intarray refuse arrays with NULLs.
+    if let Some(operator) = operators::by_function(function).filter(|it| it.extension != Some("intarray")) {
         let reads_jsonb = operator.left == Some(SqlType::JSONB.oid) && matches!(operator.name, "->" | "->>");
         return reads_jsonb
             || matches!(

@@ -47,6 +47,7 @@ impl Scan {
             | KeyRanges::Union(_)
             | KeyRanges::Intersection(_)
             | KeyRanges::Inverted(_)
+            | KeyRanges::Nearest(_)
             | KeyRanges::Ctids(_) => 1,
         };
         Some(shards).filter(|shards| *shards > 1)

@@ -100,6 +100,7 @@ macro_rules! range_exprs {
                 scans.into_iter().for_each(|scan| scan.ranges.$exprs($visit))
             }
             KeyRanges::Inverted(search) => each!($visit: search.$terms().into_iter().map(|term| &$($m)? term.operand)),
+            KeyRanges::Nearest(term) => $visit(&$($m)? term.operand),
             KeyRanges::Ctids(values) => each!($visit: values),
             KeyRanges::All => {}
         }

@@ -295,16 +295,21 @@ impl Modify {
 
 /// For an inverted index, the class that splits each key part into terms. Empty for an ordered index.
 pub fn inverted_classes(table: &TableDescriptor, index: &IndexDescriptor) -> Vec<OperatorClass> {
-    if !matches!(index.method, IndexMethod::Gin | IndexMethod::Gist) || !index.exclusion.is_empty() {
+    if matches!(index.method, IndexMethod::BTree | IndexMethod::Hash) || !index.exclusion.is_empty() {
         return Vec::new();
     }
     let class = |part: &IndexColumn| {
         let ty = index.expression(part).map(|it| it.ty()).or_else(|| Some(table.column(part.column)?.ty))?;
         let named = part.operator_class.and_then(catalog::OperatorClass::by_oid);
+        let named = named.or_else(|| catalog::OperatorClass::default_for(index.method, ty));
         named.and_then(|class| OperatorClass::named(class.name)).or_else(|| OperatorClass::default_for(ty))
     };
     let classes: Vec<OperatorClass> = index.columns.iter().map(class).collect::<Option<_>>().unwrap_or_default();
     // A GiST index on ranges or scalars is stored as an ordered index.
-    let is_ordered = index.method == IndexMethod::Gist && classes.iter().all(|class| *class == OperatorClass::Scalar);
+    let is_ordered = match index.method {
+        IndexMethod::Gin => false,
+        IndexMethod::Gist => classes.iter().all(|class| *class == OperatorClass::Scalar),
+        _ => !classes.contains(&OperatorClass::Spatial),
+    };
     if is_ordered { Vec::new() } else { classes }
 }

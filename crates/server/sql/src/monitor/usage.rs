@@ -58,6 +58,7 @@ impl TableUsage {
             KeyRanges::Union(parts) | KeyRanges::Intersection(parts) => {
                 parts.iter().for_each(|part| count(oid_of(part.index)))
             }
+            KeyRanges::Nearest(term) => count(oid_of(term.index)),
             KeyRanges::Inverted(search) => search.terms().iter().for_each(|term| count(oid_of(term.index))),
             _ => count(oid_of(scan.index)),
         }

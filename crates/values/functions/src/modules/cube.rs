@@ -1,4 +1,6 @@
-//! The functions and operators of the extension cube.
+//! The functions and operators of the extension cube, and those that earthdistance builds on it.
+
+use std::f64::consts::FRAC_PI_2;
 
 use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
@@ -9,7 +11,12 @@ use crate::native::{Module, Table, comparisons, scalar};
 
 pub(super) const MODULE: Module = Module { functions: &[FUNCTIONS, comparisons!("cube_")], ..Module::EMPTY };
 
+const EARTH_DIAMETER_METRES: f64 = 2.0 * 6_378_168.0;
+
 const FUNCTIONS: Table = &[
+    scalar!("earthdistance_earth", || EARTH_DIAMETER_METRES / 2.0),
+    scalar!("earthdistance_sec_to_gc", |chord: f64| EARTH_DIAMETER_METRES * in_diameters(chord, 1.0).asin()),
+    scalar!("earthdistance_gc_to_sec", |arc: f64| EARTH_DIAMETER_METRES * in_diameters(arc, FRAC_PI_2).sin()),
     scalar!("cube_f8", |x: f64| Cube::point(&[x])),
     scalar!("cube_f8_f8", |x: f64, y: f64| Cube::between(&[x], &[y])),
     scalar!("cube_a_f8", |xs: &ArrayValue| Cube::point(&numbers::<f64>(xs, "array is too long")?)),
@@ -42,6 +49,10 @@ const FUNCTIONS: Table = &[
     scalar!("distance_taxicab", |a: &Cube, b: &Cube| gaps(a, b).fold(0.0_f64, |sum, gap| sum + gap)),
     scalar!("distance_chebyshev", |a: &Cube, b: &Cube| gaps(a, b).fold(0.0_f64, f64::max)),
 ];
+
+fn in_diameters(metres: f64, most: f64) -> f64 {
+    if metres < 0.0 { 0.0 } else { (metres / EARTH_DIAMETER_METRES).min(most) }
+}
 
 fn element_error(message: &str) -> SqlError {
     SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)

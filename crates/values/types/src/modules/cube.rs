@@ -3,9 +3,9 @@
 use sqlstate::{SqlError, SqlResult};
 
 use super::CustomType;
-use super::scanner::Scanner;
+use super::scanner::{Scanner, parse_f64};
 use crate::binary::Input;
-use crate::io::{parse_f64, write_f64};
+use crate::float_text::write_f64;
 use crate::{CustomValue, Datum, EvalContext, SqlType};
 
 pub(super) const TYPE: CustomType = CustomType {

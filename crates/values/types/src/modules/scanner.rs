@@ -1,5 +1,10 @@
 //! A cursor over the text form of a value.
 
+use sqlstate::SqlResult;
+
+use crate::convert::FromDatum;
+use crate::{Datum, EvalContext, SqlType};
+
 pub(crate) struct Scanner<'t> {
     pub text: &'t str,
     pub rest: &'t str,
@@ -61,4 +66,9 @@ impl<'t> Scanner<'t> {
         self.rest = rest;
         taken
     }
+}
+
+/// The value of a result of [`Scanner::float`].
+pub(crate) fn parse_f64(text: &str) -> SqlResult<f64> {
+    f64::from_datum(&Datum::parse(text, SqlType::FLOAT8, &EvalContext::detached())?)
 }

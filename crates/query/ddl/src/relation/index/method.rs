@@ -44,7 +44,10 @@ pub fn operator_class(
     key: &IndexElement,
     ty: SqlType,
 ) -> SqlResult<Option<Oid>> {
-    let Some([.., name]) = key.operator_class.as_deref() else { return Ok(None) };
+    // An extension's default for one of PostgreSQL's own types is recorded, because the index depends on it.
+    let is_added = |class: &&OperatorClass| class.extension.is_some() && !class.input.is_extension_type();
+    let added = OperatorClass::default_for(method, ty).filter(is_added).filter(|it| is_installed(editor, it.extension));
+    let Some([.., name]) = key.operator_class.as_deref() else { return Ok(added.map(|class| class.oid)) };
     if key.operator_class_options.is_empty() && is_class_of_btree_type(editor, method, name.as_str(), ty) {
         return Ok(None);
     }
@@ -55,14 +58,17 @@ pub fn operator_class(
     };
     check_class_options(class, &key.operator_class_options)?;
     let is_default = OperatorClass::default_for(method, ty).is_some_and(|default| default.oid == class.oid);
-    Ok((!is_default).then_some(class.oid))
+    Ok((!is_default || added.is_some()).then_some(class.oid))
 }
 
 /// Fails unless the key's operator class accepts its type.
 pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, ty: SqlType) -> SqlResult<()> {
     let type_name = editor.type_name(ty.oid);
-    // These two methods are served by an ordered index.
-    if matches!(method, IndexMethod::SpGist | IndexMethod::Brin) && ty.capabilities().key.is_none() {
+    // These two methods are served by an ordered index, except on shapes.
+    if matches!(method, IndexMethod::SpGist | IndexMethod::Brin)
+        && ty.capabilities().key.is_none()
+        && !ty.is_geometric()
+    {
         return Err(SqlError::not_supported(format!("a {} index on type {type_name}", method.name())));
     }
     let class = part.operator_class.and_then(OperatorClass::by_oid);
@@ -119,16 +125,21 @@ fn is_class_of_btree_type(editor: &Editor<'_>, method: IndexMethod, name: &str, 
     extends_to_btree_types(editor, method) && class.is_some_and(|class| class.accepts(ty))
 }
 
-/// The only option is the length of a GiST signature. It has no effect, because no index stores signatures.
+/// The options set the sizes of GiST's summaries. They have no effect, because no index stores summaries.
 fn check_class_options(class: &OperatorClass, settings: &[Setting]) -> SqlResult<()> {
-    let has_signature =
-        class.method == IndexMethod::Gist && matches!(class.name, "gist_trgm_ops" | "gist_hstore_ops" | "tsvector_ops");
-    if !has_signature && !settings.is_empty() {
-        return Err(SqlError::not_supported(format!("an option of operator class \"{}\"", class.name)));
-    }
+    let (known, most) = match (class.method, class.name) {
+        _ if settings.is_empty() => return Ok(()),
+        (IndexMethod::Gist, "gist__int_ops") => ("numranges", 252),
+        (
+            IndexMethod::Gist,
+            "gist_trgm_ops" | "gist_hstore_ops" | "tsvector_ops" | "gist_ltree_ops" | "gist__ltree_ops"
+            | "gist__intbig_ops",
+        ) => ("siglen", 2024),
+        _ => return Err(SqlError::not_supported(format!("an option of operator class \"{}\"", class.name))),
+    };
     settings.iter().try_for_each(|setting| {
         let name = setting.name.as_str();
-        options::check_value(name, &options::value_of(setting), (name == "siglen").then_some(Values::Integer(1, 2024)))
+        options::check_value(name, &options::value_of(setting), (name == known).then_some(Values::Integer(1, most)))
     })
 }
 
@@ -143,7 +154,7 @@ pub fn exclusion_operators(
     index: &IndexDescriptor,
     operators: &[&OperatorName],
 ) -> SqlResult<Vec<Oid>> {
-    const COMMUTATIVE: [&str; 4] = ["=", "<>", "&&", "-|-"];
+    const COMMUTATIVE: [&str; 5] = ["=", "~=", "<>", "&&", "-|-"];
     let resolve = |(part, name): (&IndexColumn, &&OperatorName)| {
         let ty = key_type(table, &index.expressions, part).oid;
         let (schema, symbol) = (name.schema.as_ref().map(Name::as_str), name.symbol.as_str());
@@ -153,11 +164,18 @@ pub fn exclusion_operators(
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("operator {shown} is not commutative"))
                 .with_detail("Only commutative operators can be used in exclusion constraints."));
         }
-        let is_member = symbol == "=" || matches!(index.method, IndexMethod::Gist | IndexMethod::SpGist);
+        let is_member = match symbol {
+            _ if SqlType::from(ty).is_geometric() => matches!(symbol, "&&" | "~="),
+            "=" => true,
+            _ => matches!(index.method, IndexMethod::Gist | IndexMethod::SpGist),
+        };
+        let class = OperatorClass::default_for(index.method, ty.into()).filter(|_| symbol != "<>");
+        let is_of_class =
+            class.zip(types::operators::by_oid(found.oid)).is_some_and(|(it, op)| it.extension == op.extension);
         // The equality of an extension's type is that of its keys. A user's operator can mean anything.
         let is_key_equality = matches!(index.method, IndexMethod::BTree | IndexMethod::Hash)
             && types::operators::by_oid(found.oid).is_some();
-        if !is_member || (ObjectId::of_operator(found.oid).is_some() && !is_key_equality) {
+        if !is_member || (ObjectId::of_operator(found.oid).is_some() && !is_key_equality && !is_of_class) {
             return Err(SqlError::new(
                 sqlstate::WRONG_OBJECT_TYPE,
                 format!("operator {shown} is not a member of the index's operator family"),

@@ -7,10 +7,12 @@ use keyspace::{Key, Span};
 use sqlstate::SqlResult;
 use txn::{KeyValue, ScanSpec};
 use types::range_keys::{CLASSES, Extent, Window};
+use types::spatial_keys::{Piece, Region, Relation};
 use types::{Datum, Row, keys};
 
 use super::ExclusionRead;
 use crate::row_format::IndexFormat;
+use crate::spans::{SpatialSearch, SpatialSpan};
 use crate::write::latest;
 use crate::write::plan::{Exclusion, ExclusionScope, IndexPlan};
 use crate::{BATCH_ROWS, Context};
@@ -92,6 +94,9 @@ impl Probe {
 impl<'s> Search<'s> {
     pub async fn run(&self) -> SqlResult<Option<Conflict>> {
         let mut scope = self.exclusion.scope_for(self.ctx, self.index, self.read);
+        if scope == ExclusionScope::Boxes {
+            return Box::pin(self.run_by_boxes()).await;
+        }
         let mut pending = self.stretches(scope).await?;
         while !pending.is_empty() {
             let suspects = self.read_round(scope, &mut pending).await?;
@@ -110,11 +115,49 @@ impl<'s> Search<'s> {
         Ok(None)
     }
 
+    /// Each row has a search of its own, and they share their requests.
+    async fn run_by_boxes(&self) -> SqlResult<Option<Conflict>> {
+        let format = self.index.format();
+        let position = format.key[format.key.len() - self.exclusion.conditions.len()].1;
+        let mut pending: VecDeque<(usize, SpatialSpan)> = VecDeque::new();
+        for (at, probe) in self.probes.iter().enumerate() {
+            let region = Region::of(Relation::Overlaps, &probe.index_row[position]);
+            pending.push_back((
+                at,
+                SpatialSearch { prefix: probe.prefix[..].to_vec(), part: 0, region }.begin(Piece::VALUES),
+            ));
+        }
+        while !pending.is_empty() {
+            self.ctx.yield_if_due().await?;
+            let count = SpatialSpan::round_size(pending.iter().map(|(_, span)| span));
+            let round: Vec<(usize, SpatialSpan)> = pending.drain(..count).collect();
+            let specs: Vec<ScanSpec> = round.iter().map(|(_, it)| self.spec(&it.span, false, it.limit)).collect();
+            let pages = self.ctx.txn().scan_many(specs).await?;
+            let (locator, mut suspects) = (self.index.table().locator(format)?, Vec::new());
+            for ((at, span), page) in round.into_iter().zip(pages) {
+                let ((entries, rest), probes) = (span.advance(page)?, &self.probes[at..=at]);
+                pending.extend(rest.into_iter().map(|span| (at, span)));
+                for (found, _) in entries {
+                    if self.may_conflict(&probes[0], &found.key, None) {
+                        let row_key = locator.row_key(&found.key, &found.value)?;
+                        suspects.push(Suspect { probes, entry: found.key, extent: None, row_key });
+                    }
+                }
+            }
+            for suspects in suspects.chunks(BATCH_ROWS) {
+                if let Some(conflict) = self.compare(suspects, &mut false).await? {
+                    return Ok(Some(conflict));
+                }
+            }
+        }
+        Ok(None)
+    }
+
     async fn stretches(&self, scope: ExclusionScope) -> SqlResult<VecDeque<Stretch<'s>>> {
         let groups: Vec<&'s [Probe]> = self.probes.chunk_by(|a, b| a.prefix == b.prefix).collect();
         let mut stretches = VecDeque::new();
         match scope {
-            ExclusionScope::Prefix => {
+            ExclusionScope::Prefix | ExclusionScope::Boxes => {
                 for probes in groups {
                     stretches.push_back(Stretch {
                         probes,

@@ -87,7 +87,7 @@ impl<'e> Formula<'e> {
 
     fn comparison(operand: &'e Expr, function: FunctionId, value: &Datum, ty: SqlType) -> Option<Formula<'e>> {
         use Ordering::{Equal, Greater, Less};
-        let accepts: &[Ordering] = match operators::by_function(function)?.name {
+        let accepts: &[Ordering] = match operators::conventional(function)?.name {
             "=" => &[Equal],
             "<>" => &[Less, Greater],
             "<" => &[Less],

@@ -46,6 +46,7 @@ impl<'p> TableScan<'p> {
         let limits = self.scan.key_limits.iter().find(|(id, _)| *id == index.id).map(|(_, limits)| limits);
         let keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
         keys.with_range_parts(self.scan.table.range_parts(index))
+            .with_spatial_parts(self.scan.table.spatial_parts(index))
     }
 
     /// The indexes of any kind that the scan may read for the rows that meet `conditions`. A partial index is one only if
@@ -58,7 +59,11 @@ impl<'p> TableScan<'p> {
                 Some(stored) => Some(self.keys().bind(stored).filter(|predicate| implies(conditions, predicate))?),
             };
             let keys = self.keys_of(index);
-            let classes = inverted_classes(&self.scan.table, index);
+            // An exclusion constraint that begins with a shape has the keys of an inverted index on it.
+            let classes = match self.scan.table.spatial_parts(index).first() {
+                Some(first) if *first == index.columns[0].column => vec![OperatorClass::Spatial],
+                _ => inverted_classes(&self.scan.table, index),
+            };
             keys.is_searchable(&index.columns).then_some(Candidate { index, keys, predicate, classes })
         })
     }

@@ -1,7 +1,7 @@
 //! Matches conditions with inverted indexes, and estimates the work of a search.
 
 use functions::Expr;
-use functions::inverted::{OperatorClass, Query};
+use functions::inverted::{OperatorClass, Query, spatial};
 use types::{FunctionId, KeyFidelity, SqlType, operators};
 
 use super::indexes::Candidate;
@@ -110,16 +110,34 @@ fn search_for_one(indexes: &[Candidate<'_>], condition: &Expr) -> Option<Inverte
         Expr::Or(terms) => {
             terms.iter().map(|term| search_for_one(indexes, term)).collect::<Option<_>>().map(InvertedSearch::Union)
         }
-        Expr::Call { function, args, .. } => {
-            let [left, right] = &args[..] else { return None };
-            let commuted = || term(indexes, operators::commutator(*function)?, right, left);
-            term(indexes, *function, left, right).or_else(commuted).map(InvertedSearch::Term)
-        }
-        _ => None,
+        _ => term_of_call(indexes, condition, OperatorClass::supports).map(InvertedSearch::Term),
     }
 }
 
-fn term(indexes: &[Candidate<'_>], function: FunctionId, indexed: &Expr, operand: &Expr) -> Option<InvertedTerm> {
+/// The spatial index that can list the rows in the order of `distance`.
+pub fn nearest_by(indexes: &[Candidate<'_>], distance: &Expr) -> Option<InvertedTerm> {
+    term_of_call(indexes, distance, |class, function| {
+        class == OperatorClass::Spatial && spatial::metric(function).is_some()
+    })
+}
+
+/// Whether a class serves a function that has the indexed value on its left.
+type Serves = fn(OperatorClass, FunctionId) -> bool;
+
+fn term_of_call(indexes: &[Candidate<'_>], call: &Expr, serves: Serves) -> Option<InvertedTerm> {
+    let Expr::Call { function, args, .. } = call else { return None };
+    let [left, right] = &args[..] else { return None };
+    let commuted = || term(indexes, operators::commutator(*function)?, right, left, serves);
+    term(indexes, *function, left, right, serves).or_else(commuted)
+}
+
+fn term(
+    indexes: &[Candidate<'_>],
+    function: FunctionId,
+    indexed: &Expr,
+    operand: &Expr,
+    serves: Serves,
+) -> Option<InvertedTerm> {
     if !is_scan_constant(operand) || depends_on_collation(function, [indexed, operand]) {
         return None;
     }
@@ -129,11 +147,11 @@ fn term(indexes: &[Candidate<'_>], function: FunctionId, indexed: &Expr, operand
             Conversion::between(ty, indexed.ty()) == Some(Conversion::None) || ty.base() == indexed.ty().base()
         };
         let column = keys.key_part(indexed).filter(|column| keys.type_of(*column).is_some_and(has_same_entries))?;
-        if !keys.preserves(column, KeyFidelity::Order) {
+        if !keys.preserves(column, KeyFidelity::Order) && !types::spatial_keys::is_spatial(indexed.ty()) {
             return None;
         }
         let mut parts = index.columns.iter().zip(classes);
-        let part = parts.position(|(part, class)| part.column == column && class.supports(function))?;
+        let part = parts.position(|(part, class)| part.column == column && serves(*class, function))?;
         Some(InvertedTerm { index: index.id, part, class: classes[part], function, operand: operand.clone() })
     })
 }

@@ -48,12 +48,22 @@ pub struct Keys<'t> {
     limits: Option<&'t KeyLimits>,
     /// The parts that are stored as [`types::range_keys`].
     range_parts: Vec<ColumnId>,
+    /// Those that are stored as [`types::spatial_keys`], and have no search arguments.
+    spatial_parts: Vec<ColumnId>,
 }
 
 impl<'t> Keys<'t> {
     /// `ids` has the plan's id for each of `columns`.
     pub fn new(table: &'t TableDescriptor, columns: &'t [ColumnId], ids: &'t [usize]) -> Keys<'t> {
-        Keys { table, columns, ids, expressions: Vec::new(), limits: None, range_parts: Vec::new() }
+        Keys {
+            table,
+            columns,
+            ids,
+            expressions: Vec::new(),
+            limits: None,
+            range_parts: Vec::new(),
+            spatial_parts: Vec::new(),
+        }
     }
 
     pub fn with_limits(self, limits: Option<&'t KeyLimits>) -> Keys<'t> {
@@ -64,10 +74,15 @@ impl<'t> Keys<'t> {
         Keys { range_parts, ..self }
     }
 
+    pub fn with_spatial_parts(self, spatial_parts: Vec<ColumnId>) -> Keys<'t> {
+        Keys { spatial_parts, ..self }
+    }
+
     /// Whether the keys of a part preserve that much of its values.
     pub fn preserves(&self, part: ColumnId, needed: KeyFidelity) -> bool {
         self.limits.is_none_or(|limits| limits.fidelity(part) >= needed)
             && (needed < KeyFidelity::Order || !self.range_parts.contains(&part))
+            && !self.spatial_parts.contains(&part)
     }
 
     pub fn with_expressions(self, expressions: &[StoredExpr]) -> Keys<'t> {
@@ -135,7 +150,7 @@ impl<'t> Keys<'t> {
     }
 
     fn search(&self, condition: &Expr, found: &mut dyn FnMut(ColumnId, SargKind, bool)) -> Option<()> {
-        let is_equality = |function| operators::by_function(function).is_some_and(|operator| operator.name == "=");
+        let is_equality = |function| operators::conventional(function).is_some_and(|operator| operator.name == "=");
         let (column, kind) = match condition {
             Expr::Call { function, args, .. } => {
                 let [left, right] = &args[..] else { return None };
@@ -191,7 +206,7 @@ impl<'t> Keys<'t> {
         let exact = conversion != Conversion::Widened;
         let lower = |inclusive| SargKind::Bound(KeyBound::Lower { value: value.clone(), inclusive });
         let upper = |inclusive| SargKind::Bound(KeyBound::Upper { value: value.clone(), inclusive });
-        match operators::by_function(function)?.name {
+        match operators::conventional(function)?.name {
             "=" if exact => found(column, SargKind::Match(KeyMatch::Value(value.clone())), true),
             "=" => {
                 found(column, lower(true), false);

@@ -377,7 +377,7 @@ fn by_shape(condition: &Expr) -> f64 {
         Expr::InList { list, negated, .. } => negate(*negated, (EQUALITY * list.len() as f64).min(0.5)),
         Expr::IsNull { negated, .. } => negate(*negated, 0.01),
         Expr::Call { function, .. } => match symbol(*function) {
-            Some("=" | "@>" | "<@" | "&&" | "@@" | "@?" | "-|-" | "?" | "?|" | "?&") => EQUALITY,
+            Some("=" | "~=" | "@>" | "<@" | "&&" | "@@" | "@?" | "-|-" | "?" | "?|" | "?&") => EQUALITY,
             Some("<>") => 1.0 - EQUALITY,
             Some("<" | "<=" | ">" | ">=") => RANGE,
             _ => OTHER,

@@ -35,7 +35,7 @@ pub fn side_of(expr: &Expr, right: &ColumnSet) -> Side {
 /// The hash key that a join condition is equivalent to, if any.
 pub fn join_key(condition: &Expr, right: &ColumnSet) -> Option<JoinKey> {
     let Expr::Call { function, args, .. } = condition else { return None };
-    let operator = operators::by_function(*function).filter(|operator| operator.name == "=")?;
+    let operator = operators::conventional(*function).filter(|operator| operator.name == "=")?;
     let [first, second] = &args[..] else { return None };
     let (on_left, on_right, function) = match (side_of(first, right), side_of(second, right)) {
         _ if is_volatile(condition) => return None,

@@ -51,8 +51,8 @@ fn selected_operand(expr: &Expr) -> Option<&Expr> {
         Expr::Call { function, args, .. } => {
             let [test, Expr::Const { value: Datum::Bool(true), .. }] = &args[..] else { return None };
             let is_condition = matches!(test, Expr::And(_) | Expr::Or(_))
-                || test.builtin_function().and_then(operators::by_function).is_some();
-            (is_condition && operators::by_function(*function)?.name == "=").then_some(test)
+                || test.builtin_function().and_then(operators::conventional).is_some();
+            (is_condition && operators::conventional(*function)?.name == "=").then_some(test)
         }
         Expr::Field { arg, index, .. } => match &**arg {
             Expr::Row { fields, .. } if !is_volatile(arg) => fields.get(*index),
@@ -190,7 +190,7 @@ fn is_equality_with_free_side(expr: &Expr) -> bool {
     let has_shape = match expr {
         Expr::Call { function, args, .. } => match &args[..] {
             [left, right] => {
-                let equals = operators::by_function(*function).is_some_and(|operator| operator.name == "=");
+                let equals = operators::conventional(*function).is_some_and(|operator| operator.name == "=");
                 equals && !is_row_free(left) && is_row_free(right)
             }
             _ => false,

@@ -41,7 +41,7 @@ pub fn may_tell_equals_apart(expr: &Expr) -> bool {
     if let Expr::Column { ty, .. } = expr {
         return !types::keys::restores(*ty);
     }
-    let operator = expr.builtin_function().and_then(operators::by_function);
+    let operator = expr.builtin_function().and_then(operators::conventional);
     let compares = matches!(expr, Expr::IsNull { .. })
         || expr.ty() == SqlType::BOOL
             && operator.is_some_and(|it| matches!(it.name, "=" | "<>" | "<" | "<=" | ">" | ">="));
@@ -101,7 +101,7 @@ impl RowPair {
         for term in conditions.into_iter().flat_map(conditions_of) {
             if let Expr::Call { function, args, .. } = term
                 && let [a, b] = &args[..]
-                && operators::by_function(*function).is_some_and(|operator| operator.name == "=")
+                && operators::conventional(*function).is_some_and(|operator| operator.name == "=")
             {
                 for (key, value) in [(a, b), (b, a)] {
                     if let Some(id) = plain_column(key)

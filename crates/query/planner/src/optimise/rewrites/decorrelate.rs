@@ -72,7 +72,7 @@ fn required_value(condition: &Expr, id: usize) -> Option<bool> {
     match condition {
         Expr::IsBool { arg, value: Some(value), negated: false } => forwards(arg, id).then_some(*value),
         Expr::Not(arg) => forwards(arg, id).then_some(false),
-        Expr::Call { function, args, .. } => match (operators::by_function(*function)?.name, &args[..]) {
+        Expr::Call { function, args, .. } => match (operators::conventional(*function)?.name, &args[..]) {
             ("=", [arg, Expr::Const { value: Datum::Bool(value), .. }]) => forwards(arg, id).then_some(*value),
             _ => None,
         },
@@ -100,7 +100,7 @@ fn join_for(apply: &Apply, value: bool) -> Option<(JoinKind, Option<Expr>)> {
         ty: SqlType::BOOL,
     });
     // Rows differ if any of their columns do.
-    let differs = operators::by_function(*functions.first()?).is_some_and(|operator| operator.name == "<>");
+    let differs = operators::conventional(*functions.first()?).is_some_and(|operator| operator.name == "<>");
     let comparison = if differs { Expr::Or(pairs.collect()) } else { conjunction(pairs)? };
     // One row for which this is true makes ANY true, or ALL false.
     let mut decides = if all { Expr::Not(Box::new(comparison)) } else { comparison };

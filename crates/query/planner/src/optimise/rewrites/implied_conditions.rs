@@ -115,7 +115,7 @@ fn restated(condition: &Expr, id: usize, operand: &Expr) -> Option<Expr> {
         if plain_column(column) != Some(id) || !compare_alike(column.ty(), operand.ty()) {
             return None;
         }
-        let written = operators::by_function(function).filter(|operator| operator.name == "=")?;
+        let written = operators::conventional(function).filter(|operator| operator.name == "=")?;
         if column.ty().base() == operand.ty().base() {
             return Some(function);
         }

@@ -8,7 +8,7 @@
 use std::rc::Rc;
 
 use catalog::{ColumnId, IndexDescriptor, SystemColumn};
-use functions::Expr;
+use functions::{Expr, SortKey};
 use keyspace::IndexId;
 use smallvec::SmallVec;
 
@@ -18,7 +18,7 @@ use super::parameters::is_parameterised;
 use crate::optimise::analysis::fit::{Disjunction, Fit};
 use crate::optimise::analysis::implication::implies;
 use crate::optimise::analysis::indexes::{Candidate, TableScan};
-use crate::optimise::analysis::inverted::search_for;
+use crate::optimise::analysis::inverted::{nearest_by, search_for};
 use crate::optimise::analysis::range_size::{RangeSize, is_points};
 use crate::optimise::analysis::sargs::{Sarg, SargKind};
 use crate::optimise::analysis::selectivity::{key_statistics, table_rows};
@@ -49,6 +49,10 @@ const COLLECT: f64 = 1.1;
 /// An intersection must save at least this much, because the estimate assumes that the columns are independent.
 const INTERSECTION_COST_MIN: f64 = 200.0;
 
+/// Finding the first of the nearest neighbours: the work, and the requests.
+const NEAREST_STARTUP: f64 = 100.0;
+const NEAREST_TRIPS: f64 = 6.0;
+
 pub struct Accesses {
     pub list: Vec<Rc<Access>>,
     /// The rows that meet all conditions.
@@ -74,6 +78,20 @@ pub struct Access {
 }
 
 impl Access {
+    /// All rows in the order of `key`, if that is a distance that a spatial index serves.
+    pub fn nearest(table: TableScan<'_>, key: &SortKey, cx: &PassContext<'_>) -> Option<Access> {
+        if key.descending || key.nulls_first || !matches!(key.expr, Expr::Call { .. }) || table.scan.lock.is_some() {
+            return None;
+        }
+        // Distances are computed before the filter, so a key expression would see hidden rows.
+        let is_safe = |it: &Candidate<'_>| !table.scan.is_protected || it.index.expressions.is_empty();
+        let indexes: Vec<Candidate<'_>> = table.candidates_given(table.conditions()).filter(is_safe).collect();
+        let (term, rows) = (nearest_by(&indexes, &key.expr)?, table_rows(table.scan));
+        let cost = Cost { trips: NEAREST_TRIPS, ..Cost::default() }.upfront(NEAREST_STARTUP);
+        let cost = cost.streaming(rows * (COLLECT + 2.0 * SEEK));
+        Some(Generator { table, conditions: &[], cx }.of_primary(KeyRanges::Nearest(Box::new(term)), rows, cost))
+    }
+
     /// Whether one of these parameters decides what is read.
     pub fn is_keyed_by(&self, slots: &[usize]) -> bool {
         let mut is_keyed = false;
@@ -87,7 +105,11 @@ impl Access {
                 !ranges.iter().flat_map(|range| &range.equal).any(|it| matches!(it, KeyMatch::Any))
             }
             KeyRanges::Ctids(_) => true,
-            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) => false,
+            KeyRanges::All
+            | KeyRanges::Union(_)
+            | KeyRanges::Intersection(_)
+            | KeyRanges::Inverted(_)
+            | KeyRanges::Nearest(_) => false,
         }
     }
 }

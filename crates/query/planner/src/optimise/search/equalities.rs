@@ -86,7 +86,7 @@ fn listed_values(condition: &Expr, estimator: Estimator<'_>) -> Option<(usize, f
         }
         _ => return None,
     };
-    let is_list = operators::by_function(*function)?.name == "=" && values.iter().all(is_scan_constant);
+    let is_list = operators::conventional(*function)?.name == "=" && values.iter().all(is_scan_constant);
     let column = plain_column(operand).filter(|_| is_list)?;
     match condition {
         Expr::AnyAll { array, .. } => {

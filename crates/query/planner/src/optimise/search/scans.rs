@@ -1,5 +1,7 @@
 //! Paths of tables: the accesses that suit a goal, and the orders that they have.
 
+use std::rc::Rc;
+
 use catalog::SystemColumn;
 use functions::{Expr, SortKey};
 use types::KeyFidelity;
@@ -25,7 +27,10 @@ impl<'m> Search<'m> {
         let table = TableScan::of(&self.memo.nodes[group]).expect("the group is a table");
         let parameterised = (!goal.conditions.is_empty()).then(|| own.narrowed(table, &goal.conditions, self.cx));
         let (accesses, mut paths) = (parameterised.as_ref().unwrap_or(own), self.no_paths(goal));
-        for access in accesses.list.iter().filter(|access| goal.is_ordered() || !access.is_only_for_order) {
+        let nearest = goal.order.first().and_then(|key| Access::nearest(table, key, self.cx)).map(Rc::new);
+        for access in
+            accesses.list.iter().chain(&nearest).filter(|access| goal.is_ordered() || !access.is_only_for_order)
+        {
             let order = provided_order(table, access, &goal.order);
             let (reverse, cost) = (order.map(|(_, reverse)| reverse), self.scan_cost(table, access, goal));
             paths.offer_with(cost, order.map_or(0, |(sorted, _)| sorted), || {
@@ -81,6 +86,7 @@ fn provided_order(table: TableScan<'_>, access: &Access, order: &[SortKey]) -> O
             return Some((order.len(), false));
         }
         KeyRanges::All | KeyRanges::Some(_) => {}
+        KeyRanges::Nearest(_) => return Some((1, false)),
         KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) | KeyRanges::Ctids(_) => return None,
     }
     let index = table.scan.table.index(access.index)?;

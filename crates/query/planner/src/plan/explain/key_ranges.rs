@@ -30,6 +30,7 @@ pub(super) fn condition(catalog: Deparser<'_>, scan: &Scan, outer: &[String]) ->
             scans.iter().map(branch).collect::<Vec<_>>().join(word)
         }
         (KeyRanges::Inverted(search), _) => inverted(catalog, &scan.table, search),
+        (KeyRanges::Nearest(term), _) => inverted(catalog, &scan.table, &InvertedSearch::Term((**term).clone())),
         _ => String::new(),
     }
 }

@@ -327,7 +327,8 @@ impl Viewer<'_> {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
         if index.is_some() && !matches!(scan.ranges, KeyRanges::All | KeyRanges::Ctids(_)) {
-            details.push(("Index Cond", one(key_ranges::condition(self.catalog, scan, outer))));
+            let label = if matches!(scan.ranges, KeyRanges::Nearest(_)) { "Order By" } else { "Index Cond" };
+            details.push((label, one(key_ranges::condition(self.catalog, scan, outer))));
         }
         details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(self.catalog, filter, &names)))));
         if let Some(Expr::Const { value: types::Datum::Int8(limit), .. }) = &scan.limit_hint {
@@ -341,6 +342,7 @@ impl Viewer<'_> {
             Some(_) if matches!(scan.ranges, KeyRanges::Union(_)) => ("Index Union Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Intersection(_)) => ("Index Intersection Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Inverted(_)) => ("Inverted Index Scan", None),
+            Some(_) if matches!(scan.ranges, KeyRanges::Nearest(_)) => ("Nearest Neighbour Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Ctids(_)) => ("Tid Scan", None),
             Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
             Some(index) if index.name.is_empty() => ("Row Id Scan", None),

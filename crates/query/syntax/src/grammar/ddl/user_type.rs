@@ -5,6 +5,7 @@ use crate::SyntaxResult;
 use crate::ast::*;
 use crate::grammar::Parser;
 use crate::keyword::Kw;
+use crate::lexer::TokenKind;
 
 impl Parser<'_> {
     pub(crate) fn create_type(&mut self) -> SyntaxResult<Statement> {

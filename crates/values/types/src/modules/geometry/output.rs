@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use sqlstate::SqlResult;
 
 use super::shapes::{Circle, Line, Path, Point, Polygon, Rectangle, Segment};
-use crate::io::write_f64;
+use crate::float_text::write_f64;
 use crate::{CustomValue, EvalContext, SqlType};
 
 /// Both forms of every shape are a list of points, and then of numbers.

@@ -5,8 +5,7 @@ use sqlstate::{SqlError, SqlResult};
 use super::real::is_zero;
 use super::shapes::{Circle, Line, Path, Point, Polygon, Rectangle, Segment};
 use crate::error::invalid_syntax;
-use crate::io::parse_f64;
-use crate::modules::scanner::Scanner;
+use crate::modules::scanner::{Scanner, parse_f64};
 use crate::{Datum, SqlType};
 
 pub(super) fn parse(text: &str, ty: SqlType) -> SqlResult<Datum> {

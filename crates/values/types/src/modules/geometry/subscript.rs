@@ -17,6 +17,10 @@ pub fn element_type(ty: SqlType) -> Option<SqlType> {
     }
 }
 
+pub fn no_slices() -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "slices of fixed-length arrays not implemented")
+}
+
 pub(crate) fn element(shape: &Datum, index: i32) -> Option<Datum> {
     let Datum::Custom(shape) = shape else { return None };
     let ty = element_type(shape.ty())?;

@@ -109,7 +109,7 @@ impl Correlation {
 fn correlated_key(condition: &Expr, slots: &[usize]) -> Option<JoinKey> {
     let Expr::Call { function, args, .. } = condition else { return None };
     let [a, b] = &args[..] else { return None };
-    operators::by_function(*function).filter(|operator| operator.name == "=")?;
+    operators::conventional(*function).filter(|operator| operator.name == "=")?;
     let key = |outer: &Expr, inner: &Expr, equals: FunctionId| {
         let fits = is_row_free(outer) && !has_slot(inner, slots);
         fits.then(|| JoinKey { left: outer.clone(), right: inner.clone(), equals, is_sorted: false })
