@@ -206,7 +206,7 @@ fn erase_definition(mut descriptor: Descriptor) -> Descriptor {
                         (check.name, check.validated) = Default::default();
                     }
                 }
-                TypeDefinition::Range(_) => {}
+                TypeDefinition::Range(_) | TypeDefinition::Shell => {}
             }
         }
         Descriptor::Routine(routine) => {

@@ -16,7 +16,9 @@ pub fn command_tag(statement: &Ddl) -> String {
         Ddl::CreateDatabase(_) => "CREATE DATABASE",
         Ddl::CreateRole(_) => "CREATE ROLE",
         Ddl::CreateExtension { .. } => "CREATE EXTENSION",
-        Ddl::CreateEnum { .. } | Ddl::CreateComposite { .. } | Ddl::CreateRange { .. } => "CREATE TYPE",
+        Ddl::CreateShellType(_) | Ddl::CreateEnum { .. } | Ddl::CreateComposite { .. } | Ddl::CreateRange { .. } => {
+            "CREATE TYPE"
+        }
         Ddl::CreateRoutine(create) if create.is_procedure => "CREATE PROCEDURE",
         Ddl::CreateRoutine(_) => "CREATE FUNCTION",
         Ddl::CreateAggregate(_) => "CREATE AGGREGATE",

@@ -150,6 +150,7 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::CreateExtension { .. } | Ddl::UpdateExtension { .. } => {
             Err(SqlError::not_supported("an extension in this context"))
         }
+        Ddl::CreateShellType(name) => user_type::shell::create(editor, name).await,
         Ddl::CreateEnum { name, labels } => enumeration::create(editor, name, labels).await,
         Ddl::CreateComposite { name, attributes } => composite::create(editor, name, attributes).await,
         Ddl::CreateRange { name, definitions } => user_type::range::create(editor, name, definitions).await,

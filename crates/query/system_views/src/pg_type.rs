@@ -144,11 +144,16 @@ fn user_type(cx: &VirtualContext<'_>, relation: &VirtualRelation, ty: SqlType) -
     let domain = catalog.user_type(ty.oid).and_then(|found| found.domain());
     let default = domain.and_then(|domain| domain.default.as_ref());
     let (base, layout) = (catalog.base_type(ty), Layout::of(catalog, ty));
-    let (kind, prefix) = kind_of(ty);
+    let is_shell = catalog.is_shell(ty.element().unwrap_or(ty).oid);
+    if is_shell && id.is_array {
+        return None;
+    }
+    let (kind, prefix) = if is_shell { ('p', "shell") } else { kind_of(ty) };
+    let base_prefix = if is_shell { prefix } else { kind_of(base).1 };
     let support = |prefix: &str, suffix: &str| function(&format!("{prefix}_{suffix}"));
     // A domain has the output functions of its base type.
     let output = |of_entry: fn(&TypeEntry) -> &str, suffix| {
-        base.entry().map_or_else(|| support(kind_of(base).1, suffix), |entry| function(of_entry(entry)))
+        base.entry().map_or_else(|| support(base_prefix, suffix), |entry| function(of_entry(entry)))
     };
     Some(row! { relation;
         oid: ty.oid,
@@ -158,14 +163,14 @@ fn user_type(cx: &VirtualContext<'_>, relation: &VirtualRelation, ty: SqlType) -
         typlen: layout.len,
         typbyval: layout.by_value,
         typtype: kind,
-        typcategory: base.category().letter(),
+        typcategory: if is_shell { 'P' } else { base.category().letter() },
         typispreferred: false,
-        typisdefined: true,
-        typdelim: ',',
+        typisdefined: !is_shell,
+        typdelim: catalog.base_type(ty.element().unwrap_or(ty)).entry().map_or(',', |entry| entry.delimiter),
         typrelid: if ty.is_composite() { id.object } else { Oid(0) },
         typsubscript: support(prefix, "subscript_handler"),
         typelem: ty.element().map_or(Oid(0), |element| element.oid),
-        typarray: ty.array().map_or(Oid(0), |array| array.oid),
+        typarray: ty.array().filter(|_| !is_shell).map_or(Oid(0), |array| array.oid),
         typinput: support(prefix, "in"),
         typoutput: output(|entry| entry.output, "out"),
         typreceive: support(prefix, "recv"),

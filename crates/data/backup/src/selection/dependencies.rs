@@ -63,7 +63,7 @@ fn signature(descriptor: &Descriptor) -> Vec<Oid> {
             table.visible_columns().flat_map(|column| [column.ty.oid, column.ty.collation.oid()]).collect()
         }
         Descriptor::Type(ty) => match &ty.kind {
-            TypeDefinition::Enum(_) => Vec::new(),
+            TypeDefinition::Enum(_) | TypeDefinition::Shell => Vec::new(),
             TypeDefinition::Domain(domain) => vec![domain.base.oid],
             TypeDefinition::Range(range) => vec![range.subtype],
         },

@@ -23,6 +23,8 @@ pub enum TypeDefinition {
     Enum(Vec<EnumLabel>),
     Domain(DomainDefinition),
     Range(RangeDefinition),
+    /// Only a name. Its OID is that of an enum, and it has no values.
+    Shell,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -74,7 +76,7 @@ impl TypeDescriptor {
     pub fn labels(&self) -> &[EnumLabel] {
         match &self.kind {
             TypeDefinition::Enum(labels) => labels,
-            TypeDefinition::Domain(_) | TypeDefinition::Range(_) => &[],
+            TypeDefinition::Domain(_) | TypeDefinition::Range(_) | TypeDefinition::Shell => &[],
         }
     }
 
@@ -87,7 +89,7 @@ impl TypeDescriptor {
     pub fn domain(&self) -> Option<&DomainDefinition> {
         match &self.kind {
             TypeDefinition::Domain(domain) => Some(domain),
-            TypeDefinition::Enum(_) | TypeDefinition::Range(_) => None,
+            TypeDefinition::Enum(_) | TypeDefinition::Range(_) | TypeDefinition::Shell => None,
         }
     }
 }

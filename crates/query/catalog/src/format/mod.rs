@@ -314,7 +314,7 @@ variants!(ObjectId {
 // ---- types, routines, operators and casts ----
 
 record!(TypeDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 acl });
-variants!(TypeDefinition { 1 Enum { 1 0: labels }, 2 Domain { 1 0: domain }, 3 Range { 1 0: range } });
+variants!(TypeDefinition { 1 Enum { 1 0: labels }, 2 Domain { 1 0: domain }, 3 Range { 1 0: range }, 4 Shell {} });
 record!(EnumLabel { 1 oid, 2 name, 3 key, 4 sort_order });
 record!(DomainDefinition { 1 base, 2 not_null, 3 default, 4 checks, 5 collation });
 record!(RangeDefinition { 1 subtype, 2 collation, 3 difference, 4 multirange_name });

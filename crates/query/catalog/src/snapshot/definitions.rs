@@ -59,8 +59,13 @@ impl Catalog {
     pub fn any_type_in(&self, database: Oid, schema: Oid, name: &str) -> Option<Oid> {
         let built_in =
             types::by_name(name).filter(|entry| self.builtin_schema(database, entry.extension) == Some(schema));
-        let array = || Some(SqlType::from(self.type_in(schema, name.strip_prefix('_')?)?).array()?.oid);
+        let element = || self.type_in(schema, name.strip_prefix('_')?).filter(|ty| !self.is_shell(*ty));
+        let array = || Some(SqlType::from(element()?).array()?.oid);
         built_in.map(|entry| entry.oid).or_else(|| self.type_in(schema, name)).or_else(array)
+    }
+
+    pub fn is_shell(&self, ty: Oid) -> bool {
+        SqlType::from(ty).is_enum() && self.user_type(ty).is_some_and(|found| found.kind == TypeDefinition::Shell)
     }
 
     /// The schema and `pg_type.typname` of any type.
@@ -222,6 +227,7 @@ impl Definitions for CatalogDefinitions<'_> {
                     .get_or_init(|| make(&ty.name, TypeShape::Enum(labels.iter().map(label).collect())))
                     .clone()
             }
+            TypeDefinition::Shell => make(&ty.name, TypeShape::Enum(Default::default())),
             TypeDefinition::Domain(_) => make(&ty.name, TypeShape::Domain(Arc::new(self.merged_domain(ty)))),
             TypeDefinition::Range(range) => {
                 let name = if oid == ty.oid { &ty.name } else { &range.multirange_name };

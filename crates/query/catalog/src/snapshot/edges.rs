@@ -180,7 +180,7 @@ impl Edges {
     fn user_type(&mut self, ty: &TypeDescriptor) -> ObjectId {
         let this = ObjectId::Type(ty.oid);
         match &ty.kind {
-            TypeDefinition::Enum(_) => {}
+            TypeDefinition::Enum(_) | TypeDefinition::Shell => {}
             TypeDefinition::Domain(domain) => {
                 self.add_types(this, [domain.base.oid]);
                 self.add_expressions(this, &domain.default);

@@ -107,6 +107,7 @@ impl Check<'_, '_> {
                     self.own_database(current.map_or(name.name.as_str(), |database| database.name.as_str()))
                 }
             },
+            Ddl::CreateShellType(_) => Err(SqlError::permission_denied("must be superuser to create a base type")),
             // These need only CREATE on their schema, and the privileges on what they use.
             Ddl::CreateTableAs(_)
             | Ddl::CreateTableAsExecute(_)

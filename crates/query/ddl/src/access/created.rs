@@ -86,7 +86,7 @@ fn uses(descriptor: &Descriptor) -> BTreeSet<Securable> {
             table.triggers.iter().filter(|trigger| trigger.parent.is_none()).map(|trigger| trigger.function).collect(),
         ),
         Descriptor::Type(ty) => match &ty.kind {
-            TypeDefinition::Enum(_) => Default::default(),
+            TypeDefinition::Enum(_) | TypeDefinition::Shell => Default::default(),
             TypeDefinition::Domain(domain) => (vec![domain.base.oid], Vec::new()),
             TypeDefinition::Range(range) => (vec![range.subtype], range.difference.into_iter().collect()),
         },

@@ -164,7 +164,7 @@ pub fn check_not_recursive(editor: &Editor<'_>, table: &TableDescriptor, ty: Sql
             Some(Descriptor::Type(ty)) => match &ty.kind {
                 TypeDefinition::Domain(domain) => vec![domain.base.oid],
                 TypeDefinition::Range(range) => vec![range.subtype],
-                TypeDefinition::Enum(_) => Vec::new(),
+                TypeDefinition::Enum(_) | TypeDefinition::Shell => Vec::new(),
             },
             _ => Vec::new(),
         };

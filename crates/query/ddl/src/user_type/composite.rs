@@ -13,6 +13,7 @@ use crate::removal::cascade;
 
 pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, attributes: &[ColumnDefinition]) -> SqlResult<()> {
     let destination = editor.destination(name, ast::Persistence::Permanent).await?;
+    super::shell::give_way(editor, destination.schema, name.name.as_str())?;
     editor.check_type_free(destination.schema, name.name.as_str())?;
     let mut relation = editor.new_relation(&destination, name.name.as_str(), RelationKind::Composite).await?;
     for attribute in attributes {

@@ -4,6 +4,7 @@ pub mod composite;
 pub mod domain;
 pub mod enumeration;
 pub mod range;
+pub mod shell;
 
 use std::collections::BTreeSet;
 
@@ -22,6 +23,9 @@ async fn new_type(
     definition: TypeDefinition,
 ) -> SqlResult<TypeDescriptor> {
     let schema = editor.creation_schema(name).await?;
+    if definition != TypeDefinition::Shell {
+        shell::give_way(editor, schema, name.name.as_str())?;
+    }
     editor.check_type_free(schema, name.name.as_str())?;
     let oid = types::user_type(kind, editor.oid().await?).oid;
     Ok(TypeDescriptor {

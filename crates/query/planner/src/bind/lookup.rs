@@ -197,12 +197,18 @@ impl<'a> Binder<'a> {
         if self.expansion.stored.is_some() || matches!(self.referent(at), Some(Referent::Type(_))) {
             return self.find_type(name, at);
         }
-        self.catalog().resolve_called_type(self.environment.path, name.schema, name.name)
+        self.catalog()
+            .resolve_called_type(self.environment.path, name.schema, name.name)
+            .filter(|ty| !self.catalog().is_shell(*ty))
     }
 
     pub(super) fn type_name(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
         let at = written.at;
         let mut ty = if written.of_column { self.type_of_column(written)? } else { self.named_type(written)? };
+        if self.catalog().is_shell(ty.oid) {
+            let message = format!("type \"{}\" is only a shell", dotted(&written.names));
+            return Err(self.error_at(at, sqlstate::UNDEFINED_OBJECT, message));
+        }
         if !written.modifiers.is_empty() {
             let modifiers = written.modifiers.iter().map(modifier).collect::<Option<Vec<i32>>>().ok_or_else(|| {
                 self.error_at(at, sqlstate::SYNTAX_ERROR, "type modifiers must be simple constants or identifiers")

@@ -14,6 +14,7 @@ pub enum Ddl {
     CreateDatabase(CreateDatabase),
     CreateRole(CreateRole),
     CreateExtension { name: Name, if_not_exists: bool, schema: Option<Name>, version: Option<String>, cascade: bool },
+    CreateShellType(ObjectName),
     CreateEnum { name: ObjectName, labels: Vec<String> },
     CreateComposite { name: ObjectName, attributes: Vec<ColumnDefinition> },
     CreateRange { name: ObjectName, definitions: Vec<Definition> },

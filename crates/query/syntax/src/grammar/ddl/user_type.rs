@@ -11,8 +11,11 @@ impl Parser<'_> {
     pub(crate) fn create_type(&mut self) -> SyntaxResult<Statement> {
         self.expect_kw(Kw::Type)?;
         let name = self.object_name()?;
+        if matches!(self.peek(), TokenKind::End | TokenKind::Semicolon) {
+            return Ok(ddl(Ddl::CreateShellType(name)));
+        }
         if !self.take_kw(Kw::As) {
-            return Ok(self.skip_unsupported("CREATE TYPE of a base or shell type"));
+            return Ok(self.skip_unsupported("CREATE TYPE of a base type"));
         }
         Ok(ddl(if self.take_kw(Kw::Enum) {
             Ddl::CreateEnum { name, labels: self.possibly_empty_list(Self::string)? }
