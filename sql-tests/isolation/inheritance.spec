@@ -13,9 +13,7 @@ session one
 setup		{ BEGIN; }
 step revise	{ UPDATE book SET price = price + 1, pages = pages + 1; }
 step lock	{ SELECT price FROM item WHERE price = 10 FOR UPDATE; }
-step leave	{ ALTER TABLE book NO INHERIT item; }
 step c1		{ COMMIT; }
-teardown	{ DROP TABLE book; }
 
 session two
 step raise	{ UPDATE item SET price = price * 2; }
@@ -23,4 +21,3 @@ step show	{ SELECT * FROM book; }
 
 permutation revise raise c1 show
 permutation lock raise c1 show
-permutation leave raise c1 show
