@@ -212,8 +212,8 @@ fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     );
     let pg_dump = scratch_postgres::path_of("pg_dump");
     let migrate = format!("cairn migrate --from {} --pg-dump {}", source.url, pg_dump.display());
-    operator.fails_with(&migrate, "5 objects would not work");
-    operator.prints(&format!("{migrate} --skip-unsupported"), "without the privilege MAINTAIN");
+    operator.fails_with(&migrate, "3 objects would not work");
+    operator.prints(&format!("{migrate} --skip-unsupported"), "without CREATEROLE");
     for table in ["keyless", "by_twice", "keyed", "whole"] {
         psql(&source.url, &format!("INSERT INTO {table} VALUES (1); UPDATE {table} SET n = 2"));
     }
@@ -224,8 +224,8 @@ fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
         );
     }
     operator.prints(&format!("{migrate} --cut-over"), "the checksums are equal: 1 row in 2 tables");
-    let rights =
-        "SELECT has_table_privilege(oid, 'keyed', 'SELECT'), pg_has_role(oid, 'staff', 'MEMBER'), rolcreaterole
+    let rights = "SELECT has_table_privilege(oid, 'keyed', 'SELECT'), has_table_privilege(oid, 'keyed', 'MAINTAIN'),
+                  pg_has_role(oid, 'staff', 'SET'), rolcreaterole
                   FROM pg_roles WHERE rolname IN ('ann', 'bob', 'eve') ORDER BY rolname";
-    assert_eq!(psql(&operator.node.url, rights), "t|t|f\nf|f|f\nf|f|f\n");
+    assert_eq!(psql(&operator.node.url, rights), "t|t|t|f\nf|f|t|f\nt|t|f|f\n");
 }

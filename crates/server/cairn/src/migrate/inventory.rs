@@ -62,7 +62,7 @@ impl Ignored {
         let mut sql = entry.sql.clone();
         if entry.has_privileges() {
             // Their order is that in which they were granted.
-            let (mut statements, _) = privileges::without_maintain(&sql);
+            let mut statements = privileges::without_maintain(&sql);
             statements.sort();
             return statements.join("\n");
         }

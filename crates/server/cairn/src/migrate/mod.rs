@@ -74,6 +74,13 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (from, to) = (Config::of_url(&arguments.from)?, arguments.target.config()?);
     crate::verb::block_on(async {
         let (mut source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
+        // The copied event triggers must not react to the statements of the migration.
+        target
+            .run(
+                "SELECT set_config(name, 'off', false) FROM pg_settings WHERE name = 'event_triggers' \
+             AND current_setting('is_superuser')::bool",
+            )
+            .await?;
         if !arguments.cancel {
             source.find_unreadable_values(&target).await?;
         }

@@ -15,10 +15,10 @@ const ATTRIBUTES: &str = "concat_ws(' ', CASE WHEN NOT rolinherit THEN 'NOINHERI
     CASE WHEN rolcreatedb THEN 'CREATEDB' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END,
     'CONNECTION LIMIT ' || rolconnlimit, 'VALID UNTIL ' || quote_literal(rolvaliduntil))";
 
-/// From PostgreSQL 16 on, a membership has a row for each grantor, and the options INHERIT and SET. In Cairn, a member can
-/// always SET ROLE, and inherits according to its own attribute. The last column has the options that say otherwise.
+/// From PostgreSQL 16 on, a membership has a row for each grantor, and the options INHERIT and SET. The last column has
+/// those that differ from a plain GRANT, after which a member can SET ROLE and inherits according to its own attribute.
 const MEMBERSHIPS: &str = "
-    SELECT pg_get_userbyid(roleid), rolname, CASE WHEN bool_or(admin_option) THEN 'WITH ADMIN OPTION' END,
+    SELECT pg_get_userbyid(roleid), rolname, CASE WHEN bool_or(admin_option) THEN 'ADMIN OPTION' END,
         concat_ws(', ', 'INHERIT ' || upper(nullif(bool_or((to_jsonb(m)->>'inherit_option')::bool), rolinherit)::text),
             CASE WHEN NOT bool_or((to_jsonb(m)->>'set_option')::bool) THEN 'SET FALSE' END)
     FROM pg_auth_members m JOIN pg_roles r ON r.oid = member GROUP BY roleid, rolname, rolinherit ORDER BY 1, 2";
@@ -78,14 +78,12 @@ pub async fn copy(source: &Peer, target: &Peer, report: &mut Report) -> Result<B
         }
     }
     for [role, member, admin, options] in source.rows(MEMBERSHIPS).await? {
-        let grant = format!("GRANT {} TO {} {admin}", escape_identifier(&role), escape_identifier(&member));
+        let options: Vec<String> = [admin, options].into_iter().filter(|option| !option.is_empty()).collect();
+        let with = if options.is_empty() { String::new() } else { format!("WITH {}", options.join(", ")) };
+        let grant = format!("GRANT {} TO {} {with}", escape_identifier(&role), escape_identifier(&member));
         // A role that Cairn had before may have other powers than its namesake.
         if created.contains(&member) && (created.contains(&role) || role.starts_with("pg_")) {
-            let refusal = match options.as_str() {
-                "" => target.attempt(&grant).await?,
-                _ => Some(format!("a membership WITH {options} is not supported")),
-            };
-            report.leave_out(&membership(&role, &member), refusal);
+            report.leave_out(&membership(&role, &member), target.attempt(&grant).await?);
         } else if created.contains(&member) && existing.contains(&role) {
             report.notes.push(format!("role {member} is not made a member of Cairn's own role {role}"));
         } else if created.contains(&role) {

@@ -21,13 +21,9 @@ pub async fn restore(dump: &[Entry], target: &Peer, report: &mut Report) -> Resu
 
 /// Each statement is tried alone, so that a refused GRANT does not undo a REVOKE or the grants of other roles.
 async fn restore_privileges(entry: &Entry, target: &Peer, report: &mut Report) -> Result<(), Failure> {
-    let (statements, has_maintain) = privileges::without_maintain(&entry.sql);
-    if has_maintain {
-        report.notes.push(format!("{} is copied without the privilege MAINTAIN", entry.subject));
-    }
     let mut refusals = Vec::new();
-    for statement in statements {
-        refusals.extend(target.attempt(&statement).await?.map(|why| format!("{statement}: {why}")));
+    for statement in privileges::statements(&entry.sql) {
+        refusals.extend(target.attempt(statement).await?.map(|why| format!("{statement}: {why}")));
     }
     report.leave_out(&entry.subject, (!refusals.is_empty()).then(|| refusals.join("; ")));
     Ok(())

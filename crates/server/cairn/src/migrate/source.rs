@@ -145,7 +145,9 @@ impl Source {
         let others = format!(
             "SELECT 'large objects', 'they are not replicated' WHERE EXISTS (SELECT FROM pg_largeobject_metadata)
              UNION ALL SELECT 'SUBSCRIPTION ' || subname, 'what it receives after the cut-over does not reach Cairn'
-             FROM pg_subscription WHERE subdbid = {DATABASE}"
+             FROM pg_subscription WHERE subdbid = {DATABASE}
+             UNION ALL SELECT 'the rows of ' || relation::regclass, 'the data of an extension is not replicated'
+             FROM pg_extension, unnest(extconfig) relation"
         );
         Ok(rows.chain(self.peer.rows(&others).await?.into_iter().map(|[subject, reason]| (subject, reason))).collect())
     }
