@@ -61,7 +61,9 @@ fn empty(oid: Oid, schema: Oid, name: &str) -> TableDescriptor {
 
 fn of_postgres() -> Vec<VirtualRelation> {
     let mut columns: Map<u32, Vec<Vec<&str>>> = Map::default();
-    for line in lines(include_str!("../../data/columns.tsv")) {
+    // The columns that later versions of PostgreSQL have added come last.
+    for line in lines(include_str!("../../data/columns.tsv")).chain(lines(include_str!("../../data/added_columns.tsv")))
+    {
         columns.entry(number(line[0])).or_default().push(line);
     }
     let read = |line: Vec<&str>| {

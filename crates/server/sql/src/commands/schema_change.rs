@@ -110,7 +110,7 @@ async fn apply_unless_rewriting(
     subtransaction.rollback().await?;
     let catalog = cx.catalog();
     let root = cx.find_table(&catalog, &alter.name)?;
-    for table in catalog.partition_tree(&root) {
+    for table in catalog.with_descendants(&root) {
         if table.stores_rows() {
             events.rewrite(cx, table.oid, reasons).await?;
         }
