@@ -13,6 +13,7 @@ mod decoding;
 mod demo;
 mod encodings;
 mod export;
+mod extensions;
 mod feeds;
 mod fuzz;
 mod generated;

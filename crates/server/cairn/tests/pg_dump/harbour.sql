@@ -96,6 +96,17 @@ END $$;
 CREATE FUNCTION ports(VARIADIC ids int[]) RETURNS TABLE (port text) LANGUAGE sql STABLE ROWS 5
     AS $$ SELECT port FROM public.calls WHERE ship = ANY (ids) $$;
 
+CREATE TEXT SEARCH DICTIONARY small_words (TEMPLATE = simple, StopWords = swedish, Accept = false);
+CREATE TEXT SEARCH DICTIONARY letters (TEMPLATE = unaccent, Rules = 'unaccent');
+CREATE TEXT SEARCH CONFIGURATION logbook (COPY = english);
+ALTER TEXT SEARCH CONFIGURATION logbook ALTER MAPPING FOR word WITH small_words, unaccent, swedish_stem;
+CREATE INDEX ON ships USING gin (to_tsvector('logbook', master));
+CREATE FUNCTION announce() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN NOTIFY schema_changed; END $$;
+CREATE EVENT TRIGGER watch ON ddl_command_end WHEN tag IN ('CREATE TABLE', 'COMMENT') EXECUTE FUNCTION announce();
+ALTER EVENT TRIGGER watch ENABLE ALWAYS;
+
+COMMENT ON EVENT TRIGGER watch IS 'for the schema cache';
+COMMENT ON TEXT SEARCH DICTIONARY letters IS 'without accents';
 COMMENT ON COLLATION by_number IS 'pier 2 before pier 10';
 COMMENT ON TYPE flag IS 'as flown';
 COMMENT ON DOMAIN tonnes IS 'metric';

@@ -23,6 +23,7 @@ mod schema;
 mod scope;
 mod sequence;
 mod table_features;
+mod text_search;
 mod types;
 mod window;
 mod with;

@@ -112,6 +112,7 @@ impl Round {
                 (Statement::new(Kind::Utility, sql!("ANALYZE {}", table.name)), Change::None)
             }
             22..24 => ddl(generator.table_feature(unique)),
+            24 => (generator.text_search_statement(unique), Change::None),
             _ if self.schema.has_sequences => (generator.sequence_statement(), Change::None),
             _ => ddl(generator.create_sequences()),
         }

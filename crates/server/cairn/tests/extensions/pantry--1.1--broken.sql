@@ -1,0 +1,3 @@
+-- An update that fails after its first change.
+CREATE TABLE half ();
+COMMIT;
