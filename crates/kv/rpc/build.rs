@@ -7,8 +7,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").ok_or("cargo sets CARGO_MANIFEST_DIR")?;
     let folder = Path::new(&package).join("../../../proto");
     println!("cargo::rerun-if-changed={}", folder.display());
-    let files =
-        protox::compile(["forward.proto", "peer.proto", "retention.proto"].map(|name| folder.join(name)), [&folder])?;
+    let files = protox::compile(
+        ["forward.proto", "peer.proto", "prepared.proto", "retention.proto"].map(|name| folder.join(name)),
+        [&folder],
+    )?;
     tonic_prost_build::configure().bytes(".").compile_fds(files)?;
     Ok(())
 }

@@ -33,7 +33,7 @@ pub fn checksum(snapshot: &dyn Snapshot, span: &Span, threshold: Timestamp) -> R
         hash.part(&intent.encode());
     }
     for (anchor, txn, record) in records(snapshot, span)? {
-        if matches!(record, Record::Pending | Record::Staging { .. }) {
+        if matches!(record, Record::Pending | Record::Prepared | Record::Staging { .. }) {
             hash.part(&anchor);
             hash.part(&txn.0.to_be_bytes());
             hash.part(&record.encode());

@@ -3,17 +3,19 @@
 //! An intent may also hold a whole sorted run of writes. It is then stored at the first key of the run.
 
 use bytes::Bytes;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, LockMode, Span, Timestamp, TxnId};
 use storage::{Batch, Family, Iter, Snapshot};
 
 use crate::codec::{Reader, put_bytes};
-use crate::{Result, put_version};
+use crate::{DurableLock, Result, put_version};
 
 const FORMAT: u8 = 1;
 const DELETES: u8 = 1;
 const CHANGES_KEY: u8 = 2;
 /// Since cluster version 6.
 const IS_RUN: u8 = 4;
+/// Since cluster version 8.
+const IS_LOCK: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Intent {
@@ -31,6 +33,8 @@ pub struct Intent {
     pub changes_key: bool,
     /// The last key, if `value` is a run. `changes_key` then tells whether any of its writes does.
     pub run_last: Option<Key>,
+    /// Set if it writes nothing, and only stores this lock.
+    pub lock: Option<Box<DurableLock>>,
 }
 
 pub fn get_intent(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<Intent>> {
@@ -59,6 +63,7 @@ pub fn resolve_intent(
     else {
         return Ok(false);
     };
+    assert!(intent.lock.is_none(), "a durable lock never becomes a version");
     if let Some(at) = commit_at {
         put_version(batch, key, at, txn, intent.value.as_deref(), intent.changes_key);
     }
@@ -118,7 +123,8 @@ impl Intent {
         stored.push(
             flag(value.is_none(), DELETES)
                 | flag(self.changes_key, CHANGES_KEY)
-                | flag(self.run_last.is_some(), IS_RUN),
+                | flag(self.run_last.is_some(), IS_RUN)
+                | flag(self.lock.is_some(), IS_LOCK),
         );
         stored.extend_from_slice(&self.txn.0.to_be_bytes());
         stored.extend_from_slice(&self.at.0.to_be_bytes());
@@ -128,6 +134,11 @@ impl Intent {
         if let Some(last) = &self.run_last {
             put_bytes(&mut stored, last);
         }
+        if let Some(lock) = &self.lock {
+            put_bytes(&mut stored, &lock.span.start);
+            put_bytes(&mut stored, &lock.span.end);
+            stored.push(lock.mode as u8);
+        }
         stored.extend_from_slice(value.unwrap_or_default());
         stored
     }
@@ -135,18 +146,25 @@ impl Intent {
     pub fn decode(stored: &[u8]) -> Result<Intent> {
         let mut reader = Reader::new("an intent", stored);
         reader.expect_version(FORMAT)?;
-        let flags = reader.flags(DELETES | CHANGES_KEY | IS_RUN)?;
+        let flags = reader.flags(DELETES | CHANGES_KEY | IS_RUN | IS_LOCK)?;
         let txn = TxnId(reader.u64()?);
         let at = Timestamp(reader.u64()?);
         let attempt = reader.u32()?;
         let sequence = reader.u32()?;
         let anchor = Key::from(reader.bytes()?);
         let run_last = if flags & IS_RUN != 0 { Some(Key::from(reader.bytes()?)) } else { None };
+        let mut lock = None;
+        if flags & IS_LOCK != 0 {
+            let span = Span::new(reader.bytes()?.into(), reader.bytes()?.into());
+            let mode = LockMode::ALL.get(usize::from(reader.u8()?)).copied();
+            let mode = mode.ok_or_else(|| reader.corrupt("has an unknown lock mode"))?;
+            lock = Some(Box::new(DurableLock { span, mode }));
+        }
         let deletes = flags & DELETES != 0;
         if deletes {
             reader.expect_end()?;
         }
         let value = (!deletes).then(|| Bytes::copy_from_slice(reader.rest()));
-        Ok(Intent { txn, at, anchor, attempt, sequence, value, changes_key: flags & CHANGES_KEY != 0, run_last })
+        Ok(Intent { txn, at, anchor, attempt, sequence, value, changes_key: flags & CHANGES_KEY != 0, run_last, lock })
     }
 }

@@ -37,6 +37,7 @@ mod changes;
 mod checksum;
 mod codec;
 mod deleted;
+mod durable_lock;
 mod export;
 mod garbage;
 mod intent;
@@ -51,6 +52,7 @@ mod version;
 pub use changes::{ChangePage, Interval, read_changes};
 pub use checksum::checksum;
 pub use deleted::DeletedRun;
+pub use durable_lock::DurableLock;
 pub use export::{History, HistoryPage, read_history};
 pub use garbage::{
     Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_versions,

@@ -12,12 +12,16 @@ const PENDING: u8 = 1;
 const STAGING: u8 = 2;
 const COMMITTED: u8 = 3;
 const ABORTED: u8 = 4;
+/// Since cluster version 8.
+const PREPARED: u8 = 5;
 
-/// Pending → Staging → Committed, or Aborted from any undecided state. A decision is final.
+/// Pending → Staging or Prepared → Committed, or Aborted from any undecided state. A decision is final.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// The transaction has intents and has sent a heartbeat.
     Pending,
+    /// Only a client decides the transaction, by writing the row at its anchor.
+    Prepared,
     /// The transaction is implicitly committed once each of `keys` has its intent at `at`.
     Staging {
         at: Timestamp,
@@ -92,6 +96,7 @@ impl Record {
         let mut stored = vec![FORMAT];
         match self {
             Record::Pending => stored.push(PENDING),
+            Record::Prepared => stored.push(PREPARED),
             Record::Staging { at, attempt, keys } => {
                 stored.push(STAGING);
                 stored.extend_from_slice(&at.0.to_be_bytes());
@@ -115,6 +120,7 @@ impl Record {
         reader.expect_version(FORMAT)?;
         let record = match reader.u8()? {
             PENDING => Record::Pending,
+            PREPARED => Record::Prepared,
             STAGING => {
                 let at = Timestamp(reader.u64()?);
                 let attempt = reader.u32()?;

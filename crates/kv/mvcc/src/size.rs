@@ -100,7 +100,7 @@ pub fn highest_timestamp(snapshot: &dyn Snapshot) -> Result<Timestamp> {
     for (_, txn, record) in records(snapshot, &all)? {
         let at = match record {
             Record::Staging { at, .. } | Record::Committed { at, .. } => at,
-            Record::Pending | Record::Aborted => Timestamp::ZERO,
+            Record::Pending | Record::Prepared | Record::Aborted => Timestamp::ZERO,
         };
         highest = highest.max(at).max(txn.start());
     }

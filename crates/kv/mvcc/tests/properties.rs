@@ -270,7 +270,7 @@ proptest! {
 
     #[test]
     fn intents_round_trip(txn: u64, at: u64, attempt: u32, sequence: u32, anchor: Vec<u8>, value: Option<Vec<u8>>, changes_key: bool) {
-        let intent = Intent { txn: TxnId(txn), at: Timestamp(at), anchor: anchor.into(), attempt, sequence, value: value.map(Bytes::from), changes_key, run_last: None };
+        let intent = Intent { txn: TxnId(txn), at: Timestamp(at), anchor: anchor.into(), attempt, sequence, value: value.map(Bytes::from), changes_key, run_last: None, lock: None };
         let stored = intent.encode();
         prop_assert_eq!(Intent::decode(&stored).unwrap(), intent);
         prop_assert!(Intent::decode(&stored[..20]).is_err());

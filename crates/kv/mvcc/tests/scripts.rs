@@ -130,6 +130,7 @@ fn run(engine: &dyn Engine, command: &Command) -> Outcome {
                 value: value.as_ref().map(|value| Bytes::copy_from_slice(value.as_bytes())),
                 changes_key: false,
                 run_last: None,
+                lock: None,
             };
             mvcc::put_intent(&mut batch, &Key::from(&key[..]), &intent);
         }

@@ -29,6 +29,7 @@ use rpc::cluster::Versions;
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | table inheritance, virtual columns, temporal keys, NOT ENFORCED, and descriptors of not-null constraints |
 /// | 8 | the functions of PostgreSQL 16 to 18 in the expressions of tables, and their aggregates in fragments |
+/// | 8 | prepared transactions: their records, durable locks and rows (`proto/prepared.proto`) |
 /// | 8 | settings and statistics in the catalog layers of backups |
 /// | 8 | large values outside their rows; large objects |
 /// | 8 | change feeds that skip rows, compress, or log in with a certificate or a token |

@@ -5,6 +5,7 @@
 //!
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
+//! * [`prepared`]: prepared transactions.
 //! * [`retention`]: protected timestamps and garbage collection.
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
 //!   copying or a thread hop. [`GrpcNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
@@ -18,6 +19,7 @@
 pub mod cluster;
 pub mod forward;
 pub mod leader;
+pub mod prepared;
 pub mod range;
 pub mod retention;
 

@@ -85,6 +85,8 @@ pub enum RangeBody {
     },
     Changes(ChangesRequest),
     CommitColocated(ColocatedRequest),
+    /// The response is [`RangeReply::Prewritten`].
+    StoreLocks(crate::prepared::StoreLocks),
     /// Announces that `txn` inserts into an index without explicit locks, beginning with `keys`, which ascend and are in that
     /// index (protocol.md, rule 50). It is idempotent. Requires cluster version 8.
     IntendInserts {
@@ -447,7 +449,11 @@ pub enum RecordOp {
     /// Commits a Pending record, or a Staging one of this attempt and timestamp or of an earlier attempt. `at` must not
     /// be below any intent.
     Commit { at: Timestamp, attempt: u32 },
-    /// Aborts an undecided transaction. Returns the resulting record, which may say Committed.
+    /// Makes a missing or Pending record Prepared. Requires cluster version 8.
+    Prepare,
+    /// Copies the decision of a prepared transaction to its record, once its intents are resolved. `None` aborts.
+    Conclude { commit_at: Option<Timestamp> },
+    /// Aborts an undecided transaction. Returns the resulting record, which may say Committed or Prepared.
     Abort,
     /// Creates or refreshes a Pending record.
     Heartbeat,
@@ -470,6 +476,8 @@ pub enum TxnState {
     /// No record, and the transaction is young enough to be alive.
     Missing,
     Pending,
+    /// It never expires. The row at its anchor has the decision, if there is one.
+    Prepared,
     Staging {
         at: Timestamp,
         attempt: u32,

@@ -7,6 +7,7 @@
 //!   several ranges             parallel prewrites, the record, the acknowledgement,         several.rs
 //!                              and then intent resolution in the background
 //!   large owned spans          separate transactions, before any of the above               ahead.rs
+//!   PREPARE TRANSACTION        durable locks and prewrites; a client decides later          prepare.rs
 //! ```
 //!
 //! A commit tries one timestamp until a range rejects it permanently ([`KvError::Pushed`], [`KvError::WriteTooOld`]).
@@ -43,6 +44,7 @@ mod colocated;
 mod copies;
 mod locks;
 mod one_range;
+mod prepare;
 mod runs;
 mod several;
 mod undecided;
@@ -58,35 +60,7 @@ const REQUEST_BYTES_MAX: usize = 512 << 10;
 
 pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
     Box::pin(async move {
-        let mut commit = {
-            let mut state = core.state.lock();
-            state.buffer.sort_backlog()?;
-            core.check_invariants(&state);
-            state.phase = Phase::Committing;
-            if let Some(version_key) = state.catalog_change.clone() {
-                let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };
-                state.put(version_key, write, None)?;
-            }
-            Commit {
-                core,
-                timestamp: state.timestamp,
-                snapshot: state.timestamp.at.max(state.nested_timestamp),
-                is_behind: false,
-                attempt: 0,
-                refusals: 0,
-                request_bytes: if buggify!(&core.client.env, "one_key_fills_a_request", 0.1) {
-                    0
-                } else {
-                    REQUEST_BYTES_MAX
-                },
-                is_eager: core.fast_paths.are_eager(),
-                was_pushed: false,
-                version_key: state.catalog_change.clone(),
-                undecided: Mutex::new(None),
-                applied_in: SmallVec::new(),
-                skipped_spans: Vec::new(),
-            }
-        };
+        let mut commit = Commit::begin(core, false)?;
         let outcome = commit.run().await;
         if outcome.is_err() && commit.was_pushed {
             commit.note_pushing_ranges();
@@ -126,6 +100,8 @@ struct Commit<'a> {
     /// succeed.
     was_pushed: bool,
     version_key: Option<Key>,
+    /// True if it stops short of the decision.
+    prepares: bool,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
     undecided: Mutex<Option<Undecided>>,
     /// The ranges in which a commit without intents has written, and thereby released the transaction's locks.
@@ -134,7 +110,39 @@ struct Commit<'a> {
     skipped_spans: Vec<Span>,
 }
 
-impl Commit<'_> {
+impl<'a> Commit<'a> {
+    fn begin(core: &'a Arc<Core>, prepares: bool) -> TxnResult<Commit<'a>> {
+        let mut state = core.state.lock();
+        state.buffer.sort_backlog()?;
+        core.check_invariants(&state);
+        state.phase = Phase::Committing;
+        let version_key = state.catalog_change.clone().filter(|_| !prepares);
+        if let Some(version_key) = version_key.clone() {
+            let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };
+            state.put(version_key, write, None)?;
+        }
+        Ok(Commit {
+            core,
+            timestamp: state.timestamp,
+            snapshot: state.timestamp.at.max(state.nested_timestamp),
+            is_behind: false,
+            attempt: 0,
+            refusals: 0,
+            request_bytes: if buggify!(&core.client.env, "one_key_fills_a_request", 0.1) {
+                0
+            } else {
+                REQUEST_BYTES_MAX
+            },
+            is_eager: core.fast_paths.are_eager(),
+            was_pushed: false,
+            version_key,
+            prepares,
+            undecided: Mutex::new(None),
+            applied_in: SmallVec::new(),
+            skipped_spans: Vec::new(),
+        })
+    }
+
     async fn run(&mut self) -> TxnResult<Timestamp> {
         let metrics = &self.core.client.metrics;
         if self.core.state.lock().buffer.is_empty() {

@@ -19,6 +19,10 @@ pub(crate) struct QueryCopy {
 }
 
 impl QueryCopy {
+    pub fn sources(&self) -> impl Iterator<Item = &Span> {
+        self.sources.iter().map(|(source, _)| source)
+    }
+
     /// Divides the sources into those on which other work of the transaction may depend, and the rest. `written` are the
     /// existing tables that the transaction changes.
     pub fn divide_sources(&self, written: &[Span]) -> (Vec<Span>, Vec<Span>) {

@@ -94,6 +94,7 @@ mod read_set;
 mod snapshot_reads;
 
 mod commit;
+mod prepared;
 mod release;
 mod resolve;
 
@@ -106,6 +107,7 @@ pub mod fake;
 
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::cluster::IdKind;
+pub use rpc::prepared::{PreparedTxn, TableLock};
 pub use rpc::range::{
     Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,
     LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
@@ -119,6 +121,7 @@ pub use hold::{Keep, LockHandle, TxnSummary};
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
+pub use prepared::{NotPrepared, Preparation};
 pub use read_counts::ReadCounts;
 pub use read_group::yield_now;
 pub use readers::ReadProtection;

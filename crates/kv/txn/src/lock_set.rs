@@ -355,7 +355,7 @@ impl LockSet {
     }
 }
 
-fn without_overlaps(mut spans: Vec<Span>) -> Vec<Span> {
+pub(crate) fn without_overlaps(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_by(|a, b| a.start.cmp(&b.start));
     let mut apart: Vec<Span> = Vec::with_capacity(spans.len());
     for span in spans {
@@ -367,7 +367,7 @@ fn without_overlaps(mut spans: Vec<Span>) -> Vec<Span> {
     apart
 }
 
-fn hull(spans: &[Span]) -> Span {
+pub(crate) fn hull(spans: &[Span]) -> Span {
     let start = spans.iter().map(|span| &span.start).min().cloned().unwrap_or_default();
     let end = spans.iter().map(|span| &span.end).max().cloned().unwrap_or_default();
     Span::new(start, end)

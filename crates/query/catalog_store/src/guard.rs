@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse, TableUses};
 use env::BoxFuture;
@@ -34,6 +35,7 @@ pub struct UsedTables {
     /// The tables whose descriptors the transaction has written, numbered in that order. Their row locks guard them.
     defined: Mutex<BTreeMap<Oid, (usize, Table)>>,
     locks: Mutex<TableModes>,
+    has_temporary: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -73,8 +75,8 @@ pub struct TableModes {
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
         let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
-        let (used, shared, defined, locks) = Default::default();
-        Arc::new(UsedTables { cache, from, used, shared, defined, locks })
+        let (used, shared, defined, locks, has_temporary) = Default::default();
+        Arc::new(UsedTables { cache, from, used, shared, defined, locks, has_temporary })
     }
 
     /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
@@ -120,6 +122,9 @@ impl UsedTables {
 
     /// Returns true if the use is new.
     fn add(&self, table: &Table, how: TableUse, catalog: Option<&Arc<Catalog>>) -> bool {
+        if table.is_temporary() {
+            self.has_temporary.store(true, Ordering::Relaxed);
+        }
         if !can_change(table) || self.is_defined(table.oid) {
             return false;
         }
@@ -148,6 +153,11 @@ impl UsedTables {
         let mut uses: Vec<_> = self.all_used().into_iter().map(|used| (used.table, used.how)).collect();
         uses.extend(self.defined.lock().values().map(|(_, table)| (table.clone(), TableUse::Define)));
         uses
+    }
+
+    /// True if a statement has used a temporary table. Those are not among the [uses](UsedTables::uses).
+    pub fn has_temporary(&self) -> bool {
+        self.has_temporary.load(Ordering::Relaxed)
     }
 
     fn all_used(&self) -> Vec<Used> {

@@ -22,7 +22,6 @@ const EMPTY: &[&str] = &[
     "pg_foreign_table",
     "pg_largeobject",
     "pg_largeobject_metadata",
-    "pg_prepared_xacts",
     "pg_replication_origin",
     "pg_replication_origin_status",
     "pg_rules",

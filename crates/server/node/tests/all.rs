@@ -19,6 +19,7 @@ mod local_cluster;
 mod lock_counts;
 mod on_disk;
 mod piped_client;
+mod prepared_transactions;
 mod processes;
 mod regions;
 mod retention;

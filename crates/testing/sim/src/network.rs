@@ -469,6 +469,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::Refresh(_) => "Refresh",
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",
+            RangeBody::StoreLocks(_) => "StoreLocks",
             RangeBody::IntendInserts { .. } => "IntendInserts",
             RangeBody::CommitOneRange(_) => "CommitOneRange",
             RangeBody::CommitColocated(_) => "CommitColocated",

@@ -70,6 +70,9 @@ impl<'l> Locking<'l> {
     /// Returns false if the row is skipped.
     async fn lock_key(&mut self, key: &Key) -> KvResult<bool> {
         let env = &self.request.shared.env;
+        let locks = &self.request.replica.locks;
+        let may_give_up = self.lock.wait != LockWait::Block { timeout: None };
+        let held_before = may_give_up.then(|| locks.held_mode(self.txn, key));
         let began = env.now();
         let ask = || self.request.lock(self.txn, key, self.lock.mode, self.lock.wait);
         let response = match ask().await {
@@ -102,8 +105,15 @@ impl<'l> Locking<'l> {
             probe!("lock_met_in_flight_write");
             self.request.await_writer(late).await;
         }
-        if !self.await_foreign_intent(key).await? {
-            return Ok(false);
+        let is_granted = self.await_foreign_intent(key).await;
+        if !matches!(is_granted, Ok(true)) {
+            // The transaction goes on without the lock, which must not block others.
+            match held_before {
+                Some(Some(mode)) => locks.weaken(self.txn, &[(key.clone(), mode)]),
+                Some(None) => locks.release(self.txn, std::slice::from_ref(key)),
+                None => {}
+            }
+            return is_granted;
         }
         self.note_newer(key)?;
         if buggify!(&self.request.shared.env, "locks_are_lost", 0.005) {
@@ -113,13 +123,9 @@ impl<'l> Locking<'l> {
         Ok(true)
     }
 
-    /// Waits for another transaction's intent, which acts as a lock even if the in-memory lock was lost.
+    /// Waits for another transaction's intent or durable lock, which counts even if the in-memory lock was lost.
     async fn await_foreign_intent(&mut self, key: &Key) -> KvResult<bool> {
-        let foreign =
-            |request: &Evaluation<'_>| request.replica.intents.get(key).filter(|intent| intent.txn != self.txn);
-        while let Some(intent) =
-            foreign(self.request).filter(|intent| self.lock.mode != LockMode::KeyShare || intent.changes_key)
-        {
+        while let Some(intent) = self.request.foreign_intent(key, self.txn, self.lock.mode) {
             let holder = intent.txn;
             match self.lock.wait {
                 LockWait::SkipLocked => return Ok(false),

@@ -44,6 +44,7 @@ mod run_locks;
 pub mod sequence;
 pub mod size;
 mod skip_locked;
+mod store_locks;
 mod writes;
 
 use std::sync::Arc;
@@ -159,6 +160,9 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
             commit_colocated::commit(&request, commit).await.map(|at| RangeReply::Committed { at })
         }
         RangeBody::Prewrite(prewrite) => prewrite::prewrite(&request, prewrite).await.map(|()| RangeReply::Prewritten),
+        RangeBody::StoreLocks(locks) => {
+            store_locks::store_locks(&request, locks).await.map(|()| RangeReply::Prewritten)
+        }
         RangeBody::Record(record) => record::record(&request, record).await.map(RangeReply::Record),
         RangeBody::Resolve(resolve) => resolve::resolve(&request, resolve).await.map(|()| RangeReply::Resolved),
         RangeBody::CheckKeys(check) => check_keys::check_keys(&request, check).await.map(RangeReply::Checked),

@@ -311,7 +311,9 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
     let (Some(LockSpec { mode, wait: LockWait::SkipLocked, .. }), Some(txn)) = (read.lock, read.txn) else {
         return Ok(false);
     };
-    if request.replica.intents.get(key).is_some_and(|intent| intent.txn != txn) {
+    if request.replica.intents.get(key).is_some_and(|intent| intent.txn != txn)
+        || request.replica.intents.foreign_lock(key, txn, mode).is_some()
+    {
         return Ok(true);
     }
     Ok(!request.lock_unless_busy(txn, key, mode).map_err(Failure)?.is_ok())

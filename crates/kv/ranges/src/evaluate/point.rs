@@ -90,9 +90,12 @@ fn lock_unchanged(
     mode: LockMode,
 ) -> KvResult<bool> {
     let replica = &request.replica;
-    Ok(replica.locks.acquire_now(txn, request.from, key, mode)?.is_ok()
+    let is_free = || replica.intents.foreign_lock(key, txn, mode).is_none();
+    Ok(is_free()
+        && replica.locks.acquire_now(txn, request.from, key, mode)?.is_ok()
         && replica.in_flight.active_of_others(key, txn, false).is_none()
         && replica.intents.get(key).is_none()
+        && is_free()
         && mvcc::newest(&request.latest(), key).map_err(engine_error)?.is_none_or(|newest| newest.at <= read.at))
 }
 

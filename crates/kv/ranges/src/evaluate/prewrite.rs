@@ -183,6 +183,7 @@ impl Piece<'_> {
                 value: mutation.value.clone(),
                 changes_key: mutation.changes_key || mutation.value.is_none(),
                 run_last: None,
+                lock: None,
             };
             mvcc::put_intent(&mut batch, &mutation.key, &intent);
         }
@@ -205,7 +206,7 @@ impl Piece<'_> {
                 }
                 probe!("record_restaged");
             }
-            Some(Record::Pending) | None => {}
+            Some(Record::Pending | Record::Prepared) | None => {}
         }
         if let Some(StageRecord { keys }) = &self.stage {
             let keys = keys.clone();

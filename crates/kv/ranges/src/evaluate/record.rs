@@ -44,10 +44,25 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
             })
             .await
         }
+        RecordOp::Prepare => {
+            change(request, txn, &anchor, |record| match record {
+                None | Some(Record::Pending) => Verdict::Write(Record::Prepared),
+                Some(_) => Verdict::Keep,
+            })
+            .await
+        }
+        RecordOp::Conclude { commit_at } => {
+            change(request, txn, &anchor, |record| match (record, commit_at) {
+                (Some(Record::Prepared), Some(at)) => Verdict::Write(Record::Committed { at, resolved: true }),
+                (Some(Record::Prepared), None) => Verdict::Write(Record::Aborted),
+                _ => Verdict::Keep,
+            })
+            .await
+        }
         RecordOp::Abort => {
             change(request, txn, &anchor, |record| match record {
                 None | Some(Record::Pending | Record::Staging { .. }) => Verdict::Write(Record::Aborted),
-                Some(Record::Committed { .. } | Record::Aborted) => Verdict::Keep,
+                Some(Record::Prepared | Record::Committed { .. } | Record::Aborted) => Verdict::Keep,
             })
             .await
         }
@@ -134,7 +149,7 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
         if !request.confirm(&ticket).await {
             continue;
         }
-        if record.as_ref().is_some_and(Record::is_decided) {
+        if record.as_ref().is_some_and(Record::is_decided) || record == Some(Record::Prepared) {
             return Ok(to_rpc(record));
         }
         if record.is_none() && request.replica.check_gc_threshold(txn.start()).is_err() {
@@ -205,8 +220,8 @@ async fn abort_expired(request: &Evaluation<'_>, ticket: &Ticket, txn: TxnId, an
         None | Some(Record::Pending) => {}
         // A decision is final, so leadership need not be confirmed.
         Some(Record::Committed { .. } | Record::Aborted) => return Ok(to_rpc(record)),
-        // It was just staged, so it is alive.
-        Some(Record::Staging { .. }) => return Ok(TxnRecord { state: TxnState::Pending }),
+        // It was just staged or prepared, so it is alive.
+        Some(Record::Staging { .. } | Record::Prepared) => return Ok(TxnRecord { state: TxnState::Pending }),
     }
     let mut batch = Batch::new();
     mvcc::put_record(&mut batch, anchor, txn, &Record::Aborted);
@@ -230,6 +245,7 @@ fn to_rpc(record: Option<Record>) -> TxnRecord {
     let state = match record {
         None => TxnState::Missing,
         Some(Record::Pending) => TxnState::Pending,
+        Some(Record::Prepared) => TxnState::Prepared,
         Some(Record::Staging { at, attempt, keys }) => TxnState::Staging { at, attempt, keys },
         Some(Record::Committed { at, .. }) => TxnState::Committed { at },
         Some(Record::Aborted) => TxnState::Aborted,

@@ -5,6 +5,7 @@
 //!   Query at the anchor ──► committed / aborted ──► resolve here, go on
 //!                       ├─► pending, alive       ──► ask again (the anchor answers when it is decided)
 //!                       ├─► pending, expired     ──► the anchor has aborted it: resolve
+//!                       ├─► prepared             ──► read the decision at the anchor; if there is none, pass or wait
 //!                       └─► staging, expired     ──► check every listed key; verdict by compare-and-set
 //! ```
 
@@ -13,9 +14,10 @@ use std::time::Duration;
 use env::{hesitate, moment, probe};
 use futures::future::join_all;
 use keyspace::{Key, Span, Timestamp, TxnId};
+use rpc::prepared::PreparedTxn;
 use rpc::range::{
-    CheckKeysReply, CheckKeysRequest, LockMode, RangeBody, RangeReply, RecordOp, RecordRequest, ResolveKeys,
-    ResolveRequest, TxnRecord, TxnState,
+    CheckKeysReply, CheckKeysRequest, LockMode, RangeBody, RangeReply, ReadOp, ReadRequest, RecordOp, RecordRequest,
+    ResolveKeys, ResolveRequest, TxnRecord, TxnState,
 };
 use rpc::{BoxFuture, KvError, KvResult};
 
@@ -27,9 +29,23 @@ use crate::replica::locks::Wait;
 const QUERY_WAIT: Duration = Duration::from_secs(1);
 /// The most intents that are resolved together when a request meets one of them.
 const TOGETHER_MAX: usize = 4000;
+/// The first and the longest pause between two looks at a prepared transaction.
+const PREPARED_PAUSE_MIN: Duration = Duration::from_millis(1);
+const PREPARED_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// What a request does if the other transaction is prepared, and so may stay undecided for days.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum IfPrepared {
+    /// A read goes on, since the transaction will commit above it.
+    Pass,
+    /// A statement waits as for any lock.
+    Wait,
+    /// A commit cannot be cancelled, so it gives way after about half a second.
+    WaitBriefly,
+}
 
 impl Evaluation<'_> {
-    /// Waits until the obstacle is gone.
+    /// Waits until the obstacle is out of the way of a read at a timestamp that has been issued.
     pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
         match obstacle {
             Obstacle::InFlightWrite(waiting) => {
@@ -39,7 +55,7 @@ impl Evaluation<'_> {
             }
             Obstacle::Intent { key, intent, until } => {
                 probe!("reader_waited_for_intent");
-                settle(self, &key, &until, intent, waiter, WaitPolicy::Wait).await
+                settle_or(self, &key, &until, intent, waiter, WaitPolicy::Wait, IfPrepared::Pass).await
             }
         }
     }
@@ -59,7 +75,21 @@ pub fn settle<'r>(
     waiter: Option<TxnId>,
     wait_policy: WaitPolicy,
 ) -> BoxFuture<'r, KvResult<()>> {
+    settle_or(request, key, until, intent, waiter, wait_policy, IfPrepared::Wait)
+}
+
+/// Like [`settle`], with a choice for prepared transactions.
+pub fn settle_or<'r>(
+    request: &'r Evaluation<'_>,
+    key: &'r Key,
+    until: &'r Key,
+    intent: IntentHead,
+    waiter: Option<TxnId>,
+    wait_policy: WaitPolicy,
+    if_prepared: IfPrepared,
+) -> BoxFuture<'r, KvResult<()>> {
     Box::pin(async move {
+        let mut pause = PREPARED_PAUSE_MIN;
         let gives_way = match wait_policy {
             WaitPolicy::Wait => false,
             // Wait-die: only the older transaction waits, so no cycle can form.
@@ -69,7 +99,7 @@ pub fn settle<'r>(
         // Usually the transaction is already decided, so the first query adds no waits-for edge.
         let (mut wait, mut edge): (_, Option<Wait>) = (Duration::ZERO, None);
         loop {
-            if request.replica.intents.get(key).is_none_or(|now| now.txn != intent.txn) {
+            if !request.replica.intents.still_has(key, &intent) {
                 return Ok(());
             }
             let outcome = fate(request, &intent, wait);
@@ -81,11 +111,17 @@ pub fn settle<'r>(
                     deadlock = edge.broken() => return Err(deadlock),
                 },
             };
+            if let (Fate::Prepared { undecided_at }, IfPrepared::Pass) = (&outcome, if_prepared) {
+                probe!("read_past_a_prepared_transaction");
+                let at = if env::sabotage("pass_prepared_for_ever") { Timestamp::MAX.before() } else { *undecided_at };
+                request.replica.intents.let_pass(intent.txn, at);
+                return Ok(());
+            }
             if let Some(run) = request.replica.intents.run_at(key).filter(|run| run.txn == intent.txn) {
                 match outcome {
                     Fate::Committed(at) => run_intent::resolve(request, &run, Some(at)).await?,
                     Fate::Aborted => run_intent::resolve(request, &run, None).await?,
-                    Fate::Undecided => run_intent::expand(request, &run).await?,
+                    Fate::Undecided | Fate::Prepared { .. } => run_intent::expand(request, &run).await?,
                 }
                 continue;
             }
@@ -97,6 +133,15 @@ pub fn settle<'r>(
                     return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
                 }
                 Fate::Undecided => {}
+                // It waits for no other transaction, so wait-die does not apply.
+                Fate::Prepared { .. } => {
+                    let is_late = if_prepared == IfPrepared::WaitBriefly && pause == PREPARED_PAUSE_MAX;
+                    if is_late || wait_policy == WaitPolicy::None {
+                        return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
+                    }
+                    request.shared.env.sleep(pause).await;
+                    pause = (pause * 3 / 2).min(PREPARED_PAUSE_MAX);
+                }
             }
             wait = QUERY_WAIT;
             if let Some(waiter) = waiter.filter(|_| edge.is_none()) {
@@ -116,6 +161,10 @@ enum Fate {
     Committed(Timestamp),
     Aborted,
     Undecided,
+    /// It is prepared, and will not commit at or below this fresh timestamp.
+    Prepared {
+        undecided_at: Timestamp,
+    },
 }
 
 /// The transaction's outcome according to its record, after recovery if necessary.
@@ -132,6 +181,7 @@ async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> 
             }
             TxnState::Aborted => return Ok(Fate::Aborted),
             TxnState::Missing | TxnState::Pending => return Ok(Fate::Undecided),
+            TxnState::Prepared => return Box::pin(read_decision(request, intent)).await,
             TxnState::Staging { at, attempt, keys } => {
                 probe!("recovered_a_staging_transaction");
                 let commit = all_present(request, intent.txn, at, &keys).await?;
@@ -150,6 +200,21 @@ async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> 
             }
         }
     }
+}
+
+/// The read pushes a decision that is being made above its timestamp (rule 58). A decision is deleted only when no intent is left.
+async fn read_decision(request: &Evaluation<'_>, intent: &IntentHead) -> KvResult<Fate> {
+    let (at, bytes_max) = (request.fresh_timestamp().await?.first, request.shared.env.knobs().scan_page_bytes);
+    let reads = vec![ReadOp::Get { key: intent.anchor.clone(), program: None }];
+    let read = RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max });
+    let row = match ask(request, &intent.anchor, read).await? {
+        RangeReply::Read(mut reply) => reply.results.pop().and_then(|mut result| result.rows.pop()),
+        other => return Err(unexpected(&other)),
+    };
+    let Some(row) = row else { return Ok(Fate::Prepared { undecided_at: at }) };
+    let in_other_range = |error: KvError| KvError::Unavailable { range: request.replica.range, why: error.to_string() };
+    let is_committed = PreparedTxn::from_row(&row.value).map_err(in_other_range)?.is_committed;
+    Ok(if is_committed { Fate::Committed(row.at) } else { Fate::Aborted })
 }
 
 async fn ask_record(request: &Evaluation<'_>, intent: &IntentHead, op: RecordOp) -> KvResult<TxnRecord> {

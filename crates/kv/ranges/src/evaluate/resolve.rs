@@ -13,6 +13,7 @@ use super::{Evaluation, engine_error, run_intent};
 use crate::proposal::Held;
 use crate::replica::intents::IntentHead;
 use crate::replica::leadership::Ticket;
+use crate::replica::timestamp_cache::Read;
 
 /// The time within which the intent index catches up with the engine.
 pub(super) const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
@@ -33,6 +34,7 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
     }
     match keys {
         ResolveKeys::These(keys) => {
+            release_locks(request, txn, commit_at).await?;
             for keys in keys.chunks(KEYS_MAX) {
                 resolve_keys(request, txn, commit_at, keys).await?;
             }
@@ -40,6 +42,7 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
         ResolveKeys::Within(span) => loop {
             let ticket = request.admit().await?;
             let span = span.intersection(&request.replica.descriptor().span);
+            release_locks(request, txn, commit_at).await?;
             // Runs first, because one may be expanded meanwhile.
             if let Some(run) = request.replica.intents.run_of_txn(&span, txn) {
                 run_intent::resolve(request, &run, commit_at).await?;
@@ -56,7 +59,27 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
     moment!(&request.shared.env, "intents_resolved");
     // The transaction is decided, so its locks are released even if it had no intent left here.
     request.replica.locks.end(txn);
+    request.replica.intents.end_passing(txn);
     request.replica.in_flight.withdraw_refused(txn, request.shared.env.now());
+    Ok(())
+}
+
+/// Removes the transaction's durable locks. They count as reads at its commit timestamp from now on, so that the writers that
+/// they have kept out commit above it (rule 57).
+async fn release_locks(request: &Evaluation<'_>, txn: TxnId, commit_at: Option<Timestamp>) -> KvResult<()> {
+    while request.replica.intents.has_locks() {
+        let (ticket, mut batch) = (request.admit().await?, Batch::new());
+        for (_, lock) in request.replica.intents.locks(KEYS_MAX, |holder, _| holder == txn) {
+            if let Some(at) = commit_at.filter(|_| !env::sabotage("forget_reads_of_prepared")) {
+                request.replica.cache.raise(&lock.span, Read { at, reader: Some(txn) });
+            }
+            mvcc::remove_intent(&mut batch, &lock.key(txn));
+        }
+        if batch.is_empty() {
+            break;
+        }
+        request.propose(&ticket, batch, Held::default()).await?;
+    }
     Ok(())
 }
 

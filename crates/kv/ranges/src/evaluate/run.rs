@@ -82,7 +82,7 @@ pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRunRequest) ->
         mvcc::put_intent(
             &mut batch,
             &first,
-            &Intent { txn, at, anchor, attempt, sequence: 0, value, changes_key, run_last },
+            &Intent { txn, at, anchor, attempt, sequence: 0, value, changes_key, run_last, lock: None },
         );
         request.propose(&ticket, batch, holding(in_flight_write)).await?;
         probe!("run_prewritten");
@@ -96,6 +96,7 @@ pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRunRequest) ->
 async fn is_uncontended(request: &Evaluation<'_>, prewrite: &PrewriteRunRequest, rows: &Block) -> KvResult<bool> {
     let (replica, span) = (&request.replica, rows.span());
     if replica.intents.foreign_in(&span, Timestamp::MAX, None, &[]).is_some()
+        || replica.intents.foreign_lock_in(&span, prewrite.txn, keyspace::LockMode::Update).is_some()
         || !replica.locks.may_write_run(prewrite.txn, request.from, prewrite.lock_table, rows)
     {
         return Ok(false);

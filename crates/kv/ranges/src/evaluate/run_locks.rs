@@ -39,6 +39,7 @@ impl Evaluation<'_> {
         let span = keys.span();
         if !self.replica.locks.acquire_run(txn, self.from, &keys, lock.mode)?
             || self.obstacle(&span, Timestamp::MAX, Some(txn)).is_some()
+            || self.replica.intents.foreign_lock_in(&span, txn, lock.mode).is_some()
         {
             return Ok(false);
         }

@@ -12,7 +12,7 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::{Allocation, CommitRequest, LockTableId, Mutation, SequenceRequest, SequenceState, Writes};
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, commit_one_range, engine_error};
+use super::{Evaluation, Obstacle, WaitPolicy, commit_one_range, engine_error, recovery};
 use crate::replica::Replica;
 use crate::replica::sequences::{Counter, Reservation, SharedCounter};
 use crate::shared::Shared;
@@ -36,7 +36,12 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
         let shared_counter = counter_of(request, key, *count);
         let mut counter = shared_counter.lock().await;
         while let Some(obstacle) = request.obstacle(&Span::point(key.clone()), Timestamp::MAX, None) {
-            request.wait_out(obstacle, None).await?;
+            match obstacle {
+                Obstacle::InFlightWrite(waiting) => request.await_writer(waiting).await,
+                Obstacle::Intent { intent, until, .. } => {
+                    recovery::settle(request, key, &until, intent, None, WaitPolicy::Wait).await?
+                }
+            }
         }
         let (version, stored) = newest_state(request, &sequence)?;
         if !request.replica.leadership.holds(&ticket) {

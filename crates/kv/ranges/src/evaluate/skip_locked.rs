@@ -145,6 +145,7 @@ impl Locker<'_> {
         let (replica, txn) = (&self.request.replica, self.wanted.txn);
         replica.in_flight.active_of_others(key, txn, false).is_some()
             || replica.intents.get(key).is_some_and(|intent| intent.txn != txn)
+            || replica.intents.foreign_lock(key, txn, self.wanted.mode).is_some()
     }
 
     /// The timestamp of the row's newest version, unless that is a deletion.

@@ -19,6 +19,7 @@ use smallvec::{SmallVec, smallvec};
 use storage::{Batch, Snapshot};
 
 use super::lock::BRIEF_WAIT;
+use super::recovery::IfPrepared;
 use super::{Evaluation, WaitPolicy, engine_error, recovery};
 use crate::replica::in_flight::{InFlightWrite, Waiting};
 use crate::replica::locks::{OwnLocks, Taken};
@@ -90,7 +91,7 @@ impl Evaluation<'_> {
         let until = last.map_or(Key::MIN, Key::successor);
         for mutation in &writes.mutations {
             self.lock_for_write(writes, mutation, wait_policy, own).await?;
-            self.settle_foreign(&mutation.key, &until, writes.txn, LockMode::Update, wait_policy).await?;
+            self.settle_foreign(&mutation.key, &until, writes.txn, mode_of(mutation), wait_policy).await?;
         }
         for LockedKey { key, mode, .. } in &writes.locked {
             self.settle_foreign(key, &key.successor(), writes.txn, *mode, wait_policy).await?;
@@ -105,8 +106,7 @@ impl Evaluation<'_> {
         wait_policy: WaitPolicy,
         own: &mut OwnLocks<'_>,
     ) -> KvResult<()> {
-        let mode =
-            if mutation.changes_key || mutation.value.is_none() { LockMode::Update } else { LockMode::NoKeyUpdate };
+        let mode = mode_of(mutation);
         let (key, txn) = (&mutation.key, writes.txn);
         let taken = self.replica.locks.acquire_now(txn, self.from, key, mode)?;
         if matches!(taken, Taken::New) {
@@ -201,21 +201,22 @@ impl Evaluation<'_> {
         wait_policy: WaitPolicy,
     ) -> KvResult<()> {
         while let Some(intent) = self.foreign_intent(key, txn, mode) {
-            recovery::settle(self, key, until, intent, Some(txn), wait_policy).await?;
+            recovery::settle_or(self, key, until, intent, Some(txn), wait_policy, IfPrepared::WaitBriefly).await?;
         }
         Ok(())
     }
 
-    /// Another transaction's intent that conflicts with `mode`. KEY SHARE does not conflict with a write that keeps the
-    /// row's keys (rule 20).
+    /// Another transaction's intent or durable lock that conflicts with `mode`. KEY SHARE does not conflict with a write that
+    /// keeps the row's keys (rule 20).
     pub(super) fn foreign_intent(
         &self,
         key: &Key,
         txn: TxnId,
         mode: LockMode,
     ) -> Option<crate::replica::intents::IntentHead> {
-        let intent = self.replica.intents.get(key).filter(|intent| intent.txn != txn)?;
-        (mode != LockMode::KeyShare || intent.changes_key).then_some(intent)
+        let intent = self.replica.intents.get(key);
+        let intent = intent.filter(|intent| intent.txn != txn && (mode != LockMode::KeyShare || intent.changes_key));
+        intent.or_else(|| self.replica.intents.foreign_lock(key, txn, mode))
     }
 
     /// Registers the keys as an in-flight write. `None` means that another writer got there first, and the caller must
@@ -260,15 +261,15 @@ impl Evaluation<'_> {
             probe!("in_flight_write_under_lost_lock");
             return Ok(Registration::Blocked(waiting));
         }
-        Ok(match self.is_clear(writes, &in_flight_write) {
+        Ok(match self.is_clear(writes) {
             true => Registration::Done(in_flight_write),
             false => Registration::Outdated,
         })
     }
 
-    fn is_clear(&self, writes: &Writes, in_flight_write: &InFlightWrite) -> bool {
+    fn is_clear(&self, writes: &Writes) -> bool {
         let is_free = |key: &Key, mode| self.foreign_intent(key, writes.txn, mode).is_none();
-        in_flight_write.keys().all(|key| is_free(key, LockMode::Update))
+        writes.mutations.iter().all(|mutation| is_free(&mutation.key, mode_of(mutation)))
             && writes.locked.iter().all(|locked| is_free(&locked.key, locked.mode))
     }
 
@@ -447,6 +448,11 @@ impl Evaluation<'_> {
         let written = writes.mutations.iter().map(|mutation| &mutation.key);
         self.check_keys_inside(written.chain(writes.locked.iter().map(|locked| &locked.key)))
     }
+}
+
+/// The lock that a write needs.
+fn mode_of(mutation: &Mutation) -> LockMode {
+    if mutation.changes_key || mutation.value.is_none() { LockMode::Update } else { LockMode::NoKeyUpdate }
 }
 
 /// The final versions of a commit without intents.

@@ -394,11 +394,6 @@ impl Run {
 }
 
 impl InFlightWrite {
-    /// The keys in the order of their registration.
-    pub fn keys(&self) -> impl Iterator<Item = &Key> {
-        self.keys.iter().map(|(key, _)| key)
-    }
-
     /// Turns the write into a reservation that lasts until `until`. The retry needs a timestamp above `bound`.
     pub fn refuse(mut self, bound: Timestamp, until: Mono) {
         let keys = std::mem::take(&mut self.keys);

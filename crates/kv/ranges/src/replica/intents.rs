@@ -5,13 +5,15 @@
 //! index and the engine, in that order, misses none.
 //!
 //! The intent of a run counts for every key from its first to its last, until it is expanded (protocol.md, rule 49).
+//! Durable locks are listed apart, because they concern only writers and lockers (rule 57).
 
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use env::PinnedCharge;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, LockMode, Span, Timestamp, TxnId};
+use mvcc::DurableLock;
 use parking_lot::{Mutex, RwLock};
 
 /// An intent without its value.
@@ -25,6 +27,8 @@ pub struct IntentHead {
     pub changes_key: bool,
     /// The last key, if the intent holds a run.
     pub run_last: Option<Key>,
+    /// Set if it only stores this lock.
+    pub lock: Option<Box<DurableLock>>,
 }
 
 /// Identifies the intent of a run.
@@ -38,6 +42,7 @@ pub struct RunIntent {
 #[derive(Debug, Default)]
 pub struct IntentIndex {
     count: AtomicUsize,
+    has_locks: AtomicBool,
     is_cleaning: AtomicBool,
     intents: RwLock<Intents>,
     memory: Option<Mutex<PinnedCharge>>,
@@ -48,6 +53,12 @@ struct Intents {
     single: BTreeMap<Key, IntentHead>,
     /// By their first keys. Their spans are disjoint.
     runs: BTreeMap<Key, IntentHead>,
+    /// Durable locks of single keys, by the keys of their intents, which have the same order.
+    key_locks: BTreeMap<Key, IntentHead>,
+    /// The other durable locks. They may overlap, so a search visits all.
+    span_locks: BTreeMap<Key, IntentHead>,
+    /// Prepared transactions, each with a timestamp at or below which it will not commit.
+    passable: BTreeMap<TxnId, Timestamp>,
 }
 
 /// The most runs in the span of one page of a scan, which may have to resolve them first.
@@ -58,10 +69,19 @@ const INTENT_BYTES: usize = 2 * size_of::<(Key, IntentHead)>() + 32;
 
 impl Intents {
     fn len(&self) -> usize {
-        self.single.len() + self.runs.len()
+        self.single.len() + self.runs.len() + self.key_locks.len() + self.span_locks.len()
+    }
+
+    fn maps(&mut self) -> [&mut BTreeMap<Key, IntentHead>; 4] {
+        [&mut self.single, &mut self.runs, &mut self.key_locks, &mut self.span_locks]
     }
 
     fn insert(&mut self, key: Key, intent: IntentHead) {
+        if let Some(lock) = &intent.lock {
+            let locks = if lock.span.as_point().is_some() { &mut self.key_locks } else { &mut self.span_locks };
+            locks.insert(key, intent);
+            return;
+        }
         let (own, other) = if intent.run_last.is_some() {
             (&mut self.runs, &mut self.single)
         } else {
@@ -122,8 +142,65 @@ impl IntentIndex {
         let intents = self.intents.read();
         let mut within = intents.single.range::<Key, _>(&span.start..&span.end).chain(intents.runs_in(span));
         within
-            .find(|(_, intent)| intent.at <= at && Some(intent.txn) != reader && !besides.contains(&intent.txn))
+            .find(|(_, intent)| {
+                intent.at <= at
+                    && Some(intent.txn) != reader
+                    && !besides.contains(&intent.txn)
+                    && intents.passable.get(&intent.txn).is_none_or(|passable| *passable < at)
+            })
             .map(|(key, intent)| (key.max(&span.start).clone(), intent.clone()))
+    }
+
+    /// Lets reads at or below `at` ignore the intents of a prepared transaction (rule 58).
+    pub fn let_pass(&self, txn: TxnId, at: Timestamp) {
+        let passable = &mut self.intents.write().passable;
+        let known = passable.entry(txn).or_insert(at);
+        *known = at.max(*known);
+    }
+
+    /// Forgets [`IntentIndex::let_pass`] for a decided transaction.
+    pub fn end_passing(&self, txn: TxnId) {
+        if !self.is_empty() && self.intents.read().passable.contains_key(&txn) {
+            self.intents.write().passable.remove(&txn);
+        }
+    }
+
+    pub fn has_locks(&self) -> bool {
+        self.has_locks.load(Ordering::SeqCst)
+    }
+
+    /// Another transaction's durable lock on `key` that conflicts with `mode`.
+    pub fn foreign_lock(&self, key: &Key, txn: TxnId, mode: LockMode) -> Option<IntentHead> {
+        if self.has_locks() { self.foreign_lock_in(&Span::point(key.clone()), txn, mode) } else { None }
+    }
+
+    /// Like [`IntentIndex::foreign_lock`], for any key of `span`.
+    pub fn foreign_lock_in(&self, span: &Span, txn: TxnId, mode: LockMode) -> Option<IntentHead> {
+        if !self.has_locks() {
+            return None;
+        }
+        let intents = self.intents.read();
+        let of_keys = intents.key_locks.range::<Key, _>(&span.start..).map(|(_, intent)| intent);
+        let of_keys = of_keys.take_while(|intent| intent.lock.as_ref().is_some_and(|lock| lock.span.start < span.end));
+        let conflicts = |lock: &DurableLock| lock.span.overlaps(span) && !lock.mode.is_compatible_with(mode);
+        let mut near = of_keys.chain(intents.span_locks.values());
+        near.find(|intent| intent.txn != txn && intent.lock.as_deref().is_some_and(conflicts)).cloned()
+    }
+
+    /// At most `count_max` durable locks that pass a test, each with its transaction.
+    pub fn locks(&self, count_max: usize, test: impl Fn(TxnId, &DurableLock) -> bool) -> Vec<(TxnId, DurableLock)> {
+        let intents = self.intents.read();
+        let all = intents.key_locks.values().chain(intents.span_locks.values());
+        let found =
+            all.filter_map(|intent| Some((intent.txn, intent.lock.as_deref().filter(|lock| test(intent.txn, lock))?)));
+        found.take(count_max).map(|(txn, lock)| (txn, lock.clone())).collect()
+    }
+
+    /// True if an intent or a durable lock that was found for `key` is still there.
+    pub fn still_has(&self, key: &Key, found: &IntentHead) -> bool {
+        let Some(lock) = &found.lock else { return self.get(key).is_some_and(|now| now.txn == found.txn) };
+        let (intents, key) = (self.intents.read(), lock.key(found.txn));
+        intents.key_locks.contains_key(&key) || intents.span_locks.contains_key(&key)
     }
 
     /// Keys of `span` with an intent of `txn` other than a run, at most `keys_max`.
@@ -196,12 +273,13 @@ impl IntentIndex {
     }
 
     pub fn remove(&self, key: &[u8]) {
-        self.change(|intents| intents.single.remove(key).or_else(|| intents.runs.remove(key)));
+        self.change(|intents| intents.maps().into_iter().find_map(|map| map.remove(key)));
     }
 
     pub fn replace(&self, all: BTreeMap<Key, IntentHead>) {
-        let (runs, single) = all.into_iter().partition(|(_, intent)| intent.run_last.is_some());
-        self.change(|intents| *intents = Intents { single, runs });
+        let mut new = Intents::default();
+        all.into_iter().for_each(|(key, intent)| new.insert(key, intent));
+        self.change(|intents| *intents = new);
     }
 
     /// Adds the intents of a subsumed range.
@@ -209,19 +287,22 @@ impl IntentIndex {
         self.change(|intents| more.into_iter().for_each(|(key, intent)| intents.insert(key, intent)));
     }
 
-    /// The intents at and above `at`, for the right-hand side of a split. No run extends over `at`.
+    /// The intents at and above `at`, for the right-hand side of a split. No run or lock extends over `at`.
     pub fn split_off(&self, at: &Key) -> BTreeMap<Key, IntentHead> {
-        self.change(|intents| {
-            let mut right = intents.single.split_off(at);
-            right.extend(intents.runs.split_off(at));
-            right
-        })
+        self.change(|intents| intents.maps().into_iter().flat_map(|map| map.split_off(at)).collect())
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Intents) -> T) -> T {
         let mut intents = self.intents.write();
         let result = change(&mut intents);
         self.count.store(intents.len(), Ordering::SeqCst);
+        let has_locks = !intents.key_locks.is_empty() || !intents.span_locks.is_empty();
+        if has_locks != self.has_locks() {
+            self.has_locks.store(has_locks, Ordering::SeqCst);
+        }
+        if self.is_empty() {
+            intents.passable.clear();
+        }
         if let Some(memory) = &self.memory {
             memory.lock().set(intents.len() * INTENT_BYTES);
         }
@@ -238,6 +319,7 @@ impl From<&mvcc::Intent> for IntentHead {
             attempt: intent.attempt,
             changes_key: intent.changes_key,
             run_last: intent.run_last.clone(),
+            lock: intent.lock.clone(),
         }
     }
 }
@@ -269,6 +351,7 @@ mod tests {
             attempt: 1,
             changes_key: false,
             run_last: None,
+            lock: None,
         };
         (0..1000_u32).for_each(|key| index.insert(&key.to_be_bytes(), head.clone()));
         assert!(memory.used_bytes() > 100_000);
@@ -286,6 +369,7 @@ mod tests {
             attempt: 1,
             changes_key: false,
             run_last: None,
+            lock: None,
         };
         let index = IntentIndex::default();
         index.insert(&Key::new(entry.slice(..8)), head.clone());

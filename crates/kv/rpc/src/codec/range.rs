@@ -1,6 +1,7 @@
 //! The encoding of range requests. The tags below are the format: add new ones, and never change one.
 
-use super::wire::{wire_enum, wire_struct};
+use super::wire::{wire_enum, wire_protobuf, wire_struct};
+use crate::prepared::StoreLocks;
 use crate::range::*;
 
 wire_struct!(RangeDescriptor { id, epoch, span, replicas });
@@ -34,6 +35,7 @@ wire_enum!(RangeBody {
     40 => FreshLock { key, mode },
     24 => Changes(request),
     25 => CommitColocated(request),
+    50 => StoreLocks(request),
     26 => IntendInserts { txn, keys },
 });
 wire_enum!(RangeReply {
@@ -135,6 +137,7 @@ wire_struct!(ColocatedPart { range, epoch, writes });
 wire_struct!(PrewriteRequest { writes, anchor, stage });
 wire_struct!(StageRecord { keys });
 
+wire_protobuf!(StoreLocks);
 wire_struct!(RecordRequest { txn, anchor, op });
 wire_enum!(RecordOp {
     1 => Commit { at, attempt },
@@ -143,6 +146,8 @@ wire_enum!(RecordOp {
     4 => Query { wait },
     5 => Recover { commit, at, attempt },
     6 => Forget,
+    10 => Prepare,
+    11 => Conclude { commit_at },
 });
 wire_struct!(TxnRecord { state });
 wire_enum!(TxnState {
@@ -151,6 +156,7 @@ wire_enum!(TxnState {
     3 => Staging { at, attempt, keys },
     4 => Committed { at },
     5 => Aborted,
+    10 => Prepared,
 });
 
 wire_struct!(ResolveRequest { txn, commit_at, keys });

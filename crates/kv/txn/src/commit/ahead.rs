@@ -74,7 +74,7 @@ impl TxnClient {
 }
 
 impl Commit<'_> {
-    fn client(&self) -> TxnClient {
+    pub(super) fn client(&self) -> TxnClient {
         TxnClient::of(self.core.client.clone())
     }
 

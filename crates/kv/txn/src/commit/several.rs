@@ -141,6 +141,10 @@ impl Commit<'_> {
                             .await
                             .map(Some)
                     }
+                    Round::Done if self.prepares => {
+                        self.undecided.get_mut().take();
+                        return Ok(self.timestamp.at);
+                    }
                     Round::Done => {
                         hesitate!(env, "hesitated_before_the_decision", 0.005);
                         return self.decide().await;
@@ -242,7 +246,11 @@ impl Commit<'_> {
         let written = || work.shares.iter().flat_map(|(_, share, _)| &share.mutations);
         let is_few =
             (work.rest.is_none() || env::sabotage("stage_a_large_commit")) && written().count() <= STAGED_KEYS_MAX;
-        if is_few && work.locks_rest.is_none() && !self.is_behind && self.core.fast_paths.take(FastPath::ParallelCommit)
+        if is_few
+            && !self.prepares
+            && work.locks_rest.is_none()
+            && !self.is_behind
+            && self.core.fast_paths.take(FastPath::ParallelCommit)
         {
             let record = StageRecord { keys: written().map(|mutation| mutation.key.clone()).collect() };
             work.is_staged = stage(&mut work.shares, anchor, record);
@@ -531,7 +539,7 @@ fn stage(shares: &mut [Routed], anchor: &Key, record: StageRecord) -> bool {
 
 /// Heartbeats the record during the prewrites. It must not outlive the loop that polls it, because a heartbeat to a
 /// local leader runs inside it and may hold the record's latch.
-struct Heartbeats<'a> {
+pub(super) struct Heartbeats<'a> {
     core: &'a Core,
     anchor: &'a Key,
     /// When the next heartbeat is due. It is shared by all rounds, each of which may be shorter than the interval.
@@ -541,12 +549,12 @@ struct Heartbeats<'a> {
 }
 
 impl<'a> Heartbeats<'a> {
-    fn new(core: &'a Core, anchor: &'a Key, due: &'a mut Mono) -> Heartbeats<'a> {
+    pub fn new(core: &'a Core, anchor: &'a Key, due: &'a mut Mono) -> Heartbeats<'a> {
         Heartbeats { core, anchor, due, heartbeat: None }
     }
 
     /// Sends heartbeats until `work` completes.
-    async fn beside<T>(mut self, work: impl Future<Output = TxnResult<T>>) -> TxnResult<T> {
+    pub async fn beside<T>(mut self, work: impl Future<Output = TxnResult<T>>) -> TxnResult<T> {
         let mut work = std::pin::pin!(work);
         loop {
             tokio::select! {

@@ -537,7 +537,9 @@ fn step_of(body: &RangeBody) -> Option<Step> {
             RecordOp::Abort => Step::AbortRecord,
             RecordOp::Heartbeat => Step::Heartbeat,
             RecordOp::Forget => Step::Forget,
-            RecordOp::Query { .. } | RecordOp::Recover { .. } => return None,
+            RecordOp::Query { .. } | RecordOp::Recover { .. } | RecordOp::Prepare | RecordOp::Conclude { .. } => {
+                return None;
+            }
         },
         _ => return None,
     })

@@ -451,7 +451,7 @@ impl Store {
         match self.query(intent.txn, silent_since) {
             TxnState::Committed { at } => self.resolve_key(key, Some(at)),
             TxnState::Aborted => self.resolve_key(key, None),
-            TxnState::Missing | TxnState::Pending | TxnState::Staging { .. } => {
+            TxnState::Missing | TxnState::Pending | TxnState::Prepared | TxnState::Staging { .. } => {
                 let silent = self.now.since(silent_since);
                 return Err(Stop::Wait((self.txn_expiry - silent).max(Duration::from_millis(1))));
             }
@@ -472,7 +472,7 @@ impl Store {
                 CheckKeysReply::Committed { at } => TxnState::Committed { at },
                 CheckKeysReply::Absent { .. } => TxnState::Aborted,
             },
-            decided @ (TxnState::Committed { .. } | TxnState::Aborted) => decided,
+            kept @ (TxnState::Prepared | TxnState::Committed { .. } | TxnState::Aborted) => kept,
         };
         self.set_record(txn, verdict.clone());
         verdict
@@ -482,7 +482,7 @@ impl Store {
         match state {
             TxnState::Committed { at } => self.oracle.decided(txn, Some(at)),
             TxnState::Aborted => self.oracle.decided(txn, None),
-            TxnState::Missing | TxnState::Pending | TxnState::Staging { .. } => {}
+            TxnState::Missing | TxnState::Pending | TxnState::Prepared | TxnState::Staging { .. } => {}
         }
         self.records.insert(txn, Record { state, last_sign: self.now });
     }
@@ -501,6 +501,9 @@ impl Store {
                 }
                 other => other,
             },
+            RecordOp::Prepare | RecordOp::Conclude { .. } => {
+                return Err(KvError::NotSupported { what: "a prepared transaction in the fake cluster".to_owned() });
+            }
             RecordOp::Abort if undecided => TxnState::Aborted,
             RecordOp::Heartbeat if state == TxnState::Missing => TxnState::Pending,
             RecordOp::Recover { commit, at, attempt } => match state {

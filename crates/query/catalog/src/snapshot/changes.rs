@@ -113,6 +113,11 @@ impl Catalog {
             || self.temporary_schema.is_some() && types.any(is_temporary)
     }
 
+    /// True if `before` has the same temporary objects.
+    pub fn has_temporary_objects_of(&self, before: Option<&Catalog>) -> bool {
+        before.map_or(self.temporary.is_empty(), |before| before.temporary == self.temporary)
+    }
+
     /// The session's temporary tables, views and sequences.
     pub fn temporary_relations(&self) -> impl Iterator<Item = &Table> {
         self.temporary.values().filter_map(TableDescriptor::of)

@@ -88,7 +88,8 @@ impl Clearing {
             return Ok(());
         }
         let retention = self.history.retention().await?;
-        self.round(&retention).await
+        let swept = self.history.txn.sweep_prepared().await;
+        self.round(&retention).await.and(swept)
     }
 
     /// Clears what has expired. The node must lead the system range.

@@ -59,9 +59,6 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
             cluster::move_leader(cx, *range, *node).await?;
             Ok("ALTER RANGE")
         }
-        Utility::PrepareTransaction(_) | Utility::CommitPrepared(_) | Utility::RollbackPrepared(_) => {
-            Err(SqlError::not_supported("two-phase commit by the client (PREPARE TRANSACTION)"))
-        }
         Utility::SecurityLabel { .. } => {
             Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "no security label providers have been loaded"))
         }

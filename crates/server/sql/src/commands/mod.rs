@@ -32,14 +32,14 @@ use executor::RoutineResult;
 use executor::write::TriggerCall;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{Ddl, JobStatement, Statement, Utility};
+use syntax::ast::{Ddl, JobStatement, ObjectKind, Statement, Utility};
 use types::{Datum, Row, SqlType};
 
 pub use self::event_triggers::fire_login_triggers;
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;
 use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
-use crate::statement::{audit, newer_relations, transaction};
+use crate::statement::{audit, newer_relations, transaction, two_phase};
 
 /// Leads the statement runner to commands and routines.
 pub struct Dispatcher;
@@ -89,6 +89,13 @@ impl Dispatch for Dispatcher {
 async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<Execution> {
     if let Some(name) = ddl::needs_own_transaction(statement) {
         transaction::forbid_block(cx, name)?;
+    }
+    if let Ddl::Drop(drop) = statement
+        && drop.kind == ObjectKind::Database
+    {
+        for name in &drop.names {
+            two_phase::check_database_is_unused(cx, &name.name.text).await?;
+        }
     }
     let tag = match statement {
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,

@@ -13,6 +13,7 @@ use crate::statement::block::{Block, Open};
 use crate::statement::locks::{self, BLOCK};
 use crate::statement::retry::sleep;
 use crate::statement::snapshot::{StatementSnapshot, reload};
+use crate::statement::two_phase;
 
 type Lock = (Table, LockMode);
 
@@ -87,7 +88,8 @@ pub async fn wait_for_users(cx: &StatementContext, open: &Open, wanted: &[Lock])
     }
     let key = barrier_key(open.txn.id());
     cx.guard(open.txn.hold(&key, LockMode::AccessExclusive, BLOCK, Keep::ToTheEnd)).await?;
-    cx.guard(open.txn.release_lock(&key)).await
+    cx.guard(open.txn.release_lock(&key)).await?;
+    Box::pin(two_phase::wait_for_users(cx, wanted)).await
 }
 
 /// Returns true if it had to wait.

@@ -6,7 +6,7 @@ use syntax::ast::{SourceExpr, TransactionMode, Utility};
 
 use crate::services::Modes;
 use crate::settings::{SettingId, Value};
-use crate::statement::{StatementContext, commit, history, transaction};
+use crate::statement::{StatementContext, commit, history, transaction, two_phase};
 
 /// Returns the command tag; `None` for any other statement.
 pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<Option<&'static str>> {
@@ -19,6 +19,7 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<Option<&
             | Utility::Savepoint(_)
             | Utility::Release(_)
             | Utility::RollbackTo(_)
+            | Utility::PrepareTransaction(_)
     );
     if controls_block && cx.is_nested() {
         let message = "transaction control statements are not allowed in a function";
@@ -33,6 +34,9 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<Option<&
         }
         Utility::Commit { chain } => end(cx, true, *chain).await?,
         Utility::Rollback { chain } => end(cx, false, *chain).await?,
+        Utility::PrepareTransaction(name) => Box::pin(two_phase::prepare(cx, name)).await?,
+        Utility::CommitPrepared(name) => Box::pin(two_phase::finish(cx, name, true)).await?,
+        Utility::RollbackPrepared(name) => Box::pin(two_phase::finish(cx, name, false)).await?,
         Utility::Savepoint(name) => {
             require_explicit(cx, "SAVEPOINT")?;
             transaction::savepoint(cx, Some(name.as_str())).await?;

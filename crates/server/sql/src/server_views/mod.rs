@@ -6,6 +6,7 @@ mod context;
 mod extensions;
 mod locks;
 mod monitoring;
+mod prepared_xacts;
 mod progress;
 mod sessions;
 mod slots;
@@ -70,24 +71,25 @@ impl ViewHost for ServerViews<'_> {
         cx: &'a VirtualContext<'a>,
         equal: &'a Equal<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>> {
-        let started_at = self.server.map(|server| server.started_at);
         Box::pin(async move {
             if let Some(rows) = extensions::rows(cx, self.server, &equal.relation.table.name).await? {
                 return Ok(Some(rows));
             }
-            rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal, started_at).await
+            rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal, self.server).await
         })
     }
 }
 
-async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, started_at: Option<i64>) -> SqlResult<Option<Vec<Row>>> {
+async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Option<&Server>) -> SqlResult<Option<Vec<Row>>> {
     let table = &equal.relation.table;
     if table.schema == CAIRN {
         return cairn::rows(cx, equal).await;
     }
     Ok(Some(match table.name.as_str() {
         "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal).await,
-        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal, started_at),
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => {
+            monitoring::server(equal, server.map(|server| server.started_at))
+        }
         "pg_stat_gssapi" => sessions::gssapi(cx, equal).await,
         "pg_stat_activity" => sessions::activity(cx, equal).await?,
         "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,
@@ -101,6 +103,7 @@ async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, started_at: Option<i64>) 
         "pg_stat_progress_copy" => progress::copy(cx, equal).await,
         "pg_stat_progress_create_index" => progress::create_index(cx, equal).await,
         "pg_prepared_statements" => stat::prepared(cx, equal),
+        "pg_prepared_xacts" => prepared_xacts::rows(cx, equal, server).await?,
         "pg_cursors" => stat::cursors(cx, equal),
         _ => return Ok(usage::relations(cx, equal).await),
     }))

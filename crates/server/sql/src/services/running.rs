@@ -12,7 +12,7 @@ use keyspace::{NodeId, Timestamp, TxnId};
 use parking_lot::Mutex;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
-use txn::{Transaction, TxnResult};
+use txn::{NotPrepared, Preparation, Transaction, TxnResult};
 
 use super::proto::{RunningAt, RunningTransactions};
 use super::providers::{ClusterView, SessionView};
@@ -54,6 +54,18 @@ impl Running {
         let at = txn.commit().await?;
         self.commits.lock().add(in_flight.1, at);
         Ok(at)
+    }
+
+    /// The list of prepared transactions takes over from this node at the timestamp of its entry.
+    pub async fn prepare(&self, txn: Transaction, preparation: Preparation) -> Result<(), NotPrepared> {
+        if !txn.is_id_revealed() {
+            return txn.prepare(preparation).await.map(drop);
+        }
+        let in_flight = InFlight(self, txn.id());
+        self.commits.lock().in_flight.insert(in_flight.1);
+        let listed_at = txn.prepare(preparation).await?;
+        self.commits.lock().add(in_flight.1, listed_at);
+        Ok(())
     }
 
     /// Fails if a live node does not respond.

@@ -28,9 +28,11 @@ impl Definition {
         self.meaning.unwrap_or("Accepted for compatibility with PostgreSQL; it has no effect.")
     }
 
-    /// True if ALTER SYSTEM can set it: a default of sessions, or one of Cairn's own settings.
+    /// True if ALTER SYSTEM can set it: a default of sessions, one of Cairn's own settings, or a limit of the cluster.
     pub fn is_cluster_wide(&self) -> bool {
-        matches!(self.context, Context::User | Context::Superuser) || self.name.contains('.')
+        matches!(self.context, Context::User | Context::Superuser)
+            || self.name.contains('.')
+            || self.name == "max_prepared_transactions"
     }
 }
 

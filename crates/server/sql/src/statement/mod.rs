@@ -51,6 +51,7 @@ pub mod snapshot;
 mod table_functions;
 mod text_search;
 pub mod transaction;
+pub mod two_phase;
 
 pub use self::context::{Placement, StatementContext};
 pub use self::dispatch::{Command, Dispatch, RoutineCall};

@@ -192,6 +192,11 @@ impl Portals {
         self.retain(|portal| portal.depth.is_none());
     }
 
+    /// True if the block has declared a cursor WITH HOLD.
+    pub(super) fn has_new_holdable(&self) -> bool {
+        self.0.lock().by_name.values().any(|portal| portal.is_holdable() && portal.depth.is_some())
+    }
+
     pub(super) fn close_before_commit(&self) {
         self.retain(|portal| portal.is_holdable() && !portal.is_running());
     }

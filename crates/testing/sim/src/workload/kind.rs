@@ -17,6 +17,7 @@ use super::long_fork::LongFork;
 use super::migrations;
 use super::monotonic::Monotonic;
 use super::notices::Notices;
+use super::prepared::Prepared;
 use super::queue::Queue;
 use super::recorder::{Recorded, Recorder};
 use super::regions::Regions;
@@ -55,6 +56,7 @@ pub enum Kind {
     Migrations,
     Slot,
     Regions,
+    Prepared,
 }
 
 impl Kind {
@@ -71,6 +73,7 @@ impl Kind {
         (Kind::Migrations, 0.15),
         (Kind::Slot, 0.15),
         (Kind::Regions, 0.3),
+        (Kind::Prepared, 0.3),
     ];
 
     /// Workloads that record a history.
@@ -110,6 +113,7 @@ impl Kind {
             Kind::Migrations => "migrations",
             Kind::Slot => "slot",
             Kind::Regions => "regions",
+            Kind::Prepared => "prepared",
         }
     }
 
@@ -164,6 +168,7 @@ impl Kind {
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
             Kind::Slot => Slot::boxed(world),
             Kind::Regions => Regions::boxed(world),
+            Kind::Prepared => Prepared::boxed(world),
         }
     }
 }

@@ -29,6 +29,7 @@ mod long_fork;
 mod migrations;
 mod monotonic;
 mod notices;
+mod prepared;
 mod queue;
 mod regions;
 mod register;

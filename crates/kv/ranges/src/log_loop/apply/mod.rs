@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{buggify, moment, probe};
-use keyspace::{Epoch, Key, RangeId, ReplicaId, Timestamp};
+use keyspace::{Epoch, Key, RangeId, ReplicaId, Span, Timestamp};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
@@ -637,6 +637,7 @@ fn apply_split(
         return Ok(ApplyResult::NoOp(KvError::NotSupported { what: why }));
     }
     peer.replica.leadership.pause();
+    divide_locks(&peer.replica, &left.span, &at, changes);
     let mut right_side = left.clone();
     right_side.id = right;
     right_side.span.start = at.clone();
@@ -663,6 +664,23 @@ fn apply_split(
         changes.effects.push(Effect::Split { left: peer.replica.range, right: right_side, right_replica });
     }
     Ok(ApplyResult::Applied)
+}
+
+/// Replaces each durable lock that extends over a split key by one for each side. The index is current, because a split is the
+/// first entry of its turn.
+fn divide_locks(replica: &Replica, span: &Span, at: &Key, changes: &mut Changes) {
+    let (range, sides) =
+        (replica.range, [Span::new(span.start.clone(), at.clone()), Span::new(at.clone(), span.end.clone())]);
+    for (txn, lock) in replica.intents.locks(usize::MAX, |_, lock| lock.span.start < *at && *at < lock.span.end) {
+        probe!("durable_lock_split");
+        let (key, anchor) = (lock.key(txn), rpc::prepared::decision_key(txn));
+        mvcc::remove_intent(&mut changes.batch, &key);
+        changes.effects.push(Effect::Intent { range, key, head: None });
+        for (key, intent) in sides.iter().filter_map(|side| lock.intent_within(side, txn, &anchor)) {
+            mvcc::put_intent(&mut changes.batch, &key, &intent);
+            changes.effects.push(Effect::Intent { range, key, head: Some(IntentHead::from(&intent)) });
+        }
+    }
 }
 
 /// Writes the initial state of the right-hand side. If the split is replayed after a crash, its log and vote already

@@ -282,6 +282,10 @@ impl Locks {
         self.state.lock().is_over(txn, node)
     }
 
+    pub fn held_mode(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
+        self.state.lock().table.held(txn, key)
+    }
+
     /// True if `txn` holds `key` in `mode` or a stronger one.
     pub fn holds(&self, txn: TxnId, key: &[u8], mode: LockMode) -> bool {
         self.state.lock().table.held(txn, key).is_some_and(|held| held.includes(mode))

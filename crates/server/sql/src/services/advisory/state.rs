@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use env::BoxFuture;
-use keyspace::TxnId;
+use keyspace::{Span, TxnId};
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Mutex;
-use txn::{Savepoint, Transaction};
+use txn::{LockMode, Savepoint, Transaction};
 
 use super::name::LockName;
 
@@ -120,6 +121,21 @@ impl AdvisoryLocks {
     /// The id under which the session is queued; zero if it never had a lock.
     pub fn owner(&self) -> TxnId {
         TxnId(self.owner.load(Ordering::Relaxed))
+    }
+
+    /// The locks of the transaction, as durable locks on their queues.
+    pub fn to_prepare(&self) -> SqlResult<Vec<(Span, LockMode)>> {
+        let mut locks = Vec::new();
+        for (name, counts) in self.locks.lock().iter().filter(|(_, counts)| counts.transaction != Count::default()) {
+            if counts.session != Count::default() {
+                let message =
+                    "cannot PREPARE while holding both session-level and transaction-level locks on the same object";
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            let mode = if counts.transaction.exclusive > 0 { LockMode::Update } else { LockMode::Share };
+            locks.push((Span::point(name.queue_key()), mode));
+        }
+        Ok(locks)
     }
 
     /// The locks that are held, once for each mode: the name, and whether the mode is shared.

@@ -1,0 +1,123 @@
+//! Prepared transactions on several nodes: what they keep across restarts, splits and garbage collection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::Knobs;
+use keyspace::cluster_version::V7;
+use node::{Cluster, ClusterOptions, Disk};
+use placement::version::VERSIONS;
+use rpc::cluster::Versions;
+use tokio::time::sleep;
+use tokio_postgres::Client;
+
+use crate::host::TestHost;
+use crate::sql_client::{connect, run};
+
+const SCHEMA: &str = "
+    CREATE TABLE t (id int PRIMARY KEY, n int);
+    CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES t);
+    INSERT INTO t SELECT i, 0 FROM generate_series(1, 9) i";
+
+async fn start(versions: Versions) -> (Cluster, Client) {
+    let knobs = Knobs { gc_ttl: Duration::from_secs(1), ..Knobs::default() };
+    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs };
+    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    let client = connect(cluster.node(0)).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    (cluster, client)
+}
+
+async fn prepare(client: &Client, work: &str) {
+    client.batch_execute(&format!("BEGIN; {work}; PREPARE TRANSACTION 'x'")).await.unwrap();
+}
+
+async fn check(client: &Client, cases: &[(&str, &str)]) {
+    for (statement, expected) in cases {
+        assert_eq!(run(client, statement).await, *expected, "{statement}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn locks_and_writes_outlive_restarts_splits_and_old_versions() {
+    let (mut cluster, client) = start(VERSIONS).await;
+    let work = "UPDATE t SET n = 1 WHERE id = 1; INSERT INTO child VALUES (1, 2); SELECT pg_advisory_xact_lock(7);
+        SELECT sum(n) FROM t WHERE id BETWEEN 4 AND 7; CREATE TABLE new AS SELECT 5 AS n";
+    prepare(&client, work).await;
+    client.batch_execute("ALTER TABLE t SPLIT AT VALUES (6)").await.unwrap();
+    drop(client);
+    for index in 0..3 {
+        cluster.stop(index).await;
+        cluster.restart(index).await.unwrap();
+    }
+    sleep(Duration::from_secs(8)).await;
+    let (one, other) = (connect(cluster.node(1)).await, connect(cluster.node(2)).await);
+    let while_prepared = [
+        ("SET lock_timeout = 50", "0 rows"),
+        ("SELECT gid, owner, database FROM pg_prepared_xacts", "x root cairn"),
+        ("SELECT sum(n) FROM t", "0"),
+        ("SELECT * FROM new", "42P01"),
+        ("UPDATE t SET n = 2 WHERE id = 1", "55P03"),
+        ("DELETE FROM t WHERE id = 2", "55P03"),
+        ("UPDATE t SET n = 2 WHERE id = 5", "55P03"),
+        ("UPDATE t SET n = 2 WHERE id = 7", "55P03"),
+        ("UPDATE t SET n = 2 WHERE id IN (2, 9)", "2 rows"),
+        ("CREATE INDEX ON t (n)", "55P03"),
+        ("SELECT pg_try_advisory_lock(7)", "f"),
+    ];
+    check(&one, &while_prepared).await;
+    let mut outcomes: [String; 2] =
+        tokio::join!(run(&one, "COMMIT PREPARED 'x'"), run(&other, "COMMIT PREPARED 'x'")).into();
+    outcomes.sort();
+    assert_eq!(outcomes, ["0 rows", "42704"]);
+    let afterwards = [
+        ("SELECT count(*) FROM pg_prepared_xacts", "0"),
+        ("SELECT t.n, new.n, parent FROM t, new, child WHERE t.id = 1", "1 5 2"),
+        ("UPDATE t SET n = 3", "9 rows"),
+        ("SELECT pg_try_advisory_lock(7)", "t"),
+    ];
+    check(&one, &afterwards).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn schema_changes_and_writers_wait_for_each_other() {
+    let (cluster, client) = start(VERSIONS).await;
+    let other = connect(cluster.node(1)).await;
+    for (prepared, waiting, expected) in [
+        ("INSERT INTO t VALUES (10, 10)", "CREATE INDEX CONCURRENTLY ON t (n)", "0 rows"),
+        ("INSERT INTO t VALUES (11, 11)", "ALTER TABLE t ADD CHECK (n < 11)", "23514"),
+        ("INSERT INTO t VALUES (12, 12)", "INSERT INTO t VALUES (12, 0)", "23505"),
+        ("CREATE INDEX ON t (n, id)", "INSERT INTO t VALUES (13, 13)", "1 rows"),
+        ("ALTER TABLE t ADD CHECK (n < 20)", "UPDATE t SET n = 20 WHERE id = 1", "23514"),
+    ] {
+        prepare(&client, prepared).await;
+        let commit = async {
+            sleep(Duration::from_secs(1)).await;
+            client.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+        };
+        assert_eq!(tokio::join!(run(&other, waiting), commit).0, expected, "{waiting}");
+    }
+    client.batch_execute("CHECK TABLE t").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_of_version_7_prepares_nothing() {
+    let (_cluster, client) = start(Versions { max: V7, ..VERSIONS }).await;
+    let cases = [("BEGIN; DELETE FROM t; PREPARE TRANSACTION 'x'", "0A000"), ("SELECT count(*) FROM t", "9")];
+    check(&client, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_limit_counts_for_the_cluster() {
+    let (cluster, client) = start(VERSIONS).await;
+    prepare(&client, "SELECT").await;
+    let cases = [
+        ("ALTER SYSTEM SET max_prepared_transactions = 1", "0 rows"),
+        ("BEGIN; PREPARE TRANSACTION 'y'", "53200"),
+        ("ALTER SYSTEM SET max_prepared_transactions = 0", "0 rows"),
+        ("BEGIN; PREPARE TRANSACTION 'y'", "55000"),
+        ("ROLLBACK PREPARED 'x'", "0 rows"),
+    ];
+    check(&connect(cluster.node(1)).await, &cases).await;
+}
