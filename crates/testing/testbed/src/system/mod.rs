@@ -4,6 +4,7 @@ pub mod daemon;
 pub mod job;
 pub mod namespace;
 pub mod procfs;
+pub mod threads;
 pub mod wait;
 
 use std::path::{Path, PathBuf};
