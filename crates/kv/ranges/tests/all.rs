@@ -16,6 +16,7 @@ mod members;
 mod merges;
 mod one_node;
 mod queues;
+mod raft_threads;
 mod recovery;
 mod replication;
 mod room;

@@ -67,6 +67,7 @@ struct TestNode {
     disk: MemoryDisk,
     engine: Option<Arc<WatchedEngine>>,
     host: Option<Arc<TestHost>>,
+    metrics: env::Metrics,
 }
 
 impl World {
@@ -250,7 +251,10 @@ impl Cluster {
         let pinned_memory = env::PinnedMemory::new(env::Budget::new(0), 1 << 30);
         let mut cluster = Cluster { pinned_memory, world, nodes: BTreeMap::new(), knobs: all, lives: 0, seed };
         for node in 1..=nodes {
-            cluster.nodes.insert(NodeId(node), TestNode { disk: MemoryDisk::new(), engine: None, host: None });
+            cluster.nodes.insert(
+                NodeId(node),
+                TestNode { disk: MemoryDisk::new(), engine: None, host: None, metrics: env::Metrics::default() },
+            );
             cluster.start(node);
         }
         cluster
@@ -279,6 +283,7 @@ impl Cluster {
             }),
         };
         entry.host = Some(host);
+        entry.metrics = config.env.metrics().clone();
         let store = Store::open(config).expect("the store opens");
         store.connect(Arc::new(Around(self.world.clone())));
         self.world.stores.lock().insert(id, store);
@@ -501,6 +506,11 @@ impl Cluster {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         panic!("the range of {key} has no leader");
+    }
+
+    /// The value of a node's counter.
+    pub fn counter(&self, node: u64, name: &str) -> u64 {
+        self.nodes[&NodeId(node)].metrics.counted(name)
     }
 
     pub fn store(&self, node: u64) -> Store {
