@@ -234,3 +234,22 @@ fn a_cancel_request_reaches_a_session_of_another_node() {
     assert!(is_cancelled);
     assert_eq!(wire.until_ready().state(), "57014");
 }
+
+#[test]
+fn copy_uses_only_files_below_the_external_directory_and_needs_a_privilege() {
+    let files = tempfile::tempdir().unwrap();
+    let (_folder, node) = node(&["--external-dir", files.path().to_str().unwrap()]);
+    let mut session = Wire::session(&node.sql);
+    let mut fails_with = |text: &str, states: &[&str]| assert_eq!(session.query(text).errors, states, "{text}");
+    fails_with("create table jar (id int, lid text); create role cook; grant all on jar to cook", &[]);
+    fails_with("copy (select n, repeat('x', 999) from generate_series(1, 3000) n) to 'jars' csv", &[]);
+    fails_with("do $$ begin copy jar from 'jars' csv; end $$", &[]);
+    fails_with("copy (select sum(id), sum(length(lid)) from jar) to 'sums'", &[]);
+    fails_with("copy missing to 'sums'", &["42P01"]);
+    fails_with("copy jar from 'missing'", &["58P01"]);
+    fails_with("copy jar to '../jars'", &["42501"]);
+    fails_with("set role cook", &[]);
+    fails_with("copy jar from 'jars' csv", &["42501"]);
+    fails_with("copy jar to 'sums'", &["42501"]);
+    assert_eq!(std::fs::read_to_string(files.path().join("sums")).unwrap(), "4501500\t2997000\n");
+}

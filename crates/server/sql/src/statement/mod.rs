@@ -44,6 +44,7 @@ mod results;
 pub mod retry;
 mod row_buffer;
 pub mod runner;
+pub mod server_file;
 mod session_context;
 mod settings_guard;
 mod single_row;

@@ -12,9 +12,9 @@ use executor::{BATCH_ROWS, Batch};
 use futures::future::{poll_immediate, ready};
 use sqlstate::{SqlError, SqlResult};
 
+use super::channel::Channel;
 use super::rows::RowReader;
 use crate::session_functions::EvalScope;
-use crate::statement::Output;
 
 /// A batch of wide lines ends at about this size.
 const BATCH_BYTES: usize = 1 << 20;
@@ -33,7 +33,7 @@ pub(super) struct ParsedLines {
 
 pub(super) struct Batches<'a> {
     env: &'a Env,
-    client: &'a mut dyn Output,
+    source: Channel<'a>,
     parsed: VecDeque<ParsedLines>,
     /// `None` once all data is parsed.
     parser: Option<BoxFuture<'static, Box<Parser>>>,
@@ -43,7 +43,7 @@ pub(super) struct Batches<'a> {
 }
 
 impl<'a> Batches<'a> {
-    pub fn new(env: &'a Env, client: &'a mut dyn Output, reader: RowReader, scope: EvalScope) -> Batches<'a> {
+    pub fn new(env: &'a Env, source: Channel<'a>, reader: RowReader, scope: EvalScope) -> Batches<'a> {
         let parser = Box::new(Parser {
             reader,
             scope,
@@ -56,7 +56,7 @@ impl<'a> Batches<'a> {
             parsed: Vec::new(),
         });
         let parser: Option<BoxFuture<'static, _>> = Some(Box::pin(ready(parser)));
-        Batches { env, client, parsed: VecDeque::new(), parser, failure: None, bytes_received: 0 }
+        Batches { env, source, parsed: VecDeque::new(), parser, failure: None, bytes_received: 0 }
     }
 
     /// `None` at the end.
@@ -85,7 +85,7 @@ impl<'a> Batches<'a> {
     async fn receive(&mut self, parser: &mut Parser) {
         let mut bytes = 0;
         while bytes < PIECE_BYTES && parser.end.is_none() {
-            let message = self.client.copy_data();
+            let message = self.source.receive();
             let may_wait = self.parsed.is_empty() && parser.received.is_empty();
             match if may_wait { Some(message.await) } else { poll_immediate(message).await } {
                 Some(Ok(Some(data))) => {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use types::{Datum, Oid, SqlType};
 
 use super::batches::{Batches, ParsedLines};
+use super::channel::Peer;
 use super::columns::{Column, copied_columns, query};
 use super::csv::Forced;
 use super::defaults::Defaults;
@@ -18,7 +19,7 @@ use super::rejects::Rejects;
 use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
-use crate::statement::{Prepared, Request, ResultWriter, StatementContext, runner};
+use crate::statement::{Prepared, Request, StatementContext, runner};
 use crate::statement::{snapshot, transaction};
 use catalog::{Catalog, RelationKind, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
@@ -36,12 +37,13 @@ pub async fn run(
     copy: &CopyStatement,
     options: Options,
     within: &Prepared,
-    client: &mut ResultWriter<'_>,
+    peer: Peer<'_, '_>,
 ) -> SqlResult<u64> {
     let CopySource::Table { name, columns } = &copy.source else {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "COPY FROM needs a table"));
     };
     let mut snapshot = snapshot::begin_statement(cx).await?;
+    peer.authorize(cx, &snapshot.catalog, true)?;
     let (table, columns, invocation) = loop {
         let table = cx.find_table(&snapshot.catalog, name)?;
         check_target(cx, &snapshot.catalog, &table)?;
@@ -69,13 +71,12 @@ pub async fn run(
     let rejects = Rejects::of(&copy.options, &cx.session().state);
     let plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
     let ctx = runner::executor_context(cx, &snapshot, invocation);
-    let out = client.begin_copy();
     let work = async {
-        out.copy_in(options.format, columns.len()).await?;
+        let source = peer.source(cx, options.format, columns.len()).await?;
         let mut input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
         let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns)
             .tolerating(marker.clone(), rejects.clone());
-        let mut batches = Batches::new(cx.env(), out, reader, cx.eval_scope());
+        let mut batches = Batches::new(cx.env(), source, reader, cx.eval_scope());
         let mut progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
         let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;

@@ -1,4 +1,4 @@
-//! COPY between the client and a table or a query.
+//! COPY between a table or a query and a [`channel`].
 //!
 //! * [`options`] validates the options.
 //! * [`text`], [`csv`] and [`binary`] split and join the fields of the three formats.
@@ -9,6 +9,7 @@
 
 mod batches;
 mod binary;
+mod channel;
 mod columns;
 mod csv;
 mod defaults;
@@ -24,8 +25,8 @@ mod to;
 
 pub(crate) use self::to::select;
 use crate::statement::{Execution, Prepared, ResultWriter, StatementContext};
-use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{CopyStatement, CopyTarget};
+use sqlstate::SqlResult;
+use syntax::ast::CopyStatement;
 
 pub async fn run(
     cx: &StatementContext,
@@ -33,16 +34,11 @@ pub async fn run(
     within: &Prepared,
     client: Option<&mut ResultWriter<'_>>,
 ) -> SqlResult<Execution> {
-    if !matches!(copy.target, CopyTarget::Client) {
-        return Err(SqlError::not_supported("COPY with files or programs of the server")
-            .with_hint("Use COPY FROM STDIN or TO STDOUT, or psql's \\copy."));
-    }
-    let client = client
-        .ok_or_else(|| SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot COPY to/from client in a function"))?;
+    let peer = channel::Peer::of(copy, client)?;
     let options = options::Options::check(copy, cx.eval_scope().eval().environment.client_encoding().encoding())?;
     let count = match copy.from {
-        true => Box::pin(from::run(cx, copy, options, within, client)).await?,
-        false => Box::pin(to::run(cx, copy, &options, within, client)).await?,
+        true => Box::pin(from::run(cx, copy, options, within, peer)).await?,
+        false => Box::pin(to::run(cx, copy, &options, within, peer)).await?,
     };
     Ok(Execution::done(format!("COPY {count}")))
 }

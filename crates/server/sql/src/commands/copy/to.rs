@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use types::{Datum, EvalContext};
 
+use super::channel::Peer;
 use super::columns::{copied_columns, query};
 use super::options::Options;
 use super::{binary, csv, text};
@@ -11,7 +12,7 @@ use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
 use crate::statement::execution::Consumer;
 use crate::statement::runner;
-use crate::statement::{Prepared, Request, ResultWriter, StatementContext, history, snapshot};
+use crate::statement::{Prepared, Request, StatementContext, history, snapshot};
 use catalog::Catalog;
 use catalog::RelationKind;
 use planner::plan::Field;
@@ -31,7 +32,7 @@ pub async fn run(
     copy: &CopyStatement,
     options: &Options,
     within: &Prepared,
-    client: &mut ResultWriter<'_>,
+    peer: Peer<'_, '_>,
 ) -> SqlResult<u64> {
     let prepare = |statement| Arc::new(within.part(statement));
     let mut progress = Progress { command: "COPY TO".to_owned(), ..Progress::default() };
@@ -52,6 +53,7 @@ pub async fn run(
             (prepare(table_query(cx, &snapshot.catalog, name, columns)?), snapshot)
         }
     };
+    peer.authorize(cx, &snapshot.catalog, false)?;
     let invocation = runner::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
     let Some(fields) = invocation.planned.fields().map(<[Field]>::to_vec) else {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
@@ -63,9 +65,9 @@ pub async fn run(
     let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
     let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
     let mut execution = runner::open(cx, &snapshot, invocation, consumer).await?;
-    let (scope, out) = (cx.eval_scope(), client.begin_copy());
+    let scope = cx.eval_scope();
     let work = async {
-        out.copy_out(options.format, fields.len())?;
+        let mut out = peer.sink(cx, options.format, fields.len()).await?;
         let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
         writer.begin(&mut piece)?;
         loop {
@@ -78,14 +80,14 @@ pub async fn run(
                 progress.rows += 1;
                 if piece.data.len() >= PIECE_BYTES {
                     progress.bytes += piece.data.len() as u64;
-                    out.copy_out_all(&piece.data, &piece.ends).await?;
+                    out.send(&piece.data, &piece.ends).await?;
                     piece.clear();
                 }
             }
         }
         writer.end(&mut piece);
-        out.copy_out_all(&piece.data, &piece.ends).await?;
-        out.copy_out_done().map(|()| progress.rows)
+        out.send(&piece.data, &piece.ends).await?;
+        out.finish_sending().map(|()| progress.rows)
     };
     cx.guard(work).await
 }
