@@ -1,5 +1,6 @@
 //! Functions in FROM: `f(…)`, `ROWS FROM (…)`, WITH ORDINALITY and column definition lists.
 
+use catalog::{ColumnUse, Referent};
 use functions::{Expr, Function};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
@@ -54,6 +55,11 @@ impl Binder<'_> {
         let plan = inlined.unwrap_or_else(|| self.function_scan(functions, written.ordinality, &subqueries));
         let mut scope = self.named_scope(&plan, Some(&alias), written.at)?;
         scope.relations[0].is_scalar = is_scalar;
+        if is_scalar && written.alias.is_some() {
+            // A stored query prints the column's name after the alias.
+            let column = || ColumnUse { qualifier: None, name: plan.fields[0].name.clone(), relation: None };
+            self.record(alias.name.at, None, || Referent::Star(vec![column()]));
+        }
         Ok(Item { plan, scope, bindings })
     }
 

@@ -126,6 +126,11 @@ impl<'a> QueryWriter<'a> {
         });
         let implied = implied.map(|name| Alias { name: name.clone(), columns: Vec::new() });
         self.alias(functions.alias.as_ref().or(implied.as_ref()));
+        if let Some(alias) = functions.alias.as_ref().filter(|alias| alias.columns.is_empty())
+            && let Some(Referent::Star(columns)) = self.referent(alias.name.at)
+        {
+            self.push(format!("({})", join(columns.iter().map(|column| quote_ident(&column.name)))));
+        }
         single.into_iter().for_each(|only| self.column_definitions(&only.columns));
     }
 

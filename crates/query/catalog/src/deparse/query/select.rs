@@ -104,7 +104,7 @@ impl QueryWriter<'_> {
                 );
                 self.push_if(*all, "ALL ");
                 self.line(0, "");
-                self.set_operand(right, &[], false);
+                self.set_operand(right, columns, false);
                 by_position(outputs)
             }
             QueryBody::Nested(query) => {
@@ -293,6 +293,7 @@ impl QueryWriter<'_> {
                 self.enclosed_if(true, |writer| writer.expr(limit));
                 self.push(" ROWS WITH TIES");
             }
+            Some(ast::Expr { kind: ExprKind::Null, .. }) => self.clause(0, " LIMIT ALL"),
             limit => self.condition(0, " LIMIT ", limit.as_ref()),
         }
         for locking in &query.locking {
