@@ -7,9 +7,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use parking_lot::Mutex;
 use sqlstate::SqlError;
 
+use crate::sync::Mutex;
 use crate::{Budget, Reservation};
 
 /// An owner of less is never refused.

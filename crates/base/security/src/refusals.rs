@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Counter, Env, Mono};
-use parking_lot::Mutex;
 
 /// A peer that retries is logged again after this time.
 const QUIET: Duration = Duration::from_secs(60);

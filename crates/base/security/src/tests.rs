@@ -47,7 +47,7 @@ impl Site {
 
 async fn peers_connect(client: &Security, server: &Security) -> bool {
     let (near, far) = pipe();
-    let near = parking_lot::Mutex::new(Some(near));
+    let near = env::sync::Mutex::new(Some(near));
     let dial = || std::future::ready(Ok(near.lock().take().expect("a secure node dials once")));
     let (connected, accepted) = tokio::join!(client.connect_to_peer("peer", dial), server.accept_peer(far, None));
     connected.is_ok() && accepted.is_some()

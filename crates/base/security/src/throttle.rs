@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Env, Mono};
-use parking_lot::Mutex;
 
 use crate::certificate::sha256;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use env::sync::Mutex;
 use jobs::{Job, JobKind, NewJob, protection_owner};
 use keyspace::NodeId;
-use parking_lot::Mutex;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 

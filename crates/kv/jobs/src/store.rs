@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::Env;
+use env::sync::Mutex;
 use keyspace::{Key, NodeId, Span};
-use parking_lot::Mutex;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;

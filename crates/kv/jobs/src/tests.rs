@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use env::sync::Mutex;
 use keyspace::{NodeId, Timestamp};
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 use txn::fake;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::{Mutex, RwLock};
 use env::{Env, Mono};
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE, Timestamp};
-use parking_lot::{Mutex, RwLock};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, Protection};
 use rpc::leader::{Backoff, Failure, LeaderSearch, Next, call_leader, call_once};
 use rpc::retention::retention_request::Change;

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{BoxFuture, Env};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
-use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, ClusterState, PlacementLine, Versions, Wish};
 use rpc::retention::Hold;
 use rpc::{KvError, KvResult, Network};

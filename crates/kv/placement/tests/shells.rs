@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use env::{BoxFuture, Env, Knobs, Os};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp, TxnId};
-use parking_lot::Mutex;
 use placement::version::VERSIONS;
 use placement::{CatalogKey, LeaderClient, Peers, Placement, SystemRange};
 use rpc::cluster::{

@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
+use env::sync::Mutex;
 use keyspace::{Timestamp, TxnId};
-use parking_lot::Mutex;
 
 const CAPACITY: usize = 256;
 

@@ -19,8 +19,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use env::sync::RwLock;
 use keyspace::{NodeId, SYSTEM_RANGE};
-use parking_lot::RwLock;
 use rpc::range::{RangeDescriptor, ReplicaRole};
 
 /// The disk status of this node and of its peers.

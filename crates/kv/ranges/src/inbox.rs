@@ -3,7 +3,7 @@
 //! A sender wakes a thread only if all are parked. So a load that one thread can carry stays on one thread, in large batches.
 //! Further threads are woken by a thread that leaves work behind.
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use rpc::{KvError, KvResult};
 use tokio::sync::{Notify, mpsc};
 

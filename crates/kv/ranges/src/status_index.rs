@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use env::sync::{Mutex, MutexGuard};
 use keyspace::RangeId;
-use parking_lot::{Mutex, MutexGuard};
 
 use crate::replica::stale_flag::{StaleFlag, StaleRanges};
 use crate::replica::{Replica, StatusMark};

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Buf, Bytes};
+use env::sync::Mutex;
 use futures::Stream;
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::codec::{self, DecodeError, Wire};

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use env::sync::Mutex;
 use keyspace::{NodeId, Timestamp};
-use parking_lot::Mutex;
 
 use crate::cluster::{ClusterReply, ClusterRequest, ClusterState, TimestampReply};
 use crate::{BoxFuture, KvError, LinkHealth, Network, NetworkError, RaftEnvelope, Request, Response, Service};

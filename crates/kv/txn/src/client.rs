@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use env::{BoxFuture, Budget, Env, PinnedMemory};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::cluster::IdKind;
 use rpc::leader::Backoff;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};

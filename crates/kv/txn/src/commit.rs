@@ -26,9 +26,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use env::{BoxFuture, FastPath, buggify};
 use keyspace::{Key, Span, Timestamp};
-use parking_lot::Mutex;
 use rpc::KvError;
 use rpc::range::{LockTableId, LockedKey, Mutation, Writes};
 use smallvec::SmallVec;

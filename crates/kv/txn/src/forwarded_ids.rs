@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use env::Mono;
+use env::sync::Mutex;
 use keyspace::{Timestamp, TxnId};
-use parking_lot::Mutex;
 
 /// The age up to which an id is used. The estimate of the oracle's time gets worse with it.
 const AGE_MAX: Duration = Duration::from_secs(10);

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Counter, Env, Mono};
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// How often the limit is adjusted.

@@ -4,10 +4,10 @@
 //! leave an orphaned lock. A waiter therefore periodically asks the holder's node whether the transaction is still open
 //! (`ranges::evaluate::lock`).
 
+use env::sync::Mutex;
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 use keyspace::TxnId;
-use parking_lot::Mutex;
 
 /// The set is sharded so that sessions do not contend for one mutex.
 /// The count is prime, because timestamps mostly differ by multiples of a power of two.

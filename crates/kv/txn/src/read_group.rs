@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use env::sync::Mutex;
 use futures::channel::oneshot;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 use rpc::KvResult;
 use rpc::leader::Backoff;
 use rpc::range::ReadRequest;

@@ -382,7 +382,7 @@ impl Scan {
     /// Merges the next own writes into the fetched rows.
     fn merge(&mut self) -> TxnResult<Vec<KeyValue>> {
         let covered = self.covered.take().expect("there is something to merge");
-        let own = if self.program_has_own_writes && self.spec.program.is_some() {
+        let own = if self.program_has_own_writes {
             OwnPage::default()
         } else {
             let mut state = self.core.state.lock();

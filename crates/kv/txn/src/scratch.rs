@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use env::sync::RwLock;
 
 /// Makes temporary files. Nothing in them outlives the process.
 pub trait Scratch: Send + Sync + 'static {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
 use keyspace::{Timestamp, TxnId};
-use parking_lot::Mutex;
 
 use crate::buffer::Buffer;
 use crate::forwarded_ids::{ReceivedIds, SpareIds};

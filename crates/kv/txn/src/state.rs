@@ -3,9 +3,9 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, Timestamp, TxnId, system_span};
-use parking_lot::Mutex;
 use rpc::range::{LockMode, ReadReply, Waits};
 
 use crate::buffer::{Buffer, Write};

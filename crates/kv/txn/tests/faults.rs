@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use env::{Env, Knobs};
 use keyspace::{Key, NodeId, Span};
-use parking_lot::Mutex;
 use txn::fake::{self, Fake, Fault, Step};
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 

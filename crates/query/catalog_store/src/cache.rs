@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use catalog::{Catalog, Converter, Descriptor};
 use env::BoxFuture;
+use env::sync::RwLock;
 use keyspace::Timestamp;
-use parking_lot::RwLock;
 use tokio::sync::Mutex;
 use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnResult};
 

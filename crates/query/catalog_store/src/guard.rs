@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse, TableUses};
 use env::BoxFuture;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use smallvec::SmallVec;
 use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnResult};
 use types::Oid;

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use catalog::builtin::ROOT;
 use catalog::{Catalog, DescriptorKind};
+use env::sync::Mutex;
 use keyspace::{TableId, Timestamp};
-use parking_lot::Mutex;
 use txn::{IdKind, TxnClient, TxnResult};
 use types::Oid;
 

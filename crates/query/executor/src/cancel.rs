@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Env, Mono};
-use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use sqlstate::SqlError;

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use catalog::Catalog;
+use env::sync::Mutex;
 use env::{Budget, Env, Reservation};
 use keyspace::{Key, table_span};
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid};
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use columnar::fragment::KeyFilter;
+use env::sync::Mutex;
 use env::{BoxFuture, Mono};
-use parking_lot::Mutex;
 use planner::plan::Plan;
 use planner::plan::explain::Actual;
 use sqlstate::SqlResult;

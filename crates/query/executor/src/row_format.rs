@@ -20,8 +20,8 @@ mod tests;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, ColumnId, SearchPath, Table};
+use env::sync::RwLock;
 use keyspace::{IndexId, Key};
-use parking_lot::RwLock;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use types::rows::Layout;
@@ -161,7 +161,7 @@ pub fn malformed(key: &Key) -> SqlError {
 
 /// The formats that a statement has needed. It is cached with the statement's plan.
 #[derive(Default)]
-pub struct Formats(parking_lot::Mutex<Vec<Arc<TableFormat>>>);
+pub struct Formats(env::sync::Mutex<Vec<Arc<TableFormat>>>);
 
 impl Formats {
     pub fn get(&self, table: &Table, catalog: &Catalog) -> SqlResult<Arc<TableFormat>> {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use catalog::Map;
 use catalog::virtual_relations::VirtualRelation;
+use env::sync::RwLock;
 use hashbrown::HashMap;
-use parking_lot::RwLock;
 use types::{ArrayValue, Datum, Oid, Row, SqlType};
 
 /// A Rust value that can fill a column of a system catalog.

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use serde_json::Value;
 
 use crate::kafka_broker::Broker;

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use serde_json::Value;
 
 const TOPIC: &str = "cairn.public.t";

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Env, Mono};
-use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::User;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use env::sync::RwLock;
 use env::{Env, POLL_INTERVAL};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, NodeId, RangeId, TxnId};
-use parking_lot::RwLock;
 use placement::Placement;
 use ranges::{ClusterAccess, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
-use parking_lot::Mutex;
 use placement::{Peers, Placement};
 use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};

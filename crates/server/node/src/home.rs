@@ -4,7 +4,7 @@ mod scratch;
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use storage::{Engine, Family, Identity, Result, RocksEngine};
 use txn::{MemoryScratch, Scratch};
 

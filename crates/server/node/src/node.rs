@@ -11,10 +11,10 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Env, Mono};
 use futures::future::join_all;
 use keyspace::{Key, NodeId};
-use parking_lot::Mutex;
 use pgfront::Gateway;
 use placement::{Peers, Placement};
 use ranges::Store;

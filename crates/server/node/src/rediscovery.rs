@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use env::Env;
+use env::sync::Mutex;
 use futures::future::{join, join_all};
 use keyspace::NodeId;
-use parking_lot::Mutex;
 use placement::Peers;
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo};
 use rpc::{Transport, codec};

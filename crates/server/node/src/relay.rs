@@ -21,11 +21,11 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::RwLock;
 use env::{Counter, Env, Mono, probe};
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::NodeId;
-use parking_lot::RwLock;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, NodeInfo};
 use rpc::{
     AskError, BoxFuture, KvError, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport, codec,

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use env::sync::Mutex;
 use node::{Cluster, Node};
-use parking_lot::Mutex;
 use pgfront::{Front, Gateway, Limits};
 use rpc::cluster::ClusterRequest;
 use rpc::range::RangeBody;

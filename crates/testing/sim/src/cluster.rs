@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Knobs, Metrics, Mono};
 use keyspace::NodeId;
 use node::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig};
-use parking_lot::Mutex;
 use rpc::cluster::ClusterState;
 use rpc::range::ReplicaRole;
 use storage::memory::Faults as DiskFaults;

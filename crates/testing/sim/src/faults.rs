@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use keyspace::{Key, NodeId};
 use node::Node;
-use parking_lot::Mutex;
 use rpc::cluster::{ClusterRequest, ReplicaStatus, Wish};
 use rpc::range::{AdminRequest, RangeBody, RangeRequest};
 use storage::memory::Faults as DiskFaults;

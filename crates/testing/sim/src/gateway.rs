@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::{Arc, Weak};
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 use sql::session::Server;
 use tokio::sync::oneshot;
 use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};

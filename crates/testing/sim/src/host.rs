@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{BoxFuture, Env, Host, Knobs, Mono};
-use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use crate::processor::Processor;

@@ -17,8 +17,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use keyspace::NodeId;
-use parking_lot::Mutex;
 use rpc::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
 use rpc::range::RangeBody;
 use rpc::{AskError, BoxFuture, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport, codec};

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use tokio::sync::Notify;
 
 use crate::World;

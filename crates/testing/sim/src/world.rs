@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use foldhash::fast::FixedState;
-use parking_lot::Mutex;
 use tokio::runtime::Builder;
 use tokio::time::Instant;
 

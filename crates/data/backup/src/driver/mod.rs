@@ -9,8 +9,8 @@ mod tests;
 use std::time::Duration;
 
 use env::Env;
+use env::sync::Mutex;
 use jobs::{Job, JobState, Lease, is_transient};
-use parking_lot::Mutex;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 

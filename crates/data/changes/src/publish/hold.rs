@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
 use keyspace::cluster_version::V8;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::oneshot;
 

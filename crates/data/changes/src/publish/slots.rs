@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
 use types::Oid;

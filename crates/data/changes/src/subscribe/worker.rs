@@ -4,10 +4,10 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use catalog::{Catalog, SubscriptionDescriptor};
+use env::sync::Mutex;
 use env::{Env, Mono};
 use external::ExternalDir;
 use futures::{FutureExt, TryStreamExt};
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
 use types::Oid;

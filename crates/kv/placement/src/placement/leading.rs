@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
-use parking_lot::Mutex;
 use rpc::cluster::{
     ClusterReply, ClusterResponse, ClusterState, Demand, IdKind, JoinRequest, NodeInfo, NodeMode, NodeModeStatus,
     NodeStatus, Versions, WaitEdge, Wish,

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Mono, probe};
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
-use parking_lot::Mutex;
 use rpc::RaftEnvelope;
 use tokio::sync::{Semaphore, mpsc};
 

@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{RangeId, ReplicaId};
-use parking_lot::Mutex;
 use storage::Engine;
 
 use super::job::Job;

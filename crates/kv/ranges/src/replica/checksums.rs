@@ -1,7 +1,7 @@
 //! What a replica remembers of consistency checks: its last checksum, and at the leader the results.
 
+use env::sync::Mutex;
 use keyspace::ReplicaId;
-use parking_lot::Mutex;
 use rpc::KvResult;
 
 /// The metadata key that requests checksums. Its value is the id of the check.

@@ -16,8 +16,8 @@
 //! closed. docs/internals/decisions/0014-follower-reads.md covers each case.
 
 use env::Mono;
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 
 /// The closed timestamp that a follower knows. It is only in memory, and is requested again after a restart.
 #[derive(Debug, Default)]

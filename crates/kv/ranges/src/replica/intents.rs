@@ -12,9 +12,9 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use env::PinnedCharge;
+use env::sync::{Mutex, RwLock};
 use keyspace::{Key, LockMode, Span, Timestamp, TxnId};
 use mvcc::DurableLock;
-use parking_lot::{Mutex, RwLock};
 
 /// An intent without its value.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Key, NodeId, Span};
-use parking_lot::Mutex;
 
 /// The target count of samples per second.
 const SAMPLES: u64 = 64;

@@ -19,9 +19,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use env::sync::RwLock;
 use env::{Env, PinnedCharge};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp};
-use parking_lot::RwLock;
 use rpc::KvError;
 use rpc::cluster::ReplicaStatus;
 use rpc::range::{RangeDescriptor, ReplicaRole};

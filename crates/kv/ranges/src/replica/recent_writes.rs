@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 
 use env::Budget;
+use env::sync::RwLock;
 use keyspace::{Block, Key, Span, Timestamp, compare_keys, index_prefix};
 use mvcc::VersionHead;
-use parking_lot::RwLock;
 use smallvec::SmallVec;
 
 use super::changed_keys::ChangedKeys;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Mono;
+use env::sync::Mutex;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::TxnId;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 #[derive(Debug, Default)]

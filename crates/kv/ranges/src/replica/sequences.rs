@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use env::sync::Mutex;
 use keyspace::{Key, Timestamp};
-use parking_lot::Mutex;
 use rpc::range::{Allocation, SequenceOptions, SequenceState};
 
 /// Requests that a counter serves before it reserves values ahead. Until then every value is stored before it is returned,

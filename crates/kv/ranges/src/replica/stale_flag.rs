@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use env::sync::Mutex;
 use keyspace::RangeId;
-use parking_lot::Mutex;
 
 /// The ranges whose entries are stale.
 pub type StaleRanges = Arc<Mutex<Vec<RangeId>>>;

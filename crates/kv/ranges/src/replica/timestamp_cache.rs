@@ -18,10 +18,10 @@ use std::hash::BuildHasher;
 use std::ops::Bound;
 use std::sync::atomic::{Ordering, fence};
 
+use env::sync::Mutex;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use parking_lot::Mutex;
 
 const SHARDS: usize = 16;
 

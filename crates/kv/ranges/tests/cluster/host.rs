@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{BoxFuture, Host, Mono};
-use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use tokio::task::AbortHandle;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use storage::{
     Batch, Durability, Engine, Family, FreeSpace, LogEntry, LogState, LogStore, MemoryEngine, Pressure, Result,
     SUFFIX_LEN, Snapshot, SortedBatch, Stats,

@@ -17,9 +17,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use futures::StreamExt;
 use keyspace::NodeId;
-use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use tonic::Streaming;
 

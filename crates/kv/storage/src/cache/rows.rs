@@ -6,8 +6,8 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use env::sync::{Mutex, MutexGuard};
 use foldhash::fast::FixedState;
-use parking_lot::{Mutex, MutexGuard};
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 

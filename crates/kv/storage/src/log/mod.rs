@@ -26,7 +26,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::{Mutex, MutexGuard};
+use env::sync::{Mutex, MutexGuard};
 
 use crate::log_store::missing_entry;
 use crate::{Batch, Error, LogChange, LogEntry, LogState, LogStore, Result};

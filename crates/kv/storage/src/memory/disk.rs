@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 
 use super::files::MemoryDirectory;
 use crate::log::{LogOptions, Position, Recovered, SegmentedLog};

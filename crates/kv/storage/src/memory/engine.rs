@@ -5,7 +5,7 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use env::sync::{Mutex, RwLock};
 
 use super::disk::{MemoryDisk, Origin};
 use super::versioned::Versioned;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 
 use crate::log::{Directory, File};
 use crate::{Error, Result};

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use rocksdb::{
     ColumnFamily, DB, DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, Range, ReadOptions, WriteBatch, WriteOptions,
 };

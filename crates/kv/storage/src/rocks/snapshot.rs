@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use keyspace::Span;
-use parking_lot::Mutex;
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
 
 use super::cursors::VersionCursor;

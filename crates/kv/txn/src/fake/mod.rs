@@ -31,8 +31,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::Env;
+use env::sync::Mutex;
 use keyspace::{Key, NodeId};
-use parking_lot::Mutex;
 use rpc::range::KeyValue;
 
 use crate::TxnClient;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{BoxFuture, Env, Mono};
 use keyspace::{Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::cluster::IdKind;
 
 use crate::{CatalogTimestamp, Oracle, TxnError, TxnResult};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{BoxFuture, Env};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::range::{
     AdminReply, AdminRequest, Candidates, FollowerReadRequest, LockWait, RangeBody, RangeDescriptor, RangeReply,

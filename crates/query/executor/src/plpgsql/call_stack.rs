@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::SqlError;
 use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use catalog::Catalog;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use planner::bind::{Variable, VariableConflict, Variables};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;

@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use env::Reservation;
+use env::sync::Mutex;
 use foldhash::quality::FixedState;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::ScratchFile;
 use types::{Datum, spilled};

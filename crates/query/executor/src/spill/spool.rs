@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::SqlResult;
 use types::Datum;
 

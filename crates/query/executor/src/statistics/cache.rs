@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use catalog::TableDescriptor;
+use env::sync::{Mutex, RwLock};
 use keyspace::{TableId, TxnId};
-use parking_lot::{Mutex, RwLock};
 use planner::statistics::TableStatistics;
 use types::Oid;
 

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use env::Env;
+use env::sync::Mutex;
 use keyspace::{Key, Span};
-use parking_lot::Mutex;
 use sqlstate::SqlResult;
 use tokio::sync::mpsc;
 use txn::{KeyValue, Scan, ScanSpec, Snapshot, Transaction, TxnResult};

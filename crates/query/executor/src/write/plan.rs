@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
 use catalog::{Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, Table, TriggerEvent, TriggerTiming};
+use env::sync::Mutex;
 use functions::Expr;
 use functions::inverted::OperatorClass;
 use keyspace::Key;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use futures::StreamExt;
-use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls, Notification, SimpleQueryMessage};
 

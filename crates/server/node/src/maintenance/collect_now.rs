@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
+use env::sync::Mutex;
 use futures::future::join_all;
 use keyspace::{NodeId, Timestamp};
-use parking_lot::Mutex;
 use placement::{LeaderClient, Peers};
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::retention::retention_request::Change;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
-use parking_lot::Mutex;
 use placement::{Peers, Placement, version};
 use ranges::{Store, StoreConfig};
 use rpc::cluster::NodeInfo;

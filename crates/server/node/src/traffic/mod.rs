@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
+use env::sync::Mutex;
 use futures::future::join_all;
 use keyspace::{Key, NodeId};
-use parking_lot::Mutex;
 use ranges::replica::load::Window;
 use rpc::cluster::{ClusterReply, ClusterRequest, TrafficSample};
 use rpc::{Network, Request, Response};

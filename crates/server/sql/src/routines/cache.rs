@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::RoutineDescriptor;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::RoutineDescriptor;
+use env::sync::Mutex;
 use executor::{BATCH_ROWS, ReturnedRows, RoutineResult};
-use parking_lot::Mutex;
 use planner::bind::{Environment, Variable, VariableConflict, Variables};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Definitions, SqlType};

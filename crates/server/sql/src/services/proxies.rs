@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use prost::Message;
 use types::Oid;
 

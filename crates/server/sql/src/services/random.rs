@@ -1,6 +1,6 @@
 //! The sequence of `random()` after `setseed`.
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
 
 /// A session's generator, once it is seeded. It is PostgreSQL's, xoroshiro128**, so a seed gives the same numbers.

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{FastPaths, Mono};
 use keyspace::{NodeId, Timestamp, TxnId};
-use parking_lot::Mutex;
 use txn::{Isolation, LockHandle, LockMode};
 use types::Oid;
 

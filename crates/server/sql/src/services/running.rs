@@ -7,9 +7,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use futures::future::try_join_all;
 use keyspace::{NodeId, Timestamp, TxnId};
-use parking_lot::Mutex;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::{NotPrepared, Preparation, Transaction, TxnResult};

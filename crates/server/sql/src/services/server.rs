@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use catalog_store::CatalogCache;
 use ddl::IdPool;
+use env::sync::Mutex;
 use env::{Budget, Env, Mono};
 use executor::SpillSpace;
 use executor::shuffle::Workers;
 use executor::statistics::StatisticsCache;
 use keyspace::{NodeId, TableId, Timestamp};
-use parking_lot::Mutex;
 use txn::TxnClient;
 
 use super::cluster_settings::copy::ClusterSettings;

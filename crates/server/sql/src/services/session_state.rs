@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use env::sync::Mutex;
 use env::{FastPaths, Reservation};
 use keyspace::TxnId;
-use parking_lot::Mutex;
 use txn::{LockHandle, Transaction};
 
 use super::Modes;

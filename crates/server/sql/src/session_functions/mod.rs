@@ -16,8 +16,8 @@ mod statistics_import;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Principal, Privileges, SearchPath, Securable};
+use env::sync::Mutex;
 use executor::Ctids;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlType};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use env::Reservation;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::SqlType;
 

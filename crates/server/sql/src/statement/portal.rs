@@ -8,7 +8,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use env::Reservation;
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
 

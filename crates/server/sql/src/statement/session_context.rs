@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use catalog::Catalog;
-use parking_lot::{Mutex, MutexGuard};
+use env::sync::{Mutex, MutexGuard};
 use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use storage::memory::LogChanges;
 use storage::{LogChange, LogEntry, MemoryDisk};
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use env::sync::Mutex;
 use keyspace::{RangeId, ReplicaId};
-use parking_lot::Mutex;
 
 use crate::World;
 use crate::cluster::SimCluster;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use env::sync::Mutex;
 use keyspace::{RangeId, ReplicaId};
-use parking_lot::Mutex;
 use ranges::{Vote, vote_on_the_wire};
 use rpc::RaftEnvelope;
 

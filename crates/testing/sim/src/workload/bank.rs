@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use keyspace::{IndexId, Key, TableId, Timestamp, encoding, index_span};
-use parking_lot::Mutex;
 use txn::{Isolation, KeyValue, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, row_key, scan};

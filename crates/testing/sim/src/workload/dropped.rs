@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catalog_store::rows::{dropped_key, dropped_span, dropped_value, parse_dropped_key};
+use env::sync::Mutex;
 use keyspace::{TableId, table_span};
-use parking_lot::Mutex;
 use txn::{TxnClient, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, row_key, scan};

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use futures::future::{BoxFuture, join_all};
 use keyspace::{Key, TableId, encoding};
-use parking_lot::Mutex;
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, TxnResult};
 
 use super::recorder::Recorded;

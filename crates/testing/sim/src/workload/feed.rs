@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use external::Store;
 use futures::future::BoxFuture;
 use keyspace::Key;
-use parking_lot::Mutex;
 use serde_json::Value;
 use sql::SqlResult;
 use txn::IdKind;

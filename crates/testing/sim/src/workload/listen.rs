@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::Key;
-use parking_lot::Mutex;
 use sql::session::Server;
 
 use super::recorder::Recorded;

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::{Key, TableId, encoding};
-use parking_lot::Mutex;
 use txn::{TxnError, TxnOptions, TxnResult};
 
 use super::recorder::Recorded;

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use keyspace::{Key, TableId};
-use parking_lot::Mutex;
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, get, row_key};

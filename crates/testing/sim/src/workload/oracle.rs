@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 
 use super::{RETRY, Shift};
 use crate::World;

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::BoxFuture;
+use env::sync::Mutex;
 use keyspace::cluster_version::V8;
 use keyspace::{Key, TableId, Timestamp};
-use parking_lot::Mutex;
 use txn::{NotPrepared, Preparation, PreparedTxn, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, decode, decode_one, encode, row_key, rows_span, scan};

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::{Key, Span, TableId};
-use parking_lot::Mutex;
 use txn::{LockMode, ScanOp, Transaction, TxnOptions, TxnResult};
 
 use super::recorder::Recorded;

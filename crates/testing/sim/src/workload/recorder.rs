@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use checker::{Checked, History, Level, Load, Operation, Process, Verdict};
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::Key;
-use parking_lot::Mutex;
 
 use super::rows::check_failure;
 use super::{RETRY, Shift};

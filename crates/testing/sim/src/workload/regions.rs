@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::Key;
-use parking_lot::Mutex;
 use sql::SqlResult;
 use sql::session::Server;
 use txn::{IdKind, TxnClient};

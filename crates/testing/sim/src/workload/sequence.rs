@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::{Key, TableId};
-use parking_lot::Mutex;
 use txn::{Allocation, SequenceOptions, SequenceRequest, SequenceState, TxnOptions};
 
 use super::recorder::Recorded;

@@ -20,7 +20,7 @@ mod thread;
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use tokio::sync::Notify;
 
 use super::peer::Halt;

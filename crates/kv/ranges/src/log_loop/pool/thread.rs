@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::buggify;
+use env::sync::Mutex;
 use futures::FutureExt;
-use parking_lot::Mutex;
 
 use super::scheduler::{Claim, Next, Scheduler};
 use crate::inbox::PoolMode;

@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use env::sync::Mutex;
 use keyspace::{Block, Key, Span, Timestamp};
 use mvcc::{DeletedRun, Direction};
-use parking_lot::Mutex;
 
 use crate::replica::leadership::Ticket;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use env::sync::Mutex;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::{NodeId, RangeId, Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::KvError;
 use rpc::cluster::WaitEdge;
 use tokio::sync::oneshot;

@@ -16,11 +16,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::sync::Mutex;
 use env::{Env, Mono, PinnedCharge, probe};
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
 use keyspace::{Block, Key, NodeId, RangeId, Span, Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::KvError;
 use rpc::range::{LockMode, LockTableId, LockWait};
 

@@ -18,7 +18,7 @@ use std::collections::btree_map::Entry;
 use std::ops::Range;
 
 use bytes::{Buf, Bytes};
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use rocksdb::{ColumnFamily, DB, DBRawIterator, ReadOptions, WriteBatch, WriteOptions};
 
 use super::options::LOG_FAMILY;

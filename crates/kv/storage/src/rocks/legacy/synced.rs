@@ -21,7 +21,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use rocksdb::{DB, DEFAULT_COLUMN_FAMILY_NAME, WriteBatch, WriteOptions};
 
 use super::wal_file;

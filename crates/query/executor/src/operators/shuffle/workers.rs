@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::sync::Mutex;
 use env::{Budget, Env, Mono};
-use parking_lot::Mutex;
 use prost::Message as _;
 use sqlstate::SqlResult;
 use tokio::sync::mpsc;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, Table, TriggerDescriptor, TriggerEvent};
 use env::Reservation;
+use env::sync::Mutex;
 use imbl::Vector;
 use keyspace::Key;
-use parking_lot::Mutex;
 use sqlstate::SqlResult;
 use types::{Oid, Row};
 

@@ -35,7 +35,7 @@ pub(crate) struct AdvisoryLocks {
     pub(super) held: Mutex<Held>,
     /// The same table as in `held`, which stays locked while the session waits for a lock.
     pub(super) locks: LockTable,
-    pub(super) link: parking_lot::Mutex<Option<Link>>,
+    pub(super) link: env::sync::Mutex<Option<Link>>,
 }
 
 impl Default for AdvisoryLocks {
@@ -43,11 +43,11 @@ impl Default for AdvisoryLocks {
         let held = Held::default();
         let locks = held.locks.clone();
         let (is_used, owner) = (AtomicBool::new(false), AtomicU64::new(0));
-        AdvisoryLocks { is_used, owner, held: Mutex::new(held), locks, link: parking_lot::Mutex::default() }
+        AdvisoryLocks { is_used, owner, held: Mutex::new(held), locks, link: env::sync::Mutex::default() }
     }
 }
 
-type LockTable = Arc<parking_lot::Mutex<BTreeMap<LockName, Counts>>>;
+type LockTable = Arc<env::sync::Mutex<BTreeMap<LockName, Counts>>>;
 
 /// See [`ClusterView::link`](crate::services::providers::ClusterView::link).
 type Link = BoxFuture<'static, Vec<TxnId>>;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 
 use crate::settings::{ClusterValues, Settings};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 use types::Oid;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Transaction, TxnResult};
 use types::Oid;

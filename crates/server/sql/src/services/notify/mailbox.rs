@@ -1,6 +1,6 @@
 //! The notifications that wait for one session, which takes them only between transactions.
 
-use parking_lot::Mutex;
+use env::sync::Mutex;
 use tokio::sync::Notify;
 
 use super::Notification;

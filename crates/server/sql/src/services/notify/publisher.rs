@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use env::sync::Mutex;
 use keyspace::Timestamp;
-use parking_lot::Mutex;
 
 use super::log::Position;
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 
+use env::sync::Mutex;
 use keyspace::{NodeId, TxnId};
-use parking_lot::Mutex;
 use txn::LockMode;
 use types::Oid;
 

@@ -12,9 +12,9 @@ mod schedules;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::{Key, Timestamp};
-use parking_lot::Mutex;
 use sql::SqlResult;
 use sql::session::Server;
 use txn::IdKind;
