@@ -240,7 +240,10 @@ fn copy_uses_only_files_below_the_external_directory_and_needs_a_privilege() {
     let files = tempfile::tempdir().unwrap();
     let (_folder, node) = node(&["--external-dir", files.path().to_str().unwrap()]);
     let mut session = Wire::session(&node.sql);
-    let mut fails_with = |text: &str, states: &[&str]| assert_eq!(session.query(text).errors, states, "{text}");
+    let mut fails_with = |text: &str, states: &[&str]| {
+        let raised: Vec<String> = session.query(text).errors.into_iter().map(|(state, _)| state).collect();
+        assert_eq!(raised, states, "{text}");
+    };
     fails_with("create table jar (id int, lid text); create role cook; grant all on jar to cook", &[]);
     fails_with("copy (select n, repeat('x', 999) from generate_series(1, 3000) n) to 'jars' csv", &[]);
     fails_with("do $$ begin copy jar from 'jars' csv; end $$", &[]);

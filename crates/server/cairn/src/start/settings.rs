@@ -80,7 +80,7 @@ pub struct Arguments {
     /// Append logins, DDL and changes of roles and privileges to this file, as JSON lines
     #[arg(long, env = "CAIRN_AUDIT_LOG", value_name = "FILE")]
     audit_log: Option<PathBuf>,
-    /// Directory below which `file:` URLs of BACKUP and RESTORE are opened. In a cluster all nodes must see the same
+    /// Directory below which `file:` URLs and the files of COPY are opened. In a cluster all nodes must see the same
     /// files there [default: such URLs are refused]
     #[arg(long, env = "CAIRN_EXTERNAL_DIR", value_name = "DIR")]
     external_dir: Option<PathBuf>,

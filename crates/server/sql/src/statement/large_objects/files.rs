@@ -10,7 +10,7 @@ use crate::statement::server_file::{PIECE_BYTES, ServerFile};
 pub(super) async fn import(access: &Access<'_>, path: &str, wanted: Oid) -> SqlResult<Datum> {
     require_execute(access)?;
     access.require_read_write()?;
-    let mut file = ServerFile::open(&access.cx, path).await?;
+    let mut file = ServerFile::open(access.cx, path).await?;
     let mut object = access.create(wanted).await?;
     while let Some(piece) = file.read().await? {
         let end = object.metadata.size;
@@ -22,7 +22,7 @@ pub(super) async fn import(access: &Access<'_>, path: &str, wanted: Oid) -> SqlR
 pub(super) async fn export(access: &Access<'_>, oid: Oid, path: &str) -> SqlResult<Datum> {
     require_execute(access)?;
     let size = access.find(oid, Privileges::SELECT).await?.size;
-    let mut file = ServerFile::create(&access.cx, path).await?;
+    let mut file = ServerFile::create(access.cx, path).await?;
     for start in (0..size).step_by(PIECE_BYTES as usize) {
         file.write(access.store.read(oid, start..size.min(start + PIECE_BYTES)).await?).await?;
     }
