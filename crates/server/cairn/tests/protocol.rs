@@ -256,3 +256,34 @@ fn copy_uses_only_files_below_the_external_directory_and_needs_a_privilege() {
     fails_with("copy jar to 'sums'", &["42501"]);
     assert_eq!(std::fs::read_to_string(files.path().join("sums")).unwrap(), "4501500\t2997000\n");
 }
+
+#[test]
+fn sql_and_execute_messages_take_turns_on_a_portal() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("begin");
+    wire.exchange(&[parse("select generate_series(1, 9)", &[]), message(b'B', b"p\0\0\0\0\0\0\0\0"), sync()]);
+    assert_eq!(wire.exchange(&[query("move 2 from p")]), "C:MOVE 2 Z:T");
+    assert_eq!(wire.exchange(&[message(b'E', b"p\0\0\0\0\x02"), sync()]), "D:3 D:4 s Z:T");
+    assert_eq!(wire.query("fetch absolute 7 from p").first.as_deref(), Some("7"));
+    let listed = wire.exchange(&[portal("select count(*) from pg_prepared_statements"), execute(), sync()]);
+    assert_eq!(listed, "1 2 D:0 C:SELECT 1 Z:T");
+}
+
+#[test]
+fn only_a_conflict_at_serializable_suggests_read_committed() {
+    let (_folder, node) = node(&[]);
+    let (mut late, mut early) = (Wire::session(&node.sql), Wire::session(&node.sql));
+    early.query("create table jar (id int primary key, beans int); insert into jar values (1, 0)");
+    for (level, suggests) in [("serializable", true), ("repeatable read", false)] {
+        late.query(&format!("begin isolation level {level}; select * from jar"));
+        early.query("update jar set beans = beans + 1");
+        late.send(&query("update jar set beans = 0; commit"));
+        let (_, body) = std::iter::from_fn(|| late.next()).find(|(kind, _)| matches!(*kind, b'E' | b'Z')).unwrap();
+        let fields = String::from_utf8_lossy(&body);
+        assert!(fields.contains("C40001"), "{fields}");
+        assert_eq!(fields.contains("ALTER DATABASE cairn SET default_transaction_isolation"), suggests, "{fields}");
+        late.until_ready();
+        late.query("rollback");
+    }
+}
