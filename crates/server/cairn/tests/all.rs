@@ -22,6 +22,7 @@ mod import;
 mod isolation;
 mod isolation_runner;
 mod kafka_broker;
+mod large_objects;
 mod limits;
 mod logins;
 mod long_transactions;

@@ -253,3 +253,14 @@ fn wal2json_prints_what_the_original_does() {
     let printed = Operator::new().shell(&format!("psql -XAtq -v ON_ERROR_STOP=1 <<'END'\n{script}END")).unwrap();
     assert_eq!(printed.trim_end(), include_str!("decoding/wal2json.out").trim_end());
 }
+
+#[test]
+fn large_values_are_sent_in_old_and_new_rows() {
+    let source =
+        Source::new("CREATE TABLE t (id int PRIMARY KEY, body text, n int); ALTER TABLE t REPLICA IDENTITY FULL");
+    let [a, b] = ["a", "b"].map(|letter| letter.repeat(9000));
+    source.check(&format!("TRUNCATE t; INSERT INTO t VALUES (1, '{a}', 0)"), &format!(r#"T t; I t [1, "{a}", 0]"#));
+    source.check("UPDATE t SET n = 1 WHERE id = 1", &format!(r#"U t [1, "{a}", 0] [1, "{a}", 1]"#));
+    source.check(&format!("UPDATE t SET body = '{b}'"), &format!(r#"U t [1, "{a}", 1] [1, "{b}", 1]"#));
+    source.check("DELETE FROM t", &format!(r#"D t [1, "{b}", 1]"#));
+}

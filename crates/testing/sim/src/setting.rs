@@ -106,6 +106,10 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
     knobs.raft_threads = [0, 1, 2, 3, 4, 4][random.below(6) as usize];
     knobs.turn_entries = [1, 1, 3, 32][random.below(4) as usize];
+    if knobs.scan_tasks > 2 {
+        // Nearly every string and array is stored outside its row.
+        knobs.large_value_bytes = 4;
+    }
     knobs
 }
 
@@ -114,6 +118,8 @@ pub fn fit_knobs(mut knobs: Knobs, kinds: &[Kind]) -> Knobs {
     if kinds.contains(&Kind::Bulk) {
         // Its megabytes would otherwise make thousands of ranges, which are still splitting when the run ends.
         knobs.range_bytes_max.set(knobs.range_bytes_max.get().max(1 << 20));
+        // Its rows must stay wide enough to make sorted runs.
+        knobs.large_value_bytes = Knobs::default().large_value_bytes;
         // At the lowest rates, one node would need minutes to send them.
         knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
     }

@@ -127,3 +127,8 @@ CREATE TABLE lamps (name text, colour text);
 CREATE TABLE lighthouses (keeper text, height int DEFAULT 30) INHERITS (marks, lamps);
 INSERT INTO marks VALUES ('buoy');
 INSERT INTO lighthouses (name, colour, keeper) VALUES ('Kullen', 'white', 'Lind');
+
+SELECT lo_from_bytea(4711, 'chart of the sound');
+GRANT SELECT ON LARGE OBJECT 4711 TO PUBLIC;
+COMMENT ON LARGE OBJECT 4711 IS 'soundings in metres';
+INSERT INTO lamps VALUES ('morse', repeat('red white ', 1000));

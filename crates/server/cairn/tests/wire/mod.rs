@@ -106,7 +106,7 @@ impl Wire {
             b'E' => field(&body, b'C'),
             b'C' | b'Z' => text(&body),
             b'D' => text(&body[6..]),
-            b'A' => text(&body[4..]),
+            b'A' | b'V' => text(&body[4..]),
             _ => return char::from(kind).to_string(),
         };
         format!("{}:{detail}", char::from(kind))

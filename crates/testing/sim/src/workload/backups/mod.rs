@@ -32,7 +32,7 @@ const RAW_TABLE_IDS: u32 = 100;
 
 const SCHEMA: &str = "
     CREATE TYPE side AS ENUM ('debit', 'credit');
-    CREATE TABLE ledger (id int PRIMARY KEY, amount int, side side);
+    CREATE TABLE ledger (id int PRIMARY KEY, amount int, side side, sides side[] DEFAULT '{debit}');
     CREATE INDEX ON ledger (amount);
     CREATE VIEW digest AS SELECT coalesce(string_agg(ledger::text, '' ORDER BY id), '') AS rows FROM ledger;
     CREATE TABLE expected AS SELECT * FROM digest";

@@ -1,0 +1,80 @@
+//! Copies of a database, by CREATE DATABASE and by RESTORE, with their large values and large objects.
+
+use external::ExternalDir;
+
+use crate::backup::Cluster;
+use crate::support::block_on;
+
+const CONTENT: &str = "
+    CREATE ROLE clerk LOGIN CREATEDB;
+    CREATE TYPE size AS ENUM ('small', 'large');
+    CREATE TABLE items (id serial PRIMARY KEY, name text UNIQUE, sizes size[]);
+    CREATE VIEW last_sizes AS SELECT name, sizes[2000], (SELECT to_jsonb(sizes) -> 0) AS first FROM items;
+    CREATE TEMPORARY TABLE scratch (n int);
+    COMMENT ON TABLE items IS 'stock';
+    INSERT INTO items (name, sizes) VALUES ('bolt', array_fill('large'::size, '{2000}'));
+    SELECT lo_from_bytea(700, 'manual');
+    ALTER LARGE OBJECT 700 OWNER TO clerk;
+    COMMENT ON LARGE OBJECT 700 IS 'draft'";
+
+/// Checks the content, and then changes it, which no other copy may show.
+async fn check_and_change(cluster: &mut Cluster, database: &str) {
+    cluster.connect("root", database).await;
+    let probes = "TABLE last_sizes; SELECT obj_description('items'::regclass, 'pg_class'), to_regclass('scratch');
+        SELECT lomowner::regrole, encode(lo_get(oid), 'escape'), obj_description(oid, 'pg_largeobject')
+        FROM pg_largeobject_metadata";
+    let mut results = Vec::new();
+    for probe in probes.split(';') {
+        results.push(cluster.run(probe).await);
+    }
+    assert_eq!(results, ["bolt|large|\"large\"", "stock|", "clerk|manual|draft"], "{database}");
+    assert!(cluster.fails("INSERT INTO items VALUES (9, 'bolt')").await.starts_with("23505"));
+    cluster.run("CHECK TABLE; ALTER TYPE size RENAME VALUE 'large' TO 'huge'").await;
+    cluster.run("DELETE FROM items; SELECT lo_unlink(700); CHECK TABLE").await;
+}
+
+#[test]
+fn a_copy_has_the_content_of_its_template_and_is_independent() {
+    block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        cluster.connect("root", "template1").await;
+        cluster.run(CONTENT).await;
+        cluster.run("ALTER DATABASE template1 SET work_mem = '9MB'; COMMENT ON DATABASE template1 IS 'own'").await;
+        for create in ["first", "second TEMPLATE first", "empty TEMPLATE template0"] {
+            cluster.run(&format!("CREATE DATABASE {create}")).await;
+        }
+        for database in ["template1", "first", "second"] {
+            check_and_change(&mut cluster, database).await;
+            assert_eq!(cluster.run("SELECT nextval('items_id_seq')").await, "2");
+        }
+        let own =
+            "SELECT current_setting('work_mem') = '9MB', datistemplate, datacl, shobj_description(oid, 'pg_database')
+            FROM pg_database WHERE datname = 'first'";
+        assert_eq!(cluster.run(own).await, "f|f||");
+        cluster.connect("clerk", "empty").await;
+        assert_eq!(cluster.run("SELECT to_regclass('items'), count(*) FROM pg_largeobject_metadata").await, "|0");
+        assert!(cluster.fails("CREATE DATABASE third TEMPLATE first").await.starts_with("42501"));
+        cluster.connect("root", "empty").await;
+        cluster.run("ALTER DATABASE first IS_TEMPLATE true").await;
+        cluster.connect("clerk", "empty").await;
+        cluster.run("CREATE DATABASE third TEMPLATE first").await;
+        cluster.connect("clerk", "third").await;
+        cluster.run("CREATE TABLE own (n int)").await;
+        assert!(cluster.fails("TABLE items").await.starts_with("42501"));
+    });
+}
+
+#[test]
+fn a_restore_translates_the_types_of_large_values_and_the_owners_of_large_objects() {
+    block_on(async {
+        let files = ExternalDir::in_memory();
+        let (mut source, mut whole) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
+        source.run(CONTENT).await;
+        source.run("BACKUP TO 'file:a'").await;
+        whole.run("RESTORE FROM 'file:a'").await;
+        check_and_change(&mut whole, "cairn").await;
+        whole.run("DROP ROLE clerk; CREATE ROLE clerk").await;
+        whole.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
+        check_and_change(&mut whole, "copy").await;
+    });
+}
