@@ -35,6 +35,6 @@ pub use checkpoint::{
 };
 pub use memory::{
     Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, end_thread, heap_bytes, heap_limit, is_memory_scarce,
-    measure, node_out_of_memory, reserve, set_heap_limit,
+    measure, node_out_of_memory, reserve, reserve_encoded, set_heap_limit,
 };
 pub use thread::{Worker, supervise_thread, take_stack_peak};

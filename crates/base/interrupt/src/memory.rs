@@ -179,6 +179,13 @@ pub fn reserve(bytes: usize) -> SqlResult<()> {
     if bytes < SMALL_BYTES { Ok(()) } else { THREAD.with(|thread| admit(thread, bytes, bytes.saturating_mul(2))) }
 }
 
+/// [`reserve`] for the encoded form of values, as in a message. Only half of it counts against the statement, so that the
+/// hexadecimal form of the largest value fits.
+#[inline]
+pub fn reserve_encoded(bytes: usize) -> SqlResult<()> {
+    if bytes < SMALL_BYTES { Ok(()) } else { THREAD.with(|thread| admit(thread, bytes / 2, bytes.saturating_mul(2))) }
+}
+
 /// Checks that the statement may keep `kept_bytes` more, and that the process can provide `peak_bytes` more.
 pub(crate) fn admit(thread: &Thread, kept_bytes: usize, peak_bytes: usize) -> SqlResult<()> {
     if !thread.may_interrupt() {

@@ -92,7 +92,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
                 continue;
             }
             encoded.clear();
-            interrupt::reserve(value.shallow_bytes())?;
+            interrupt::reserve_encoded(value.shallow_bytes())?;
             match self.formats.of(position) {
                 0 => {
                     value.to_text_bytes(field.ty, ctx, encoded)?;
@@ -109,7 +109,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             if data.len() + encoded.len() > ROW_BYTES_MAX {
                 return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"));
             }
-            interrupt::reserve(data.len() + encoded.len())?;
+            interrupt::reserve_encoded(data.len() + encoded.len())?;
             data.put_i32(encoded.len() as i32);
             data.put_slice(encoded);
         }

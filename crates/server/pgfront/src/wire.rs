@@ -187,7 +187,9 @@ impl<S: AsyncRead + Unpin> Shared<S> {
 
     /// Reads once. The buffer grows with what arrives, not with what a length field says.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), WireError>> {
-        if self.input.capacity() - self.input.len() < READ_BYTES && interrupt::reserve(self.input.len()).is_err() {
+        if self.input.capacity() - self.input.len() < READ_BYTES
+            && interrupt::reserve_encoded(self.input.len()).is_err()
+        {
             let message = "out of memory for a message of the client".to_owned();
             return Poll::Ready(Err(WireError::Violation(ProtocolViolation {
                 state: sqlstate::OUT_OF_MEMORY,

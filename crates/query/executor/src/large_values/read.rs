@@ -1,5 +1,6 @@
 //! Decodes rows that have large values, and loads those values that are needed.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
 use env::BoxFuture;
@@ -128,7 +129,7 @@ pub fn try_load<'a>(
     wanted: Wanted<'a>,
 ) -> BoxFuture<'a, SqlResult<bool>> {
     Box::pin(async move {
-        let (needed, mut value) = (needed_chunks(rows, wanted), Vec::new());
+        let (needed, mut value, mut loaded) = (needed_chunks(rows, wanted), Vec::new(), BTreeMap::new());
         let mut left = &needed[..];
         while !left.is_empty() {
             let (group, rest) = left.split_at(group_len(left.iter().map(NeededChunk::bytes_max)));
@@ -139,7 +140,7 @@ pub fn try_load<'a>(
                 chunks::append(&mut value, reference, &chunk)?;
                 if value.len() == reference.length {
                     let whole = chunks::with_present_types(std::mem::take(&mut value), reference)?;
-                    rows[needed.row][needed.position] = layout.take_with_parts(reference.column, &mut &whole[..])?;
+                    loaded.insert(reference.id, layout.take_with_parts(reference.column, &mut &whole[..])?);
                 }
             }
             left = rest;
@@ -148,14 +149,16 @@ pub fn try_load<'a>(
                 txn::yield_now().await;
             }
         }
+        for value in rows.iter_mut().flatten() {
+            if let Some(whole) = value.downcast::<Unread>().and_then(|unread| loaded.get(&unread.reference.id)) {
+                *value = whole.clone();
+            }
+        }
         Ok(true)
     })
 }
 
-/// A chunk, with the place of its value.
 struct NeededChunk {
-    row: usize,
-    position: usize,
     value: Unread,
     number: usize,
 }
@@ -170,14 +173,13 @@ impl NeededChunk {
     }
 }
 
+/// A join may have fetched one row many times. Its values are loaded once.
 fn needed_chunks(rows: &[Row], wanted: Wanted<'_>) -> Vec<NeededChunk> {
-    let mut needed = Vec::new();
-    for (row, values) in rows.iter().enumerate() {
-        for (position, value) in values.iter().enumerate() {
-            if let Some(value) = value.downcast::<Unread>().filter(|_| wanted(position)) {
-                let chunk = |number| NeededChunk { row, position, value: value.clone(), number };
-                needed.extend((0..chunk_count(&value.reference)).map(chunk));
-            }
+    let (mut needed, mut known) = (Vec::new(), BTreeSet::new());
+    for (position, value) in rows.iter().flat_map(|row| row.iter().enumerate()) {
+        if let Some(value) = value.downcast::<Unread>().filter(|it| wanted(position) && known.insert(it.reference.id)) {
+            needed
+                .extend((0..chunk_count(&value.reference)).map(|number| NeededChunk { value: value.clone(), number }));
         }
     }
     needed

@@ -108,6 +108,10 @@ impl<'t> ValueWriter<'t> {
             stored::put(&mut encoded, &primary.stored_form(id, value));
             let is_in_key = primary.key.iter().any(|(_, at)| *at == position);
             if is_active && !is_in_key && references::is_large(&encoded, self.threshold) {
+                // A client can send a longer string than any function makes.
+                if matches!(value, Datum::Text(_) | Datum::Bytea(_)) {
+                    value.check_size()?;
+                }
                 let (length, types) = (encoded.len(), user_types(value, &encoded)?);
                 let reference = Reference { column: id.0, id: self.new_id(), length, types };
                 self.write(storage, &reference, &encoded)?;

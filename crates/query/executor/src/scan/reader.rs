@@ -9,7 +9,7 @@ use functions::Expr;
 use keyspace::{Key, Span};
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
-use types::references::has_references;
+use types::references::{self, has_references};
 use types::rows::{Layout, WHOLE_ROW, take_tuple};
 use types::{Datum, Row, stored};
 
@@ -56,6 +56,16 @@ impl Reader {
 
     pub fn index(&self) -> &IndexFormat {
         &self.format.indexes[self.index]
+    }
+
+    /// The bytes of the large values that an entry refers to and the scan reads.
+    #[inline]
+    pub fn large_bytes(&self, entry: &[u8]) -> usize {
+        if !has_references(entry) {
+            return 0;
+        }
+        let outside = references::split(entry).map(|(outside, _)| outside).unwrap_or_default();
+        outside.iter().filter(|it| self.access.layout.position_of(it.column).is_some()).map(|it| it.length).sum()
     }
 
     fn needs_primary_key(&self) -> bool {

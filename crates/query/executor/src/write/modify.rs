@@ -371,7 +371,7 @@ impl Modification {
             };
             // Rows may share a value in memory, but each is encoded with a copy.
             let new_bytes = change.new.iter().flatten().map(Datum::heap_bytes).sum::<usize>();
-            interrupt::reserve(new_bytes)?;
+            interrupt::reserve_encoded(new_bytes)?;
             bytes += new_bytes;
             if self.writer.prepare_plain(ctx, &mut change) {
                 changes.push(change);

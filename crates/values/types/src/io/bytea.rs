@@ -66,8 +66,21 @@ fn parse_escaped(text: &str) -> SqlResult<Vec<u8>> {
     Ok(out)
 }
 
+const DIGITS: &[u8; 16] = b"0123456789abcdef";
+
+/// Appends the text form that begins with `\x`.
+pub(super) fn append_hex(out: &mut Vec<u8>, bytes: &[u8]) -> SqlResult<()> {
+    interrupt::reserve_encoded(2 * bytes.len())?;
+    out.reserve(2 * bytes.len() + 16);
+    out.extend_from_slice(b"\\x");
+    for piece in bytes.chunks(1 << 16) {
+        interrupt::checkpoint();
+        out.extend(piece.iter().flat_map(|byte| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]));
+    }
+    Ok(())
+}
+
 pub fn write_hex(out: &mut String, bytes: &[u8]) {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.reserve(bytes.len() * 2);
     for byte in bytes {
         out.push(DIGITS[usize::from(byte >> 4)] as char);

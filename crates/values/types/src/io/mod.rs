@@ -15,11 +15,11 @@ mod tid;
 
 use std::fmt::Write;
 
+pub use crate::float_text::general as write_general;
+pub(crate) use crate::float_text::{write_f32, write_f64};
 pub use array::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
 pub use bytea::{parse as parse_bytea, parse_hex, write_escaped, write_hex};
 pub use character::{apply_length, byte_of_char, char_count, char_end, char_of_byte};
-pub use crate::float_text::general as write_general;
-pub(crate) use crate::float_text::{write_f32, write_f64};
 pub use number::parse_i32;
 pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i64};
 
@@ -144,6 +144,10 @@ impl Datum {
             Datum::Int4(value) => number::append_int(out, i64::from(*value)),
             Datum::Int8(value) if ty.oid != SqlType::TID.oid => number::append_int(out, *value),
             Datum::Bool(value) => out.push(if *value { b't' } else { b'f' }),
+            // This form may exceed the limit on a string.
+            Datum::Bytea(bytes) if matches!(ctx.settings.bytea_output, crate::ByteaOutput::Hex) => {
+                bytea::append_hex(out, bytes)?
+            }
             other => {
                 let mut text = String::with_capacity(32);
                 other.to_text(ty, ctx, &mut text)?;

@@ -14,6 +14,9 @@ use crate::spans::{Entries, Targets, scan_targets};
 use crate::speculation::run_ahead;
 use crate::{Batch, Context, PlanRef};
 
+/// About so many bytes of large values are loaded for the entries of one request.
+const LARGE_BYTES_MAX: usize = 16 << 20;
+
 /// No further input row is looked up beside this many keys and spans.
 const TARGETS_MAX: usize = 4096;
 
@@ -208,10 +211,15 @@ impl Lookups {
         };
         let (Quota::ForEach(rows) | Quota::InAll(rows)) = &mut self.quota;
         *rows = rows.saturating_mul(GROWTH);
-        let (mut entries, mut owners) = (Vec::new(), Vec::new());
+        let (mut entries, mut owners, mut large_bytes) = (Vec::new(), Vec::new(), 0);
         for (at, matches) in self.pending.iter_mut().enumerate() {
             left = left.saturating_sub(matches.rows.len());
-            let count = matches.entries.len().min(each).min(left);
+            let fits = |(_, row): &&(Key, Bytes)| {
+                let had_room = large_bytes < LARGE_BYTES_MAX;
+                large_bytes += self.reader.large_bytes(row);
+                had_room
+            };
+            let count = matches.entries.iter().take(each.min(left)).take_while(fits).count();
             left -= count;
             entries.extend(matches.entries.drain(..count));
             owners.resize(entries.len(), at);

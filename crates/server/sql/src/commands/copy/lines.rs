@@ -79,7 +79,7 @@ impl Lines {
         if self.buffer.len() + data.len() > LINE_BYTES_MAX {
             return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a line of COPY data is too long"));
         }
-        interrupt::reserve(self.buffer.len() + data.len())?;
+        interrupt::reserve_encoded(self.buffer.len() + data.len())?;
         self.undecoded.extend_from_slice(data);
         match self.converter.decode(&self.undecoded, self.is_complete, &mut self.buffer) {
             Ok(consumed) => drop(self.undecoded.drain(..consumed)),

@@ -196,7 +196,7 @@ impl Writer<'_> {
                 out.extend_from_slice(&self.options.null);
                 continue;
             }
-            interrupt::reserve(out.len() + value.shallow_bytes())?;
+            interrupt::reserve_encoded(out.len() + value.shallow_bytes())?;
             interrupt::checkpoint();
             let form = if let Datum::Text(text) = value {
                 text.as_bytes()
@@ -217,7 +217,7 @@ impl Writer<'_> {
     fn put_binary(&self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
         out.extend_from_slice(&binary::column_count(self.fields.len())?.to_be_bytes());
         for (field, value) in self.fields.iter().zip(row) {
-            interrupt::reserve(out.len() + value.shallow_bytes())?;
+            interrupt::reserve_encoded(out.len() + value.shallow_bytes())?;
             if value.is_null() {
                 out.extend_from_slice(&(-1_i32).to_be_bytes());
                 continue;
