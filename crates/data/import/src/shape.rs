@@ -15,6 +15,8 @@ pub enum Shape {
     Bytes,
     Json,
     Hstore,
+    /// A scalar, between which an array has semicolons.
+    Box,
     Array(Box<Shape>),
     Composite(Vec<(String, Shape)>),
 }
@@ -23,7 +25,7 @@ impl Shape {
     /// True if the JSON form of a value may be an array or an object.
     pub fn is_nested(&self) -> bool {
         match self {
-            Shape::Scalar | Shape::Boolean | Shape::Timestamp | Shape::Bytes => false,
+            Shape::Scalar | Shape::Boolean | Shape::Timestamp | Shape::Bytes | Shape::Box => false,
             Shape::Json | Shape::Hstore | Shape::Array(_) | Shape::Composite(_) => true,
         }
     }
@@ -35,7 +37,7 @@ impl Shape {
             Shape::Timestamp => json::string(value).map(timestamp),
             _ if value.starts_with('"') => json::string(value),
             Shape::Boolean if matches!(value, "true" | "false") => Some(value[..1].to_owned()),
-            Shape::Scalar | Shape::Boolean | Shape::Bytes => Some(value.to_owned()),
+            Shape::Scalar | Shape::Boolean | Shape::Bytes | Shape::Box => Some(value.to_owned()),
             Shape::Hstore => hstore(value),
             Shape::Array(element) => array(element, value, 1),
             Shape::Composite(fields) => composite(fields, value),
@@ -66,7 +68,7 @@ fn array(shape: &Shape, value: &str, dimension: usize) -> Option<String> {
         }),
     };
     let elements: Vec<String> = json::elements(value)?.into_iter().map(element).collect::<Option<_>>()?;
-    Some(format!("{{{}}}", elements.join(",")))
+    Some(format!("{{{}}}", elements.join(if *shape == Shape::Box { ";" } else { "," })))
 }
 
 /// A field without a key is NULL. A key without a field is an error.

@@ -1,4 +1,4 @@
-//! Finds the values that would stop the copy. Cairn accepts a column of a type such as `point`, but no value of it.
+//! Finds the values that would stop the copy. Cairn accepts a column of a type such as `pg_ndistinct`, but no value of it.
 
 use std::collections::BTreeMap;
 

@@ -79,6 +79,7 @@ pub fn shape_of(ty: &Type) -> Shape {
         (types::Kind::Simple, "bytea") => Shape::Bytes,
         (types::Kind::Simple, "json" | "jsonb") => Shape::Json,
         (types::Kind::Simple, "hstore") => Shape::Hstore,
+        (types::Kind::Simple, "box") => Shape::Box,
         _ => Shape::Scalar,
     }
 }

@@ -2,6 +2,9 @@
 CREATE EXTENSION citext;
 CREATE EXTENSION hstore;
 CREATE EXTENSION vector;
+CREATE EXTENSION cube;
+CREATE EXTENSION ltree;
+CREATE EXTENSION intarray;
 CREATE TYPE mood AS ENUM ('', 'so, so');
 CREATE DOMAIN document AS jsonb;
 CREATE DOMAIN numbers AS integer[];
@@ -89,6 +92,19 @@ INSERT INTO sample (type, texts) VALUES
     ('citext', ARRAY['Bob']),
     ('hstore', ARRAY['', '"a b"=>NULL, k=>"\"v"']),
     ('vector(2)', ARRAY['[1.5,-2]']),
+    ('point', ARRAY['(1.5,NaN)']),
+    ('lseg', ARRAY['[(1,2),(3,4)]']),
+    ('line', ARRAY['{1,2,3}']),
+    ('box', ARRAY['(3,4),(1,2)']),
+    ('box[]', ARRAY['{(3,4),(1,2);NULL;(1,1),(0,0)}']),
+    ('path', ARRAY['[(1,2)]', '((1,2),(3,4))']),
+    ('polygon', ARRAY['((1,2),(3,4))']),
+    ('circle', ARRAY['<(1,2),3>']),
+    ('cube', ARRAY['(1)', '(1,2),(3,4)']),
+    ('ltree', ARRAY['', '1.10']),
+    ('lquery', ARRAY['a.*{1,2}']),
+    ('ltxtquery', ARRAY['a & !b']),
+    ('query_int', ARRAY['1', '1 | 2']),
     ('mood', ARRAY['', 'so, so']),
     ('document', ARRAY['null', '"x"', '{}']),
     ('numbers', ARRAY['{1,2}', '{}', '[0:0]={1}']),
