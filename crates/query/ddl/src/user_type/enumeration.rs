@@ -36,12 +36,10 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, written: &[Strin
 
 pub async fn alter(editor: &mut Editor<'_>, alter: &AlterEnum) -> SqlResult<()> {
     let oid = kinds::type_named(editor, &alter.name)?;
-    let Some(old) = editor
-        .catalog
-        .user_type(oid)
-        .filter(|_| SqlType::from(oid).is_enum() && !editor.catalog.is_shell(oid))
-        .cloned()
-    else {
+    if editor.catalog.is_shell(oid) {
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{}\" is only a shell", alter.name.name)));
+    }
+    let Some(old) = editor.catalog.user_type(oid).filter(|_| SqlType::from(oid).is_enum()).cloned() else {
         let message = format!("{} is not an enum", editor.type_name(oid));
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
     };
