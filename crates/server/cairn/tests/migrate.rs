@@ -82,8 +82,10 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
     for note in ["search_path of role app", "the owner of the database, app,", "the privileges on the database"] {
         assert!(report.contains(note), "{report}");
     }
-    psql(&source.url, "CREATE DOMAIN route AS point[]; CREATE TABLE trip (way route); CREATE TABLE place (at point)");
-    psql(&source.url, "INSERT INTO trip VALUES (ARRAY[point(1, 2)]); INSERT INTO place VALUES (NULL)");
+    psql(&source.url, "CREATE DOMAIN route AS pg_ndistinct; CREATE TABLE trip (way route[])");
+    psql(&source.url, "CREATE TABLE place AS SELECT 1 AS a, 2 AS b, point(1, 2) AS at, NULL::pg_ndistinct AS unset");
+    psql(&source.url, "CREATE STATISTICS pairs ON a, b FROM place; ANALYZE place");
+    psql(&source.url, "INSERT INTO trip SELECT ARRAY[stxdndistinct::route] FROM pg_statistic_ext_data");
     let report = operator.shell(&format!("! cairn migrate --from {} --check 2>&1", source.url)).unwrap();
     assert!(
         report.contains("the rows of public.trip: column way") && !report.contains("rows of public.place"),

@@ -2,6 +2,7 @@
 //! The architecture test checks that no file is missing here.
 
 mod formatting;
+mod module_samples;
 mod postgres;
 mod samples;
 mod server;

@@ -235,7 +235,7 @@ fn all_inputs(only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
     if only.is_some_and(|only| only != "input") {
         return cases;
     }
-    for (ty, texts) in samples::inputs() {
+    for (ty, texts) in samples::inputs().into_iter().chain(crate::module_samples::inputs()) {
         for text in texts {
             let sql = literal(Some(text), ty);
             let ours = guarded(|| shown(Datum::parse(text, ty, ctx), ty, ctx));

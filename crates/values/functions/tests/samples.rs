@@ -203,7 +203,7 @@ pub fn of(ty: SqlType) -> Option<&'static [&'static str]> {
         T::NUMERIC_ARRAY => &["{1.5,2.25}", "{}", "{NULL,100}"],
         T::TIMESTAMP_ARRAY => &["{2024-01-01,2024-02-02}", "{}"],
         T::REGTYPE => &["integer", "text"],
-        _ => return None,
+        _ => return crate::module_samples::of(ty),
     })
 }
 

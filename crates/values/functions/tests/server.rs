@@ -18,7 +18,8 @@ pub struct Case {
 }
 
 /// Those that come with PostgreSQL and have functions that Cairn implements. They are installed in `public`.
-pub const EXTENSIONS: [&str; 6] = ["citext", "hstore", "pg_trgm", "pgcrypto", "unaccent", "uuid-ossp"];
+pub const EXTENSIONS: [&str; 10] =
+    ["citext", "cube", "earthdistance", "intarray", "ltree", "hstore", "pg_trgm", "pgcrypto", "unaccent", "uuid-ossp"];
 
 const ZONE: &str = "Europe/Berlin";
 

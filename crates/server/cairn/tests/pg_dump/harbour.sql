@@ -132,3 +132,11 @@ SELECT lo_from_bytea(4711, 'chart of the sound');
 GRANT SELECT ON LARGE OBJECT 4711 TO PUBLIC;
 COMMENT ON LARGE OBJECT 4711 IS 'soundings in metres';
 INSERT INTO lamps VALUES ('morse', repeat('red white ', 1000));
+
+CREATE EXTENSION earthdistance CASCADE;
+CREATE EXTENSION ltree;
+CREATE TYPE undecided;
+CREATE TABLE anchorages (at point DEFAULT '(0,0)', swing circle, charts box[], waters ltree, depth cube, EXCLUDE USING gist (swing WITH &&));
+CREATE INDEX ON anchorages USING spgist (at kd_point_ops);
+CREATE INDEX ON anchorages USING gist (waters, depth);
+INSERT INTO anchorages VALUES ('(12.4,56.3)', '<(1,2),3>', '{(1,1),(0,0);(3,3),(2,2)}', 'baltic.sound', '(4),(9)');

@@ -22,6 +22,7 @@ mod round;
 mod schema;
 mod scope;
 mod sequence;
+mod spatial;
 mod table_features;
 mod text_search;
 mod types;

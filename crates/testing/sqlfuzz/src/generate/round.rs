@@ -1,9 +1,9 @@
 //! The sequence of statements in one round: tables, rows, and then a mix of queries, writes and schema changes.
 
-use super::Generator;
 use super::derived::{AUDIT, PRELUDE};
 use super::random::Random;
 use super::schema::Schema;
+use super::{Generator, spatial};
 use crate::sql::{VARIANTS, sql};
 use crate::statement::{Kind, Statement};
 
@@ -113,6 +113,12 @@ impl Round {
             }
             22..24 => ddl(generator.table_feature(unique)),
             24 => (generator.text_search_statement(unique), Change::None),
+            24 => {
+                for _ in 0..3 {
+                    self.repetitions.push(spatial::query(generator.random));
+                }
+                (spatial::write(generator.random), Change::None)
+            }
             _ if self.schema.has_sequences => (generator.sequence_statement(), Change::None),
             _ => ddl(generator.create_sequences()),
         }
