@@ -10,7 +10,12 @@ pub struct Extension {
 impl Extension {
     /// The statements that create those of its objects that are not compiled in.
     pub fn script(&self) -> Option<&'static str> {
-        (self.name == "earthdistance").then_some(include_str!("../../data/earthdistance.sql"))
+        match self.name {
+            "earthdistance" => Some(include_str!("../../data/earthdistance.sql")),
+            "pgstattuple" => Some(include_str!("../../data/pgstattuple.sql")),
+            "tablefunc" => Some(include_str!("../../data/tablefunc.sql")),
+            _ => None,
+        }
     }
 }
 
