@@ -412,10 +412,11 @@ impl LogLoop {
     }
 
     fn tick(&mut self) {
+        let has_pool = self.may_lend();
         let replicas = &mut self.replicas;
         let now = replicas.shared.env.now();
         self.applier.check_write_stall(&replicas.shared, self.monitor.status.is_stalled);
-        apply::schedule_postponed(replicas);
+        self.pool.to_apply = apply::schedule_postponed(replicas, has_pool);
         self.ticker.tick(replicas, now);
         self.monitor.tick(&replicas.shared, replicas.ticks);
         if replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS) {

@@ -60,6 +60,7 @@ pub fn detach(replicas: &mut Replicas) -> Vec<ApplyJob> {
 /// A leader that does not serve, or is about to pause, acts on its applied index.
 fn may_detach(peer: &Peer) -> bool {
     peer.halted.is_none()
+        && !peer.unapplied.is_empty()
         && !peer.consensus.is_applying()
         && peer.leader_transfer.is_none()
         && (!peer.consensus.is_leader() || peer.replica.leadership.ticket().is_some())

@@ -156,11 +156,19 @@ impl Applier {
 
 /// Schedules the entries that followers have put off. Raft does not campaign while a membership change is unapplied, so
 /// they must not wait for a leader's next message.
-pub fn schedule_postponed(replicas: &mut Replicas) {
-    let Replicas { peers, awake, to_apply, .. } = replicas;
-    if !env::sabotage("apply_only_after_a_message") {
-        to_apply.extend(awake.iter().filter(|range| peers.get(range).is_some_and(|peer| !peer.unapplied.is_empty())));
+///
+/// With `has_pool`, ranges with only plain writes are returned instead, for the Raft threads.
+pub fn schedule_postponed(replicas: &mut Replicas, has_pool: bool) -> Vec<RangeId> {
+    let mut for_pool = Vec::new();
+    for range in replicas.awake.iter().filter(|_| !env::sabotage("apply_only_after_a_message")) {
+        let Some(peer) = replicas.peers.get(range).filter(|peer| !peer.unapplied.is_empty()) else { continue };
+        if has_pool && has_only_plain_writes(peer) {
+            for_pool.push(*range);
+        } else {
+            replicas.to_apply.insert(*range);
+        }
     }
+    for_pool
 }
 
 /// True if a replica with entries to apply is a leader.

@@ -21,6 +21,7 @@ mod thread;
 use std::sync::Arc;
 
 use env::sync::Mutex;
+use keyspace::RangeId;
 use tokio::sync::Notify;
 
 use super::peer::Halt;
@@ -38,13 +39,21 @@ pub struct Pool {
     inbox: Arc<Inbox>,
     /// The mode that the log loop has set. A Raft thread may have paused the pool since.
     mode: PoolMode,
+    /// Ranges whose entries the threads apply once they are resumed.
+    pub to_apply: Vec<RangeId>,
 }
 
 impl Pool {
     pub fn new(replicas: &Replicas) -> Pool {
         let drained = Arc::new(Notify::new());
         let scheduler = Arc::new(Mutex::new(Scheduler::new(replicas.sibling(), drained.clone())));
-        Pool { scheduler, drained, inbox: replicas.shared.inbox.clone(), mode: PoolMode::Bypassed }
+        Pool {
+            scheduler,
+            drained,
+            inbox: replicas.shared.inbox.clone(),
+            mode: PoolMode::Bypassed,
+            to_apply: Vec::new(),
+        }
     }
 
     pub fn spawn_threads(&self, replicas: &Replicas) {
@@ -78,7 +87,7 @@ impl Pool {
         let is_installing = awake.any(|peer| matches!(peer.halted, Some(Halt::Installing)));
         let allows_jobs = replicas.shared.env.knobs().raft_threads > 1 && !is_installing;
         self.mode = PoolMode::Running;
-        let has_work = self.scheduler.lock().resume(replicas, allows_jobs);
+        let has_work = self.scheduler.lock().resume(replicas, std::mem::take(&mut self.to_apply), allows_jobs);
         if has_work {
             self.inbox.wake_thread();
         }

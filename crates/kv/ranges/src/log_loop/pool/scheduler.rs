@@ -39,6 +39,7 @@ struct Mailbox {
     inputs: Vec<RaftInput>,
     messages: Vec<RaftEnvelope>,
     has_finished_job: bool,
+    must_apply: bool,
 }
 
 /// What a thread takes from the scheduler besides replicas, and what it gives back.
@@ -219,7 +220,7 @@ impl Scheduler {
             // The range may be about to be split off, or have been merged.
             let _stopped = self.idle.shared.send(Input::Messages(std::mem::take(&mut mailbox.messages)));
         }
-        mailbox.empty_into(range, claim);
+        mailbox.empty_into(range, held, claim);
         entries
     }
 
@@ -251,14 +252,15 @@ impl Scheduler {
         let mut all = Claim::default();
         std::mem::take(&mut self.mailboxes)
             .into_iter()
-            .for_each(|(range, mailbox)| mailbox.empty_into(range, &mut all));
+            .for_each(|(range, mailbox)| mailbox.empty_into(range, replicas, &mut all));
         all.inputs.extend(self.groups.drain(..).map(RaftInput::ProposeTogether));
         all.finished_jobs.into_iter().for_each(|range| apply::finish_job(replicas, range));
         Some(Ok(all.inputs))
     }
 
     /// Takes all replicas from the log loop. Returns true if there is work for a thread.
-    pub fn resume(&mut self, replicas: &mut Replicas, allows_jobs: bool) -> bool {
+    pub fn resume(&mut self, replicas: &mut Replicas, to_apply: Vec<RangeId>, allows_jobs: bool) -> bool {
+        to_apply.into_iter().for_each(|range| self.mailbox(range).must_apply = true);
         self.idle.peers.absorb(&mut replicas.peers);
         self.idle.dirty.append(&mut replicas.dirty);
         (self.idle.has_followers, self.allows_jobs, self.is_pausing) = (replicas.has_followers, allows_jobs, false);
@@ -278,7 +280,8 @@ impl Scheduler {
 }
 
 impl Mailbox {
-    fn empty_into(self, range: RangeId, claim: &mut Claim) {
+    fn empty_into(self, range: RangeId, held: &mut Replicas, claim: &mut Claim) {
+        held.to_apply.extend(self.must_apply.then_some(range));
         claim.finished_jobs.extend(self.has_finished_job.then_some(range));
         claim.inputs.extend((!self.messages.is_empty()).then_some(RaftInput::Messages(self.messages)));
         claim.inputs.extend(self.inputs);
