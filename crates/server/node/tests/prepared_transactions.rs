@@ -44,6 +44,8 @@ async fn locks_and_writes_outlive_restarts_splits_and_old_versions() {
     let (mut cluster, client) = start(VERSIONS).await;
     let work = "UPDATE t SET n = 1 WHERE id = 1; INSERT INTO child VALUES (1, 2); SELECT pg_advisory_xact_lock(7);
         SELECT sum(n) FROM t WHERE id BETWEEN 4 AND 7; CREATE TABLE new AS SELECT 5 AS n";
+    // The new table is then written ahead of the commit.
+    client.batch_execute("SET cairn.fast_paths = eager").await.unwrap();
     prepare(&client, work).await;
     client.batch_execute("ALTER TABLE t SPLIT AT VALUES (6)").await.unwrap();
     drop(client);

@@ -55,6 +55,7 @@ impl Commit<'_> {
         let (core, client, Preparation { row, mut locks, count_max }) = (self.core, self.client(), preparation);
         // The transaction that commits this one announces its catalog change.
         self.skipped_spans.push(table_span(CATALOG_VERSION_TABLE));
+        self.write_ahead().await?;
         locks.extend(self.read_spans().into_iter().map(|span| (span, LockMode::Share)));
         let extents = self.extents(&locks).await?;
         let row = {

@@ -27,7 +27,7 @@ use rpc::KvError;
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
 use rpc::retention::Retention;
 use tokio::sync::watch;
-use txn::{CatalogTimestamp, ScanSpec, TxnError, TxnOptions, TxnResult};
+use txn::{CatalogTimestamp, LockMode, LockSpec, LockWait, ScanSpec, TxnError, TxnOptions, TxnResult};
 
 use crate::maintenance::garbage::SPLIT_BYTES_MIN;
 use crate::maintenance::history::History;
@@ -196,7 +196,7 @@ impl Clearing {
     }
 
     /// Determines the outcome of the commits that wrote rows ahead. They are below the system range's GC threshold, so
-    /// a claim that does not exist now never will.
+    /// a claim that does not exist now never will, unless a prepared transaction has an intent for it.
     async fn decide_ahead(&self, threshold: Timestamp) -> TxnResult<()> {
         let notes = self.notes(rows::ahead_span(), threshold, rows::parse_ahead_key).await?;
         if notes.is_empty() {
@@ -208,7 +208,11 @@ impl Clearing {
             let claim_key = rows::ahead_claim(&note.key).expect("it was parsed as a note");
             let txn = self.history.txn.begin(TxnOptions::default()).await?;
             let keys = [claim_key.clone(), note.key.clone()];
-            let found = txn.get(txn.snapshot(), &keys, None).await?;
+            let lock = LockSpec { mode: LockMode::Update, wait: LockWait::NoWait, absent_too: true };
+            let found = match txn.get(txn.snapshot(), &keys, Some(lock)).await {
+                Err(TxnError::LockNotAvailable { .. }) => continue,
+                found => found?,
+            };
             if found[1].is_none() {
                 // Another leader has decided it meanwhile, and removed the claim with the note.
                 txn.rollback().await;
