@@ -145,7 +145,10 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
         let entry = functions::by_id(function).filter(|entry| entry.extension == Some("tablefunc"))?;
-        Some(Box::pin(super::table_functions::call(self.caller(ctx, None), ctx, entry.source, args, ty)))
+        Some(Box::pin(async move {
+            self.cx.state().require_client()?;
+            super::table_functions::call(self.caller(ctx, None), ctx, entry.source, args, ty).await
+        }))
     }
 
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
