@@ -95,7 +95,7 @@ impl Round {
 
     /// Transaction control, a schema change, or a statement about sequences.
     fn administrative_step(&mut self) -> (Statement, Change) {
-        let (choice, unique, in_transaction) = (self.random.below(28), self.steps, self.in_transaction());
+        let (choice, unique, in_transaction) = (self.random.below(31), self.steps, self.in_transaction());
         let generator = Generator::new(&mut self.random, &self.schema);
         match choice {
             0..8 if in_transaction => (Statement::new(Kind::End, "COMMIT"), Change::Commit),
@@ -112,7 +112,7 @@ impl Round {
                 (Statement::new(Kind::Utility, sql!("ANALYZE {}", table.name)), Change::None)
             }
             22..24 => ddl(generator.table_feature(unique)),
-            24 => (generator.text_search_statement(unique), Change::None),
+            25 => (generator.text_search_statement(unique), Change::None),
             24 => {
                 for _ in 0..3 {
                     self.repetitions.push(spatial::query(generator.random));
