@@ -235,19 +235,20 @@ fn is_arithmetic(symbol: &str) -> bool {
 
 /// Pairs the operands of an operator, a function or an array constructor with their syntax.
 fn operands<'b, 'w>(bound: &'b mut Expr, written: &'w ast::Expr) -> Option<Vec<(&'b mut Expr, &'w ast::Expr)>> {
-    let (bound, written): (_, Vec<&ast::Expr>) = match (bound, &written.kind) {
-        (bound, ExprKind::Cast(arg, _)) => return operands(bound, arg),
-        (Expr::Call { args, .. }, ExprKind::Binary(binary)) if is_arithmetic(&binary.operator.symbol) => {
-            (args, vec![&binary.left, &binary.right])
+    let written: Vec<&ast::Expr> = match (&*bound, &written.kind) {
+        (_, ExprKind::Cast(arg, _)) => return operands(bound, arg),
+        (Expr::Call { .. }, ExprKind::Binary(binary)) if is_arithmetic(&binary.operator.symbol) => {
+            vec![&binary.left, &binary.right]
         }
-        (Expr::Array { elements, .. }, ExprKind::Array(items)) => (elements, items.iter().collect()),
-        (Expr::Call { function, args, .. }, ExprKind::Call(call))
+        (Expr::Array { .. }, ExprKind::Array(items)) => items.iter().collect(),
+        (Expr::Call { function, .. }, ExprKind::Call(call))
             if call.arg_names.is_empty() && call.name.last()?.text == functions::by_id(*function)?.name =>
         {
-            (args, call.args.iter().collect())
+            call.args.iter().collect()
         }
         _ => return None,
     };
+    let (Expr::Call { args: bound, .. } | Expr::Array { elements: bound, .. }) = bound else { return None };
     (bound.len() == written.len()).then(|| bound.iter_mut().zip(written).collect())
 }
 
