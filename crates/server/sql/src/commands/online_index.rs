@@ -39,7 +39,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// CREATE INDEX. Like the other two, it returns the command tag.
 pub async fn create(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
-    let Changed { tag, unfinished } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
+    let Changed { tag, unfinished, .. } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
     for index in unfinished {
         build(cx, index, IndexStep::Publish(index)).await?;
     }
@@ -48,7 +48,7 @@ pub async fn create(cx: &StatementContext, statement: &Ddl, command: Command<'_>
 
 /// REINDEX.
 pub async fn rebuild(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
-    let Changed { tag, unfinished } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
+    let Changed { tag, unfinished, .. } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
     for index in unfinished {
         for copy in commit_step(cx, IndexStep::Copy(index)).await? {
             build(cx, copy, IndexStep::Swap { index, copy }).await?;
@@ -60,7 +60,7 @@ pub async fn rebuild(cx: &StatementContext, statement: &Ddl, command: Command<'_
 
 /// DROP INDEX.
 pub async fn remove(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
-    let Changed { tag, unfinished } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
+    let Changed { tag, unfinished, .. } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
     for index in unfinished {
         drop_when_unused(cx, index).await.map_err(left_behind)?;
     }
