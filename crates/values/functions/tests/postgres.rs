@@ -274,7 +274,7 @@ fn accepted(case: &Case, theirs: &str) -> bool {
     let is = |name: &str| case.name.starts_with(name);
     // PostgreSQL overflows here without an error.
     let overflows = (is("int2_sum") || is("int4_sum")) && case.ours == "!22003: bigint out of range"
-        || is("right (") && case.sql.contains("-2147483648");
+        || (is("right (") || is("index (")) && case.sql.contains("-2147483648");
     // It sends an arbitrary scale with an infinity, which every receiver ignores.
     let sends_infinity = is("numeric_send") && case.sql.contains("Infinity");
     // Minor releases add these.
