@@ -53,6 +53,19 @@ impl Flushes {
         self.applied_bytes += std::mem::take(&mut other.applied_bytes);
     }
 
+    pub fn applied_bytes(&self) -> u64 {
+        self.applied_bytes
+    }
+
+    /// The further applied bytes at which a flush must begin.
+    pub fn bytes_until_due(&self, env: &Env) -> u64 {
+        if self.running.is_some() { u64::MAX } else { self.limit(env).saturating_sub(self.applied_bytes) }
+    }
+
+    fn limit(&self, env: &Env) -> u64 {
+        env.knobs().flush_bytes.min(self.bytes_max.unwrap_or(u64::MAX))
+    }
+
     /// `free_bytes` is `None` if a flush might not fit. No flush is brought forward then.
     pub fn note_disk(&mut self, free_bytes: Option<u64>, is_low: bool) {
         self.bytes_max = free_bytes.map(|free| (free / FREE_SPACE_DIVISOR).max(BYTES_MIN));
@@ -86,7 +99,7 @@ impl Flushes {
 
     /// Returns true if the caller must start a flush now and call [`Flushes::finish`] when it ends.
     pub fn begin_if_due(&mut self, env: &Env, tick: u64) -> bool {
-        let is_due = self.applied_bytes >= env.knobs().flush_bytes.min(self.bytes_max.unwrap_or(u64::MAX))
+        let is_due = self.applied_bytes >= self.limit(env)
             || self.requested.is_some() && tick >= self.not_before_tick
             || self.applied_bytes > 0 && buggify!(env, "flush_is_due", 0.001);
         if self.running.is_some() || !is_due {

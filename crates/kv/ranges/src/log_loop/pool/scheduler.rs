@@ -29,6 +29,8 @@ pub struct Scheduler {
     next_range: RangeId,
     busy_threads: usize,
     allows_jobs: bool,
+    /// The threads may apply this much before the log loop must flush.
+    flush_after_bytes: u64,
     is_pausing: bool,
     failure: Option<storage::Error>,
     drained: Arc<Notify>,
@@ -73,6 +75,7 @@ impl Scheduler {
             next_range: RangeId(0),
             busy_threads: 0,
             allows_jobs: false,
+            flush_after_bytes: 0,
             is_pausing: false,
             failure: None,
             drained,
@@ -118,7 +121,8 @@ impl Scheduler {
         self.jobs.extend(claim.jobs.drain(..));
         self.idle.absorb(held);
         self.busy_threads -= 1;
-        if self.idle.needs_log_loop() && !self.is_pausing {
+        let is_flush_due = self.idle.flushes.applied_bytes() >= self.flush_after_bytes;
+        if (is_flush_due || self.idle.needs_log_loop()) && !self.is_pausing {
             self.pause();
             let _stopped = self.idle.shared.send(Input::Wake);
         }
@@ -264,6 +268,7 @@ impl Scheduler {
         self.idle.peers.absorb(&mut replicas.peers);
         self.idle.dirty.append(&mut replicas.dirty);
         (self.idle.has_followers, self.allows_jobs, self.is_pausing) = (replicas.has_followers, allows_jobs, false);
+        self.flush_after_bytes = replicas.flushes.bytes_until_due(&replicas.shared.env);
         self.switch_to(PoolMode::Running);
         self.has_claimable_ranges() || self.idle.syncs.has_work()
     }
