@@ -260,7 +260,7 @@ impl Binder<'_> {
             let arg = arg.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a function argument has no value"))?;
             args.push(match SqlType::from(*ty) {
                 // Such a literal is not recorded as text, so a stored query prints it without a type.
-                SqlType::ANY if let Expr::Const { value, ty: SqlType::UNKNOWN } = &arg => {
+                SqlType::UNKNOWN if let Expr::Const { value, ty: SqlType::UNKNOWN } = &arg => {
                     Expr::Const { value: value.clone(), ty: SqlType::TEXT }
                 }
                 SqlType::ANY | SqlType::UNKNOWN => self.settle(arg, at)?,
