@@ -5,7 +5,7 @@ use types::convert::FromDatum;
 use types::modules::query_int::IntQuery;
 use types::{Datum, EvalContext, SqlType};
 
-use super::{Methods, Query, key_of};
+use super::query::{Methods, Query, key_of};
 
 pub(super) const METHODS: Methods = Methods {
     entries: |array, _| entries(array),

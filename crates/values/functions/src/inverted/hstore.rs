@@ -4,7 +4,7 @@ use types::Datum;
 use types::convert::FromDatum;
 use types::modules::hstore::Hstore;
 
-use super::{Methods, Query, texts};
+use super::query::{Methods, Query, texts};
 
 pub(super) const METHODS: Methods = Methods {
     entries: |map, _| pairs(map).flat_map(|(key, value)| [key.into(), pair_entry(key, value)]).collect(),

@@ -8,7 +8,7 @@ mod path;
 use keyspace::encoding;
 use types::{Datum, Jsonb, keys};
 
-use super::{ENTRY_BYTES_MAX, Methods, Query, texts};
+use super::query::{ENTRY_BYTES_MAX, Methods, Query, texts};
 
 const TOP_LEVEL_KEY: u8 = 1;
 const PATH_STEP: u8 = 2;

@@ -8,7 +8,7 @@ use types::letter_case::lower;
 use types::modules::ltree::{LabelPattern, Lquery, Ltree, LtxtQuery};
 use types::{Datum, EvalContext};
 
-use super::{ENTRY_BYTES_MAX, Methods, Query};
+use super::query::{ENTRY_BYTES_MAX, Methods, Query};
 use crate::modules::ltree::members;
 
 pub(super) const METHODS: Methods = Methods {

@@ -7,19 +7,16 @@ mod array;
 mod hstore;
 mod jsonb;
 mod ltree;
+mod query;
 pub mod spatial;
 mod text;
 
 use sqlstate::SqlResult;
-use types::modules::boolean_query::{BooleanQuery, Step};
 use types::spatial_keys::{self, Region};
-use types::{Datum, EvalContext, FunctionId, SqlType, keys, procs};
+use types::{Datum, EvalContext, FunctionId, SqlType, procs};
 
-/// Longer entries are truncated, which only adds candidates to a query.
-const ENTRY_BYTES_MAX: usize = 256;
-
-/// The parts of a condition that are nested more deeply are left to the recheck.
-const DEPTH_MAX: usize = 32;
+pub use self::query::Query;
+use self::query::{ENTRY_BYTES_MAX, Methods, Strategy, key_of};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperatorClass {
@@ -34,74 +31,6 @@ pub enum OperatorClass {
     /// The classes of btree_gin: the value is its only entry.
     Scalar,
 }
-
-/// A set of rows, described by their entries.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Query {
-    /// The rows that have this entry.
-    Entry(Vec<u8>),
-    /// The rows that have an entry that begins with these bytes.
-    Prefix(Vec<u8>),
-    /// The rows whose spatial entry is in the region.
-    Region(Box<Region>),
-    /// At least two queries, none of which is `All`.
-    And(Vec<Query>),
-    /// No row if the list is empty.
-    Or(Vec<Query>),
-    /// The index cannot restrict the rows: scan the table.
-    All,
-}
-
-impl Query {
-    pub(crate) fn entry(mut entry: Vec<u8>) -> Query {
-        entry.truncate(ENTRY_BYTES_MAX);
-        Query::Entry(entry)
-    }
-
-    fn prefix(mut prefix: Vec<u8>) -> Query {
-        prefix.truncate(ENTRY_BYTES_MAX);
-        Query::Prefix(prefix)
-    }
-
-    fn of_boolean<T>(condition: &BooleanQuery<T>, of_operand: fn(&T) -> Query) -> Query {
-        let (query, _depth) = condition.fold(|step: Step<'_, T, (Query, usize)>| match step {
-            Step::Operand(operand) => (of_operand(operand), 0),
-            // A long list of alternatives stays flat.
-            Step::Or((Query::Or(mut parts), depth), (next, below)) if below < depth && next != Query::All => {
-                parts.push(next);
-                (Query::Or(parts), depth)
-            }
-            Step::Or(a, b) if a.1.max(b.1) < DEPTH_MAX => (Query::or([a.0, b.0]), a.1.max(b.1) + 1),
-            Step::And(a, b) if a.1.max(b.1) < DEPTH_MAX => (Query::and([a.0, b.0]), a.1.max(b.1) + 1),
-            Step::And(first, _) => first,
-            Step::Or(..) | Step::Not(_) => (Query::All, 0),
-        });
-        query
-    }
-
-    pub(crate) fn and(parts: impl IntoIterator<Item = Query>) -> Query {
-        let mut parts: Vec<Query> = parts.into_iter().filter(|part| *part != Query::All).collect();
-        if parts.len() > 1 { Query::And(parts) } else { parts.pop().unwrap_or(Query::All) }
-    }
-
-    pub(crate) fn or(parts: impl IntoIterator<Item = Query>) -> Query {
-        let mut parts: Vec<Query> = parts.into_iter().collect();
-        match parts.len() {
-            _ if parts.contains(&Query::All) => Query::All,
-            1 => parts.remove(0),
-            _ => Query::Or(parts),
-        }
-    }
-}
-
-/// The code of an operator class.
-pub(crate) struct Methods {
-    pub entries: fn(&Datum, SqlType) -> Vec<Vec<u8>>,
-    pub strategies: &'static [Strategy],
-}
-
-/// The internal name of an operator's function, and the query for its right operand. The indexed value is on the left.
-pub(crate) type Strategy = (&'static str, fn(&Datum, &EvalContext<'_>) -> SqlResult<Query>);
 
 const SPATIAL: Methods = Methods { entries: |value, _| vec![spatial_keys::key_of(value)], strategies: &[] };
 const SCALAR: Methods = Methods { entries: |value, ty| vec![key_of(value, ty)], strategies: &[] };
@@ -198,15 +127,4 @@ impl OperatorClass {
 /// `=` between two values of one type.
 fn is_equality(function: FunctionId) -> bool {
     types::operators::by_function(function).is_some_and(|op| op.name == "=" && op.left == Some(op.right))
-}
-
-fn key_of(value: &Datum, ty: SqlType) -> Vec<u8> {
-    let mut key = Vec::new();
-    keys::put_grouping(&mut key, value, ty);
-    key
-}
-
-/// The elements of a text array that are not NULL.
-fn texts(array: &Datum) -> impl Iterator<Item = &str> {
-    <&types::ArrayValue as types::convert::FromDatum>::from_datum(array).into_iter().flat_map(|array| array.texts())
 }

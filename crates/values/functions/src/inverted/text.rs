@@ -6,7 +6,7 @@ use types::modules::text_search::query::{Node, Operator, TsQuery};
 use types::modules::text_search::vector::TsVector;
 use types::{Datum, EvalContext};
 
-use super::{ENTRY_BYTES_MAX, Methods, Query};
+use super::query::{ENTRY_BYTES_MAX, Methods, Query};
 use crate::modules::trigram::{self, Measure, Trigram};
 
 pub(super) const TSVECTOR_METHODS: Methods = Methods {
