@@ -18,7 +18,9 @@ use crate::sql_client::{connect, name, requests, run};
 const GATEWAY: usize = 2;
 const INCREMENT: &str = "UPDATE t SET n = n + 1 WHERE id = 1";
 const COUNTER: &str = "SELECT n FROM t WHERE id = 1";
+const BLOCK: &str = "BEGIN; UPDATE plain SET n = n + 1 WHERE id = 1; SELECT n FROM plain WHERE id = 1; COMMIT";
 const SCHEMA: &str = "
+    CREATE TABLE plain (id int PRIMARY KEY, n int); INSERT INTO plain VALUES (1, 0);
     CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n < 100), u int UNIQUE, s text);
     CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES t ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED);
     INSERT INTO t SELECT i, 0, i, 'a' FROM generate_series(1, 4) i; INSERT INTO child VALUES (1, 3)";
@@ -50,22 +52,21 @@ async fn an_update_is_one_request_and_a_block_begins_with_its_lock() {
     let (cluster, client) = start(VERSIONS).await;
     let sent =
         async |text: &str| requests(&cluster, GATEWAY, async { client.batch_execute(text).await.unwrap() }).await.1;
-    let block = format!("BEGIN; {INCREMENT}; {COUNTER}; COMMIT");
     assert_eq!(sent(INCREMENT).await, ["forward"]);
     let prepared = client.prepare("UPDATE t SET s = $1, u = $2 WHERE id = $3 AND n = 0 RETURNING s").await.unwrap();
     let (row, of_prepared) = requests(&cluster, GATEWAY, client.query_one(&prepared, &[&"it's", &20, &2])).await;
     assert_eq!((row.unwrap().get::<_, &str>(0), of_prepared), ("it's", vec!["forward"]));
-    assert_eq!(sent(&block).await, ["begin with lock", "commit"]);
+    assert_eq!(sent(BLOCK).await, ["begin with lock", "commit"]);
 
     sent("SET cairn.fast_paths = off").await;
-    assert_eq!([sent(INCREMENT).await[0], sent(&block).await[0]], ["timestamp"; 2]);
-    assert_eq!(run(&client, COUNTER).await, "5");
+    assert_eq!([sent(INCREMENT).await[0], sent(BLOCK).await[0]], ["timestamp"; 2]);
+    assert_eq!([run(&client, COUNTER).await, run(&client, BLOCK).await], ["3", "3"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_of_version_7_gets_only_its_own_requests() {
     let (cluster, client) = start(Versions { max: V7, ..VERSIONS }).await;
-    for text in [INCREMENT, &format!("BEGIN; {INCREMENT}; COMMIT")] {
+    for text in [INCREMENT, BLOCK] {
         assert_eq!(requests(&cluster, GATEWAY, run(&client, text)).await.1, ["timestamp", "lock", "commit"]);
     }
 }

@@ -40,7 +40,7 @@ pub async fn run(client: &Client, text: &str) -> String {
     if values.is_empty() { format!("{count} rows") } else { values.join(" ") }
 }
 
-/// The requests that one node sends while `work` runs. Messages take no time, so no periodic task runs meanwhile.
+/// The requests that one node sends while `work` runs. That takes so little virtual time that no periodic task is due.
 pub async fn requests<T>(cluster: &Cluster, index: usize, work: impl Future<Output = T>) -> (T, Vec<&'static str>) {
     // Lets the tasks that are due finish first.
     for _ in 0..200 {
