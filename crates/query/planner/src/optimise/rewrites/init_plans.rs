@@ -1,16 +1,18 @@
 //! Runs an uncorrelated subquery first if its value can be an index key, or decides by itself whether any row passes.
 //!
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
-//! `InitPlan` fills before the scan starts. Other subqueries stay as they are, and run only if a row needs them.
+//! `InitPlan` fills before the scan starts. So does the operand in `ORDER BY place <-> (SELECT …)`. Other subqueries stay as they
+//! are, and run only if a row needs them.
 
 use functions::Expr;
+use functions::inverted::spatial::metric;
 use sqlstate::SqlResult;
 
 use super::push_filters::push_filters;
 use crate::optimise::analysis::indexes::is_indexed;
 use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
 use crate::optimise::analysis::uniqueness::is_unique_on;
-use crate::optimise::logical::{ColumnSet, PassContext, refers_to};
+use crate::optimise::logical::{ColumnSet, Definitions, PassContext, refers_to};
 use crate::plan::expression::conjunction;
 use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 
@@ -18,17 +20,46 @@ pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
     if let Node::Filter { input, condition } = &mut plan.node
         && limits_reads(input, condition)
     {
-        let (slot, mut value) = (cx.new_slot(), input.take());
-        let parameter = Expr::Param { index: slot, ty: value.fields[0].ty };
-        let rows = std::mem::replace(value.node.inputs_mut().swap_remove(0), Plan::one_row());
-        if let Node::Apply(apply) = &mut value.node {
-            apply.guard = conjunction(one_time_conditions(&rows).cloned());
-        }
-        **input = rows.forwarding(|_| true).with_column(value.ids[0], parameter);
+        let (slot, value) = hoist(input, cx);
         push_filters(plan, cx)?;
+        *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
+    } else if let Node::Sort { input, keys, .. } = &mut plan.node
+        && let Some(key) = keys.first()
+        && let Some(subquery) = neighbour_target(input, &key.expr)
+    {
+        let (slot, value) = hoist(subquery, cx);
         *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
     }
     cx.each_input(plan, hoist_key_subqueries)
+}
+
+/// Replaces a subquery by a parameter. Returns its slot, and the plan of its value.
+fn hoist(input: &mut Plan, cx: &mut PassContext<'_>) -> (usize, Plan) {
+    let (slot, mut value) = (cx.new_slot(), input.take());
+    let parameter = Expr::Param { index: slot, ty: value.fields[0].ty };
+    let rows = std::mem::replace(value.node.inputs_mut().swap_remove(0), Plan::one_row());
+    if let Node::Apply(apply) = &mut value.node {
+        apply.guard = conjunction(one_time_conditions(&rows).cloned());
+    }
+    *input = rows.forwarding(|_| true).with_column(value.ids[0], parameter);
+    (slot, value)
+}
+
+/// The uncorrelated subquery in `plan` from whose value `key` measures the distance of a shape.
+fn neighbour_target<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> {
+    if let Node::Apply(apply) = &plan.node {
+        let is_target = matches!(key, Expr::Call { function, .. } if metric(*function).is_some())
+            && matches!(apply.kind, ApplyKind::Scalar)
+            && apply.bindings.is_empty()
+            && apply.guard.is_none()
+            && refers_to(key, |id| id == plan.ids[0]);
+        return is_target.then_some(plan);
+    }
+    let Node::Project { input, exprs } = &mut plan.node else { return None };
+    let Node::Apply(_) = input.node else { return None };
+    let mut key = key.clone();
+    Definitions::new(&plan.ids, &exprs[..]).substitute(&mut key);
+    neighbour_target(input, &key)
 }
 
 /// Whether `input` is an uncorrelated subquery whose value `condition` tests alone, or compares with an indexed column.
