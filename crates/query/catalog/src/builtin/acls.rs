@@ -22,7 +22,7 @@ const PRIVATE: [&str; 11] = [
 const PUBLIC_IN_CAIRN: [&str; 3] = ["fast_paths", "nodes", "settings"];
 
 /// The OIDs of `lo_import` and `lo_export`, which use the server's files.
-const FILE_FUNCTIONS: [u32; 3] = [764, 765, 767];
+pub const FILE_FUNCTIONS: [u32; 3] = [764, 765, 767];
 
 pub fn initial(object: &Securable) -> Acl {
     let with =
