@@ -141,6 +141,26 @@ impl Form {
 }
 
 impl Construct {
+    /// `None` for those that follow their operand.
+    pub fn name(self) -> Option<&'static str> {
+        Some(match self {
+            Construct::Parse => "json",
+            Construct::Object => "json_object",
+            Construct::Array => "json_array",
+            Construct::ObjectAgg => "json_objectagg",
+            Construct::ArrayAgg => "json_arrayagg",
+            Construct::Scalar => "json_scalar",
+            Construct::Serialize => "json_serialize",
+            Construct::Exists => "json_exists",
+            Construct::Value => "json_value",
+            Construct::Query => "json_query",
+            Construct::Table => "json_table",
+            Construct::Format | Construct::IsValue | Construct::IsObject | Construct::IsArray | Construct::IsScalar => {
+                return None;
+            }
+        })
+    }
+
     pub fn is_query(self) -> bool {
         matches!(self, Construct::Exists | Construct::Value | Construct::Query)
     }

@@ -209,6 +209,9 @@ fn all_casts(only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
             else {
                 continue;
             };
+            if types::casts::find(from.oid, to.oid).is_some_and(types::casts::CastEntry::is_addition) {
+                continue;
+            }
             // A literal is read by the type's own input function.
             let method = if from.oid == to.oid { CastMethod::Relabel } else { method };
             for text in samples::of(*from).unwrap_or(&[]) {
@@ -289,7 +292,20 @@ fn accepted(case: &Case, theirs: &str) -> bool {
     // PostgreSQL 17 has infinite intervals. 18 names the arguments of these functions, and extracts weeks from intervals.
     let is_infinite = case.ours.ends_with("infinity") && (is("age") || theirs == "!22008: interval out of range")
         || theirs == "!22008: cannot subtract infinite timestamps";
-    if is_infinite || is("signature regexp_") || theirs == "!0A000: unit \"week\" not supported for type interval" {
+    // PostgreSQL 16 and 17 added these input forms.
+    let new_inputs = [
+        ("'+infinity'::", "=infinity"),
+        ("'infinity'::interval", "=infinity"),
+        ("'0x10'::", "=16"),
+        ("'1_000'::", "=1000"),
+    ];
+    let is_new_input =
+        is("input ") && new_inputs.iter().any(|(sql, value)| case.sql.starts_with(sql) && case.ours == *value);
+    if is_infinite
+        || is_new_input
+        || is("signature regexp_")
+        || theirs == "!0A000: unit \"week\" not supported for type interval"
+    {
         return true;
     }
     if overflows || sends_infinity || is_newer || is_pgcrypto_error || is_des || is_hashed {

@@ -101,6 +101,10 @@ impl<'a> ExprWriter<'a> {
             }
             Expr::Cast { arg, explicit: false, .. } if !show_implicit && !is_untyped(arg) => self.expr(arg, false),
             Expr::Cast { arg, ty, .. } => self.cast(arg, *ty),
+            // An assignment checks a value again that has the domain already.
+            Expr::CheckDomain { arg, .. } if arg.argument_type().oid == expr.argument_type().oid => {
+                self.expr(arg, show_implicit)
+            }
             Expr::CheckDomain { arg, domain, each_element } => self.domain_cast(arg, domain.oid.into(), *each_element),
             Expr::Collate { arg, ty } => self.parenthesized(|writer| {
                 writer.operand(arg, show_implicit, Parent::Other);

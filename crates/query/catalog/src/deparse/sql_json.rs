@@ -73,17 +73,7 @@ impl JsonParts {
             Construct::IsObject => return format!("({inside} IS JSON OBJECT{unique})"),
             Construct::IsArray => return format!("({inside} IS JSON ARRAY{unique})"),
             Construct::IsScalar => return format!("({inside} IS JSON SCALAR{unique})"),
-            Construct::Parse => "JSON",
-            Construct::Object => "JSON_OBJECT",
-            Construct::Array => "JSON_ARRAY",
-            Construct::ObjectAgg => "JSON_OBJECTAGG",
-            Construct::ArrayAgg => "JSON_ARRAYAGG",
-            Construct::Scalar => "JSON_SCALAR",
-            Construct::Serialize => "JSON_SERIALIZE",
-            Construct::Exists => "JSON_EXISTS",
-            Construct::Value => "JSON_VALUE",
-            Construct::Query => "JSON_QUERY",
-            Construct::Table => "JSON_TABLE",
+            named => named.name().unwrap_or_default().to_uppercase(),
         };
         inside += match (form.construct, form.absent_on_null) {
             (Construct::Array | Construct::ArrayAgg, false) => " NULL ON NULL",

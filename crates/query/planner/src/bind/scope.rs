@@ -50,6 +50,8 @@ pub(super) struct Relation {
     pub table: Option<Oid>,
     /// Its columns cannot be qualified.
     pub anonymous: bool,
+    /// Its columns must be qualified: OLD and NEW in RETURNING.
+    pub needs_qualifier: bool,
     /// It is a function that returns a scalar, so its name means that value and not a row.
     pub is_scalar: bool,
     /// It is on the nullable side of an outer join.
@@ -69,6 +71,7 @@ impl Relation {
             columns,
             table: None,
             anonymous: false,
+            needs_qualifier: false,
             is_scalar: false,
             nullable: false,
             witness: None,
@@ -281,7 +284,7 @@ impl Binder<'_> {
         let scope = &self.scopes.levels[depth].scope;
         let mut system_columns: Vec<&Column> = Vec::new();
         if let Some(column) = SystemColumn::named(name) {
-            for relation in &scope.relations {
+            for relation in scope.relations.iter().filter(|relation| !relation.needs_qualifier) {
                 system_columns.extend(self.system_column(relation, column, at)?);
             }
         }

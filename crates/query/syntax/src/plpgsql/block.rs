@@ -153,9 +153,9 @@ impl BodyParser<'_> {
     pub(super) fn variable_type(&mut self) -> SyntaxResult<VariableType> {
         let ty = self.element_type()?;
         let mut is_array = self.take("array");
-        while self.take("[") {
-            self.sql.take(crate::lexer::TokenKind::Integer);
-            self.expect("]")?;
+        while self.sql.take(TokenKind::LeftBracket) {
+            self.sql.take(TokenKind::Integer);
+            self.sql.expect(TokenKind::RightBracket)?;
             is_array = true;
         }
         Ok(if is_array { VariableType::ArrayOf(Box::new(ty)) } else { ty })

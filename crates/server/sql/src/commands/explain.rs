@@ -33,7 +33,7 @@ use crate::statement::{Command, Execution, Prepared, Request, StatementContext, 
 
 pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_>) -> SqlResult<Execution> {
     check_options(statement)?;
-    let Some((prepared, params, mut snapshot)) = explained(cx, &statement.statement, command).await? else {
+    let Some((prepared, params, mut snapshot)) = explained(cx, statement, command).await? else {
         let nothing = match statement.format {
             ExplainFormat::Json => "[\n  \"Utility Statement\"\n]",
             _ => "Utility statements have no plan structure",
@@ -95,7 +95,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
 /// Begins the part of the statement that has a plan, and returns it with its parameters.
 async fn explained(
     cx: &StatementContext,
-    statement: &Statement,
+    Explain { statement, generic_plan, .. }: &Explain,
     command: Command<'_>,
 ) -> SqlResult<Option<(Arc<Prepared>, Vec<Datum>, StatementSnapshot)>> {
     if let Statement::Utility(utility) = statement
@@ -107,7 +107,11 @@ async fn explained(
         return Ok(Some((named.prepared.declaring(named.param_types()), params, snapshot)));
     }
     let Some(part) = planned_part(statement) else { return Ok(None) };
-    let prepared = Arc::new(command.prepared.part(part));
+    let prepared = Arc::new(match *generic_plan && command.params.is_empty() {
+        // Its parameters are its own, also within a routine.
+        true => Prepared::new(command.prepared.source.clone(), part, Vec::new()),
+        false => command.prepared.part(part),
+    });
     let snapshot = history::begin_prepared(cx, &prepared).await?;
     Ok(Some((prepared, command.params.to_vec(), snapshot)))
 }

@@ -25,7 +25,7 @@ impl Resolver<'_> {
             return Some(Coercion::Cast(CastMethod::Relabel));
         }
         if let Some(entry) = self.definitions.cast(from.oid, to.oid) {
-            let is_built_in = types::casts::find(from.oid, to.oid).is_some();
+            let is_built_in = types::casts::find(from.oid, to.oid).is_some_and(|built_in| built_in.oid == entry.oid);
             let coercion = entry.function.filter(|_| !is_built_in).map_or(Coercion::Cast(entry.method), Coercion::Call);
             return (context >= entry.context).then_some(coercion);
         }

@@ -59,6 +59,7 @@ impl Binder<'_> {
             scope.relations.push(Relation {
                 name,
                 schema: None,
+                needs_qualifier: true,
                 nullable: true,
                 witness: Some(witness),
                 scan: None,

@@ -14,7 +14,7 @@ use types::convert::FromDatum;
 use types::modules::jsonpath::JsonPath;
 use types::{Datum, Jsonb};
 
-use crate::native::{Call, Module, column, wrong_count};
+use crate::native::{Call, Module, column};
 use crate::sql_json::Form;
 
 pub(super) const MODULE: Module = Module {
@@ -108,7 +108,10 @@ fn all<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<cra
 }
 
 fn construct(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
-    let form = args.first().and_then(|form| Form::decode(form)).ok_or_else(|| wrong_count("sql_json", args.len()))?;
+    let form = args
+        .first()
+        .and_then(|form| Form::decode(form))
+        .ok_or_else(|| SqlError::not_supported("a direct call of sql_json"))?;
     if form.construct.is_query() {
         query::evaluate(call, form, &args[1..])
     } else {

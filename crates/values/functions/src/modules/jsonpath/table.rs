@@ -1,18 +1,18 @@
 //! The rows of JSON_TABLE: the items of each path, outer-joined to the union of the rows of its nested paths.
 
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::modules::jsonpath::JsonPath;
 use types::{Datum, EvalContext, Jsonb, Row};
 
 use super::execute::{Evaluation, Variables, is_suppressible};
 use super::query::passed;
-use crate::native::{self, Call, Rows, wrong_count};
+use crate::native::{self, Call, Rows};
 use crate::sql_json::{Behavior, Form};
 
 /// [`crate::sql_json`] describes the arguments and the columns.
 pub(super) fn rows(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
-    let malformed = || wrong_count("sql_json_table", args.len());
+    let malformed = || SqlError::not_supported("a direct call of sql_json_table");
     let [form, document, Datum::Int4(count), others @ ..] = args else { return Err(malformed()) };
     let (pairs, variables) = others.split_at_checked(2 * *count as usize).ok_or_else(malformed)?;
     let mut paths = Vec::new();
