@@ -6,3 +6,4 @@ mod module_samples;
 mod postgres;
 mod samples;
 mod server;
+mod stored_types;
