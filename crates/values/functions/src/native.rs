@@ -80,6 +80,17 @@ pub(crate) fn limited(
     interrupt::process(input_bytes, &|| ctx.environment.check_cancelled(), || compute()?.within_limits())
 }
 
+/// Evaluates an explicit cast, for a function that cannot depend on the code of all the others.
+pub(crate) fn evaluate_cast(
+    value: Datum,
+    to: SqlType,
+    method: types::CastMethod,
+    ctx: &EvalContext<'_>,
+) -> SqlResult<Datum> {
+    let arg = Box::new(Expr::Const { ty: value.natural_type(), value });
+    Expr::Cast { arg, method, ty: to, explicit: true }.eval(&[], ctx)
+}
+
 /// Arguments are never NULL where the table says that the function is strict.
 pub type ScalarFn = fn(&Call<'_>, &[&Datum]) -> SqlResult<Datum>;
 

@@ -9,7 +9,6 @@ mod fuzzy;
 mod geometry;
 mod hstore;
 mod intarray;
-mod jsonpath;
 mod lsn;
 pub(crate) mod ltree;
 mod money;
@@ -30,7 +29,6 @@ pub(crate) static MODULES: &[Module] = &[
     geometry::MODULE,
     hstore::MODULE,
     intarray::MODULE,
-    jsonpath::MODULE,
     lsn::MODULE,
     ltree::MODULE,
     money::MODULE,

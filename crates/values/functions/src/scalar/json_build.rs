@@ -59,7 +59,7 @@ fn scalar_text(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<(
 fn cast_to_json(value: &Datum, ctx: &EvalContext<'_>) -> Option<String> {
     let from = value.natural_type();
     let method = types::casts::find(from.oid, SqlType::JSON.oid)?.method;
-    super::cast(value.clone(), from, SqlType::JSON, method, true, ctx).ok()?.text_form(SqlType::JSON, ctx).ok()
+    crate::native::evaluate_cast(value.clone(), SqlType::JSON, method, ctx).ok()?.text_form(SqlType::JSON, ctx).ok()
 }
 
 /// Appends a value as JSON text, without blanks.

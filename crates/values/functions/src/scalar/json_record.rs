@@ -90,7 +90,7 @@ fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> S
     Ok(Datum::record(ctx.row_type(ty)?, fields.collect::<SqlResult<_>>()?))
 }
 
-pub(crate) fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+pub(super) fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     match (&node.kind, ty.element()) {
         (NodeKind::Null, _) => Ok(Datum::Null),
         _ if matches!(ty.base(), SqlType::JSON | SqlType::JSONB) => Datum::parse(node.text, ty, ctx),

@@ -25,6 +25,7 @@ mod json;
 mod json_build;
 pub(crate) mod json_change;
 mod json_record;
+mod jsonpath;
 mod numeric;
 mod pattern;
 mod random;
@@ -48,11 +49,15 @@ pub(crate) use compose::as_text;
 pub(crate) use datetime::zone;
 pub(crate) use json::elements_of;
 pub(crate) use json_build::{duplicate_key, jsonb_of, key_of, null_key, write_json};
-pub(crate) use json_record::value as value_of_json;
 pub(crate) use registry::call_environment;
 pub use registry::{Native, call, native};
 pub(crate) use regular::{all_matches, split as regexp_split};
 pub(crate) use types::procs::{FunctionEntry, FunctionKind, all, by_id, by_name};
 
-pub(crate) const SET_TABLES: [crate::native::SetTable; 4] =
-    [acl::SET_FUNCTIONS, crypto::SET_FUNCTIONS, citext::SET_FUNCTIONS, json_record::SET_FUNCTIONS];
+pub(crate) const SET_TABLES: [crate::native::SetTable; 5] = [
+    acl::SET_FUNCTIONS,
+    crypto::SET_FUNCTIONS,
+    citext::SET_FUNCTIONS,
+    json_record::SET_FUNCTIONS,
+    jsonpath::SET_FUNCTIONS,
+];

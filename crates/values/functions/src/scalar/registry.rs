@@ -52,6 +52,7 @@ static TABLES: &[&[Table]] = &[
     super::crypto::FUNCTIONS,
     super::hash_index::FUNCTIONS,
     super::json_record::FUNCTIONS,
+    super::jsonpath::FUNCTIONS,
     super::unicode::FUNCTIONS,
 ];
 

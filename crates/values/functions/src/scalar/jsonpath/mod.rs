@@ -14,30 +14,25 @@ use types::convert::FromDatum;
 use types::modules::jsonpath::JsonPath;
 use types::{Datum, Jsonb};
 
-use crate::native::{Call, Module, column};
+use crate::native::{Call, SetTable, Table, column};
 use crate::sql_json::Form;
 
-pub(super) const MODULE: Module = Module {
-    functions: &[&[
-        ("sql_json", construct),
-        ("jsonb_path_exists", exists::<false>),
-        ("jsonb_path_exists_tz", exists::<true>),
-        ("jsonb_path_exists_opr", exists::<false>),
-        ("jsonb_path_match", matches::<false>),
-        ("jsonb_path_match_tz", matches::<true>),
-        ("jsonb_path_match_opr", matches::<false>),
-        ("jsonb_path_query_array", as_array::<false>),
-        ("jsonb_path_query_array_tz", as_array::<true>),
-        ("jsonb_path_query_first", first::<false>),
-        ("jsonb_path_query_first_tz", first::<true>),
-    ]],
-    set_functions: &[
-        ("sql_json_table", table::rows),
-        ("jsonb_path_query", all::<false>),
-        ("jsonb_path_query_tz", all::<true>),
-    ],
-    ..Module::EMPTY
-};
+pub(super) const FUNCTIONS: &[Table] = &[&[
+    ("sql_json", construct),
+    ("jsonb_path_exists", exists::<false>),
+    ("jsonb_path_exists_tz", exists::<true>),
+    ("jsonb_path_exists_opr", exists::<false>),
+    ("jsonb_path_match", matches::<false>),
+    ("jsonb_path_match_tz", matches::<true>),
+    ("jsonb_path_match_opr", matches::<false>),
+    ("jsonb_path_query_array", as_array::<false>),
+    ("jsonb_path_query_array_tz", as_array::<true>),
+    ("jsonb_path_query_first", first::<false>),
+    ("jsonb_path_query_first_tz", first::<true>),
+]];
+
+pub(super) const SET_FUNCTIONS: SetTable =
+    &[("sql_json_table", table::rows), ("jsonb_path_query", all::<false>), ("jsonb_path_query_tz", all::<true>)];
 
 /// The items that the path yields, and whether an error ended the evaluation early.
 struct Outcome {

@@ -87,7 +87,7 @@ impl Datetime {
             let name = |ty: SqlType| ty.entry().map_or("", |entry| entry.name);
             return Err(needs_zone(name(from), name(to)));
         }
-        let value = crate::scalar::cast(value, from, ty, types::CastMethod::Function, true, ctx)?;
+        let value = crate::native::evaluate_cast(value, ty, types::CastMethod::Function, ctx)?;
         let offset = match value {
             Datum::TimeTz(_, west) => -west,
             Datum::TimestampTz(utc) if from != to => ctx.settings.time_zone.offset_at(utc),

@@ -10,7 +10,7 @@ use super::datetime::Datetime;
 use super::execute::{Evaluation, Variables, is_suppressible};
 use super::item::OwnedItem;
 use crate::native::{Call, wrong_count};
-use crate::scalar::{jsonb_of, value_of_json};
+use crate::scalar::{json_record, jsonb_of};
 use crate::sql_json::{Behavior, Construct, Form, QueryArgs, Wrapper};
 
 /// `args` are those of `call` after the first.
@@ -153,7 +153,7 @@ impl Query<'_> {
             Jsonb::String(text) if self.form.omits_quotes => Datum::parse(&text, ty, ctx),
             item if ty == SqlType::JSONB => item.into_datum(),
             item @ (Jsonb::Array(_) | Jsonb::Object(_)) if ty.is_row() || ty.element().is_some() => {
-                value_of_json(&types::json::parse(&item.to_string())?, &Datum::Null, ty, ctx)
+                json_record::value(&types::json::parse(&item.to_string())?, &Datum::Null, ty, ctx)
             }
             item => Datum::parse(&item.to_string(), ty, ctx),
         }
