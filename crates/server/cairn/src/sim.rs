@@ -50,7 +50,7 @@ pub struct Arguments {
     #[arg(long, value_name = "MUTATION")]
     sabotage: Option<String>,
     /// The recorded workloads to run beside the standard ones: append, register, set, longfork, causal, g2, monotonic,
-    /// sequential, upsert, families, notices, queue, sequence, listen, triggers, backups, reports, bulk, feed, slot;
+    /// sequential, upsert, families, notices, queue, sequence, listen, triggers, backups, reports, bulk, feed, slot, prepared;
     /// several with commas [default: two or three, chosen by the seed]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     workload: Vec<Kind>,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use keyspace::cluster_version::V7;
+use keyspace::{IndexId, Key, TableId, index_span};
 use node::{Cluster, ClusterOptions, Disk};
 use placement::version::VERSIONS;
 use rpc::cluster::Versions;
@@ -47,7 +48,9 @@ async fn locks_and_writes_outlive_restarts_splits_and_old_versions() {
     // The new table is then written ahead of the commit.
     client.batch_execute("SET cairn.fast_paths = eager").await.unwrap();
     prepare(&client, work).await;
-    client.batch_execute("ALTER TABLE t SPLIT AT VALUES (6)").await.unwrap();
+    // At the row 6. `SPLIT AT` would wait for the table's lock.
+    let row = Key::from([&index_span(TableId(1000), IndexId(1)).start[..], &[0x81, 6]].concat());
+    cluster.node(0).txn().split_at(row).await.unwrap();
     drop(client);
     for index in 0..3 {
         cluster.stop(index).await;
