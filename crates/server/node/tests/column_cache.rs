@@ -29,6 +29,7 @@ async fn check(cluster: &Cluster, client: &Client, query: &str) -> [u64; 2] {
     let (before, rows, after) = (counts(), run(client, query).await, counts());
     assert_ne!(run(client, &format!("SET cairn.fast_paths = off; {uses}")).await, fragments, "{query}");
     assert_eq!(rows, run(client, query).await, "{query}");
+    run(client, "RESET cairn.fast_paths").await;
     [after[0] - before[0], after[1] - before[1]]
 }
 
@@ -47,7 +48,8 @@ async fn a_report_reads_only_the_rows_that_have_changed() {
         (client, "", REPORT, [0, 100]),
         (old, "", REPORT, [0, 100]),
         (client, "", REPORT, [0, 0]),
-        (client, "", "SELECT sum(units), sum(id) FROM sale", [0, 0]),
+        // Only the first block was decoded without its other short columns.
+        (client, "", "SELECT sum(units), sum(id) FROM sale", [250, 0]),
         (client, "", "SELECT sum(amount) FROM sale WHERE id BETWEEN 333 AND 1777", [0, 0]),
         (client, "", "SELECT sum(length(note)) FROM sale", [1000, 0]),
         (client, "INSERT INTO sale VALUES (7, 'new'); DELETE FROM sale WHERE id = 1500", REPORT, [0, 2]),
@@ -68,7 +70,7 @@ async fn each_switch_turns_off_its_part() {
     for (off, expected) in [
         (Caching::ColumnCache, [[100, 0], [100, 0]]),
         (Caching::NeighbourColumns, [[100, 0], [0, 1]]),
-        (Caching::ColumnPatches, [[0, 0], [50, 0]]),
+        (Caching::ColumnPatches, [[50, 0], [50, 0]]),
     ] {
         let (cluster, clients) = sales(100, 50, CacheSwitches::default().without(off)).await;
         check(&cluster, &clients[0], REPORT).await;
@@ -96,6 +98,10 @@ async fn patched_blocks_have_the_rows_of_each_reader() {
             10 => (1, "COMMIT; BEGIN READ ONLY".to_owned()),
             _ => (0, format!("COMMIT; ALTER TABLE sale SPLIT AT VALUES ({})", id / 100 * 100)),
         };
+        if random.random_ratio(1, 3) {
+            // The commit then leaves intents, which the next scans find.
+            run(&clients[session], "SET cairn.fast_paths = off").await;
+        }
         for statement in write.split(';') {
             run(&clients[session], statement).await;
         }

@@ -28,13 +28,21 @@ const SCHEMA: [&str; 4] = [
 type Counts = BTreeMap<(u32, bool, &'static str), usize>;
 
 async fn counts_of_session(client: &Client, session: usize, text: &str) -> Counts {
-    let prepared = if text.contains("$1") { Some(client.prepare(text).await.unwrap()) } else { None };
+    let mut prepared = None;
+    // Sessions share a statement from the second use of its text on.
+    for _ in (0..2).filter(|_| text.contains("$1")) {
+        prepared = Some(client.prepare(text).await.unwrap());
+    }
     let mut acquisitions = Vec::new();
     for id in (400 * session + 100..).take(RUNS) {
         let trace = LockTrace::start(session);
         match &prepared {
             Some(statement) => drop(client.query(statement, &[&(id as i32)]).await.unwrap()),
-            None => drop(run(client, &text.replace("{id}", &id.to_string())).await),
+            None => {
+                for statement in text.replace("{id}", &id.to_string()).split("; ") {
+                    run(client, statement).await;
+                }
+            }
         }
         acquisitions = trace.finish();
     }

@@ -45,6 +45,8 @@ pub struct Lookup {
     pub block: Option<SpanBlock>,
     /// Where the next block starts, if that is within the span.
     pub next_start: Option<Key>,
+    /// A block ends where the span starts, which is the sign of a long scan.
+    pub follows_block: bool,
     pub has_free_space: bool,
 }
 
@@ -138,9 +140,12 @@ impl ColumnCache {
             uses.renew(last_use);
             found = Some(block.clone());
         }
+        let previous = by_start.range::<BlockId, _>(..&id).next_back();
+        let follows_block =
+            previous.is_some_and(|((own, _), (_, block))| *own == range && block.span.end == span.start);
         let mut starts = by_start.range(id..(range, span.end.clone())).map(|((_, start), _)| start);
         let next_start = starts.find(|start| **start > span.start).cloned();
-        Lookup { block: found, next_start, has_free_space: *bytes < self.capacity_bytes / 4 * 3 }
+        Lookup { block: found, next_start, follows_block, has_free_space: *bytes < self.capacity_bytes / 4 * 3 }
     }
 
     /// Keeps a block in place of those that overlap it. Its columns are new, or come from a block of the same span.

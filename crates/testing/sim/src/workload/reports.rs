@@ -50,6 +50,9 @@ const AUDIT: &str = "
 fn next_statement(random: &mut Random) -> String {
     let (from, to, amount) = (random.below(ENTRIES), random.below(ENTRIES), random.between(1, 999));
     let first = 1000 * random.between(1, 3);
+    let transfer = format!(
+        "UPDATE ledger SET amount = amount + {amount} * ((id = {to})::int - (id = {from})::int) WHERE id IN ({from}, {to})"
+    );
     match random.below(20) {
         0 => format!("ALTER TABLE ledger SPLIT AT VALUES ({})", from / 130 * 130),
         1 => "CHECK TABLE ledger".to_owned(),
@@ -57,10 +60,9 @@ fn next_statement(random: &mut Random) -> String {
             "INSERT INTO ledger SELECT id, id % 10, {amount} * (id % 2 * 2 - 1) FROM generate_series({first}, {first} + 99) id"
         ),
         3 => format!("DELETE FROM ledger WHERE id BETWEEN {first} AND {first} + 99"),
-        4..8 => AUDIT.to_owned(),
+        4..6 => AUDIT.to_owned(),
+        6..8 => format!("{transfer}; {AUDIT}"),
         8..12 => format!("SET cairn.shuffle_rows = 0; {AUDIT}"),
-        _ => format!(
-            "UPDATE ledger SET amount = amount + {amount} * ((id = {to})::int - (id = {from})::int) WHERE id IN ({from}, {to})"
-        ),
+        _ => transfer,
     }
 }

@@ -8,6 +8,7 @@
 //! When a block is cached at a timestamp, every version of its span below that has been applied, and so is among the range's
 //! recent writes. That needs a fence over the whole span, and no intent of a committed transaction in it.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use columnar::fragment::Fragment;
@@ -37,7 +38,8 @@ pub(super) struct BlockReader<'r> {
     is_one_off: bool,
     wanted: Vec<ColumnSource>,
     uses_cache: bool,
-    changes: Option<Arc<ChangedKeys>>,
+    /// A scan that neither finds nor keeps a block does not have its index tracked.
+    changes: OnceCell<Option<Arc<ChangedKeys>>>,
     /// Of the rows that were not cached.
     bytes_read: usize,
 }
@@ -46,8 +48,7 @@ impl<'r> BlockReader<'r> {
     pub fn new(page: &'r Page<'r>, span: &Span, is_reverse: bool, fragment: &Fragment) -> BlockReader<'r> {
         let (shared, is_one_off) = (page.request.shared, fragment.is_one_off);
         let uses_cache = !is_reverse && shared.reader.columns.is_on();
-        let tracks = uses_cache && !is_one_off && shared.env.knobs().caches.has(Caching::ColumnPatches);
-        let changes = if tracks { shared.reader.tracked.changes_of(&page.request.replica, span) } else { None };
+        let changes = OnceCell::new();
         let wanted = ColumnSource::all_of(&fragment.program.layout);
         BlockReader { page, unread: span.clone(), is_reverse, is_one_off, wanted, uses_cache, changes, bytes_read: 0 }
     }
@@ -133,13 +134,23 @@ impl<'r> BlockReader<'r> {
     /// The keys at which the rows of `span` at `other` may differ from the reader's. `None` if they are unknown or too many.
     fn changed_keys(&self, span: &Span, other: Timestamp, count_max: usize) -> Option<Vec<Key>> {
         let (after, until) = (other.min(self.page.read.at).before(), other.max(self.page.read.at));
-        let tracked = self.changes.as_ref().and_then(|changes| changes.changed_in(span, after, count_max + 1));
+        let tracked = self.changes().and_then(|changes| changes.changed_in(span, after, count_max + 1));
         // The recent writes also leave out the versions above both timestamps.
         tracked.filter(|keys| keys.len() <= count_max).or_else(|| {
             let recent = &self.page.request.replica.recent_writes;
             let (keys, are_all) = recent.keys_changed(std::slice::from_ref(span), after, until, count_max)?;
             are_all.then_some(keys)
         })
+    }
+
+    fn changes(&self) -> Option<&ChangedKeys> {
+        let request = self.page.request;
+        let track = || request.shared.reader.tracked.changes_of(&request.replica, &self.unread);
+        if self.is_one_off || !self.has(Caching::ColumnPatches) {
+            None
+        } else {
+            self.changes.get_or_init(track).as_deref()
+        }
     }
 
     /// The rows `kept`, which are those of `span`, with the reader's at the `changed` keys. `None` if that is too large.
@@ -187,10 +198,12 @@ impl<'r> BlockReader<'r> {
         Ok(has_same_rows)
     }
 
-    /// Reads a new block. Its rows enter the span cache only if its columns are not likely to serve the next scan.
+    /// Reads a new block. Its rows enter the span cache only if its columns may not serve the next scan: this scan may be a
+    /// short one, or the rows change too often.
     fn decode(&mut self, lookup: Lookup, was_cached: bool) -> KvResult<SpanBlock> {
         let (page, is_reverse) = (self.page, self.is_reverse);
-        let is_first_scan = !was_cached && self.is_worth_keeping(&Span::point(self.unread.start.clone()));
+        let is_first_scan =
+            lookup.follows_block && !was_cached && self.is_worth_keeping(&Span::point(self.unread.start.clone()));
         let (fill_cache, next_start) = (!is_first_scan && !self.is_one_off, lookup.next_start);
         let limits = ReadOptions::new(page.request.shared.env.knobs().scan_page_rows);
         let options = ReadOptions { is_reverse, fill_cache, next_start, ..limits };
@@ -204,7 +217,11 @@ impl<'r> BlockReader<'r> {
             decoded => decoded?,
         };
         self.bytes_read += bytes;
-        if !self.has_intents(&block.span) && self.is_worth_keeping(&block.span) {
+        // A small block is worth keeping only as the end of a long scan.
+        if (!block.is_small || lookup.follows_block)
+            && !self.has_intents(&block.span)
+            && self.is_worth_keeping(&block.span)
+        {
             self.keep(&block);
         }
         Ok(block)
