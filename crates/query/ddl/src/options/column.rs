@@ -53,6 +53,24 @@ pub fn inherited_hints(column: &ColumnDescriptor) -> Vec<(String, String)> {
     column.hints.iter().filter(|(name, _)| name == STORAGE || name == COMPRESSION).cloned().collect()
 }
 
+/// Fails unless two definitions of a column that are merged have the same storage.
+pub fn check_same_storage(first: &ColumnDescriptor, second: &ColumnDescriptor) -> SqlResult<()> {
+    let [own, other] = [first, second].map(|column| {
+        let of_type = match column.ty.entry().map(|entry| entry.storage) {
+            Some('p') => "plain",
+            Some('m') => "main",
+            _ => "extended",
+        };
+        let hint = column.hints.iter().find(|(name, _)| name == STORAGE);
+        hint.map_or(of_type, |(_, value)| value.as_str()).to_uppercase()
+    });
+    if own == other {
+        return Ok(());
+    }
+    let message = format!("inherited column \"{}\" has a storage parameter conflict", first.name);
+    Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(format!("{own} versus {other}")))
+}
+
 /// Removes the hints that may not suit a column's new type.
 pub fn reset_storage(column: &mut ColumnDescriptor) {
     [STORAGE, COMPRESSION].into_iter().for_each(|name| set(column, name, None));

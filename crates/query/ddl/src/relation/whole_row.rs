@@ -56,7 +56,8 @@ fn is_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
     is_read_by(catalog, table, table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
 }
 
-fn is_read_by<'t>(
+/// True if one of the expressions reads the whole row.
+pub fn is_read_by<'t>(
     catalog: &Catalog,
     table: &TableDescriptor,
     mut expressions: impl Iterator<Item = &'t StoredExpr>,

@@ -36,7 +36,9 @@ impl<'a> LikeSource<'a> {
 
     pub async fn copy_columns(&self, editor: &mut Editor<'_>, table: &mut TableDescriptor) -> SqlResult<()> {
         for column in self.source.visible_columns() {
+            let inherited = table.column_named(&column.name).filter(|_| self.includes("storage")).cloned();
             columns::define(editor, table, &column.name, ColumnType::of(column))?;
+            inherited.iter().try_for_each(|inherited| options::column::check_same_storage(inherited, column))?;
         }
         let map = columns::by_name(&self.source, table);
         for column in self.source.visible_columns() {

@@ -6,9 +6,9 @@ use catalog::{ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraintKind, CreateTable, ObjectName, TableElement};
 
-use crate::Editor;
 use crate::relation::columns::ColumnType;
 use crate::relation::{columns, inheritance, partitions};
+use crate::{Editor, options};
 
 /// Gives a new table its parents and their columns. Returns the columns that inherit different defaults, and so have none.
 pub fn copy_columns(
@@ -37,6 +37,7 @@ pub fn copy_columns(
                 let message = format!("inherited column \"{name}\" has a generation conflict");
                 return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
             }
+            options::column::check_same_storage(column, other)?;
             column.not_null |= other.not_null;
             let default = other.default.as_ref().filter(|_| other.identity.is_none());
             if default.is_some_and(|default| *column.default.get_or_insert_with(|| default.clone()) != *default)
