@@ -69,7 +69,7 @@ impl Ignored {
         for check in &self.checks {
             match entry.kind.as_str() {
                 "COMMENT" if sql.starts_with(&check.comment_on()) => sql.clear(),
-                "CHECK CONSTRAINT" if check.is_in(&sql) => sql.clear(),
+                "CHECK CONSTRAINT" | "CONSTRAINT" if check.is_in(&sql) => sql.clear(),
                 "TABLE" | "DOMAIN" if check.is_in(&sql) => sql = sql.replace(&check.clause(), ""),
                 _ => {}
             }
