@@ -149,7 +149,7 @@ pub trait DdlHost: Send + Sync {
     /// True if event triggers will read [`DdlOutcome::report`].
     fn wants_report(&self) -> bool;
 
-    /// Called before a table gets new storage. An error ends the statement.
+    /// Called before ALTER TABLE rewrites a table, even an empty one. An error ends the statement.
     fn before_rewrite(&self) -> SqlResult<()>;
 
     /// The extension whose script is running.

@@ -343,7 +343,6 @@ impl<'a> Editor<'a> {
 
     /// Gives a table or materialized view new, empty storage.
     pub async fn replace_storage(&mut self, table: &mut TableDescriptor) -> SqlResult<()> {
-        self.cx.host.before_rewrite()?;
         if let RelationKind::Table { storage } = &table.kind {
             self.cx.txn.note_replaced_table(table_span(*storage));
         }

@@ -31,6 +31,9 @@ impl Alteration {
         };
         let has_new_key = key_format(&self.original) != key_format(&table);
         self.must_rewrite |= whole_row::changes_entries(&editor.catalog, &self.original, &table);
+        if self.must_rewrite || has_new_key {
+            editor.cx.host.before_rewrite()?;
+        }
         self.must_rewrite = (self.must_rewrite || has_new_key) && !self.is_empty;
         if self.must_rewrite || has_new_key {
             editor.replace_storage(&mut table).await?;
