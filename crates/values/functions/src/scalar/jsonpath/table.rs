@@ -7,7 +7,7 @@ use types::{Datum, EvalContext, Jsonb, Row};
 
 use super::execute::{Evaluation, Variables, is_suppressible};
 use super::query::passed;
-use crate::native::{self, Call, Rows};
+use crate::native::{Call, Rows};
 use crate::sql_json::{Behavior, Form};
 
 /// [`crate::sql_json`] describes the arguments and the columns.
@@ -28,7 +28,7 @@ pub(super) fn rows(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     if let Datum::Jsonb(document) = document {
         table.expand(-1, document, &mut row, &mut rows)?;
     }
-    Ok(native::rows(rows))
+    Ok(crate::native::rows(rows))
 }
 
 struct Table<'a> {
