@@ -30,7 +30,7 @@ pub async fn cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<fake::Fake>) {
 struct Programs;
 
 impl fake::Evaluator for Programs {
-    fn merge_own_writes(&self, scan: &rpc::range::ScanOp, rows: &mut Vec<KeyValue>) {
+    fn merge_own_writes(&self, scan: &txn::ScanOp, rows: &mut Vec<KeyValue>) {
         let decode = |program: &Bytes| columnar::fragment::Fragment::decode(program).expect("a whole fragment");
         let Some(fragment) = scan.program.as_ref().and_then(decode) else { return };
         let writes = fragment.own_writes_in(&scan.span);
