@@ -122,6 +122,7 @@ INSERT INTO calls VALUES (1, '2019-05-05', 'Visby'), (1, '2021-01-01', 'Kiel'), 
 INSERT INTO fees VALUES (1, '2021-01-01', 'pilot');
 REFRESH MATERIALIZED VIEW traffic;
 
+SET client_min_messages = warning;
 CREATE TABLE marks (name text NOT NULL, height int DEFAULT 3 CHECK (height > 0), CONSTRAINT low CHECK (height < 9) NO INHERIT);
 CREATE TABLE lamps (name text, colour text);
 CREATE TABLE lighthouses (keeper text, height int DEFAULT 30) INHERITS (marks, lamps);
