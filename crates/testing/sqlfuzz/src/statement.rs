@@ -74,7 +74,8 @@ impl Statement {
         let text = self.sql.to_string();
         let types = Sql::commas(self.parameters.iter().map(|parameter| parameter.type_name));
         let values = Sql::commas(self.parameters.iter().map(|parameter| &parameter.value));
-        text.contains('$').then(|| [format!("PREPARE p({types}) AS {text}"), format!("EXECUTE p({values})")])
+        (!self.parameters.is_empty() && text.contains('$'))
+            .then(|| [format!("PREPARE p({types}) AS {text}"), format!("EXECUTE p({values})")])
     }
 }
 

@@ -39,7 +39,12 @@ impl Generator<'_> {
     pub(super) fn json_statement(mut self) -> Statement {
         let table = self.random.pick(&self.schema.tables);
         let scope = target_scope(&table, &Scope::default());
-        let source = sql!("{}, '{}' PASSING 1 AS n", self.expression(&scope, Json, 0), self.random.pick(&PATHS));
+        // For a NULL document, PostgreSQL 18 can apply the ON EMPTY of the previous row.
+        let source = sql!(
+            "coalesce({}, 'null'::jsonb), '{}' PASSING 1 AS n",
+            self.expression(&scope, Json, 0),
+            self.random.pick(&PATHS)
+        );
         let (ty, wrapper, mut joined) = (self.random.pick(&TYPES), self.random.pick(&WRAPPERS), Sql::empty());
         let list = match self.random.below(6) {
             0 => sql!("JSON_EXISTS({} {} ON ERROR)", source, self.random.pick(&["TRUE", "FALSE", "UNKNOWN"])),
