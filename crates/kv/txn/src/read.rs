@@ -58,7 +58,7 @@ impl Core {
                     ([position], Some(lock))
                         if !untracked && self.may_queue_for(lock) && ReadGroup::of(self).is_none() =>
                     {
-                        let (value, newer) = Box::pin(self.lock_row(&keys[*position], at, lock)).await?;
+                        let (value, newer) = self.lock_row(&keys[*position], at, lock).await?;
                         Found {
                             rows: value.map(|value| (*position, value)).into_iter().collect(),
                             newer,
@@ -312,8 +312,7 @@ impl Core {
                 *backoff = share.backoff;
                 (share.outcome?, u64::from(share.is_first))
             }
-            // Boxed, because hundreds of reads of a group are alive at once and none of them needs this state.
-            None => (Box::pin(self.send_read_now(route, backoff, request)).await?, 1),
+            None => (self.send_read_now(route, backoff, request).await?, 1),
         };
         if let Sent::Reply(RangeReply::Read(reply)) = &sent {
             self.state.lock().reads_sent.add_reply(reply, requests);
