@@ -5,8 +5,9 @@ use std::fmt::Write;
 use super::invalid_syntax;
 use sqlstate::SqlResult;
 
+/// As in PostgreSQL, text outside the parentheses is ignored. DuckDB sends quotes there.
 pub(super) fn parse(text: &str) -> SqlResult<i64> {
-    let inner = text.trim().strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+    let inner = text.split_once(')').and_then(|(rest, _)| rest.split_once('(')).map(|(_, inner)| inner);
     let tid = inner.and_then(|inner| {
         let (block, offset) = inner.split_once(',')?;
         let (block, offset): (u32, u16) = (block.trim().parse().ok()?, offset.trim().parse().ok()?);
