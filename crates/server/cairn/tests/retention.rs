@@ -67,7 +67,8 @@ fn a_slot_holds_only_its_database_with_the_tables_that_come_later() {
     psql(own, "CREATE DATABASE other");
     psql(own, "SELECT pg_create_logical_replication_slot('s', 'test_decoding')");
     psql(own, "ALTER SYSTEM SET cairn.history_retention = '1s'");
-    psql(other, &format!("CREATE TABLE queue AS {COUNTERS}; CREATE TABLE dropped AS SELECT repeat('x', 2000000)"));
+    let dropped = "CREATE TABLE dropped AS SELECT repeat('x', 8000) FROM generate_series(1, 250)";
+    psql(other, &format!("CREATE TABLE queue AS {COUNTERS}; {dropped}"));
     eventually(|| user_versions(own) >= 1200);
     psql(other, "DELETE FROM queue; DROP TABLE dropped");
     eventually(|| user_versions(own) == 0);

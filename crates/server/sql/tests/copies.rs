@@ -86,7 +86,7 @@ fn a_large_statement_is_retried_once() {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);
         run(&mut one, &format!("{SETUP}; CREATE SEQUENCE attempts")).await.unwrap();
-        let copy = "CREATE TABLE copied AS SELECT repeat('x', 100000) FROM generate_series(1, 200)
+        let copy = "CREATE TABLE copied AS SELECT repeat('x', 5000) FROM generate_series(1, 4000)
             WHERE (SELECT logged(n) + nextval('attempts') FROM source, pg_sleep(2) WHERE id = 1) > 0";
         let updates = async {
             for _ in 0..10 {
