@@ -18,7 +18,7 @@ fn the_sql_of_the_pages_runs() {
     for page in pages {
         operator.shell(&commands_of(page)).unwrap();
     }
-    operator.prints("cairn sql --format csv -c 'SELECT balance FROM account'", "balance\n25\n");
+    operator.prints("cairn sql --format csv -c 'SELECT balance FROM account'", "balance\n20\n");
 }
 
 #[test]

@@ -15,7 +15,8 @@ const SETTINGS: &str = "
     FROM pg_settings,
          LATERAL (SELECT nullif(boot_val, '') || coalesce(' ' || unit, '') AS initial,
                          CASE WHEN context = 'user' THEN 'any role' WHEN context = 'superuser' THEN 'superuser'
-                              WHEN name LIKE '%.%' THEN 'ALTER SYSTEM' ELSE 'read-only' END AS set_by) shown
+                              WHEN name LIKE '%.%' OR name = 'max_prepared_transactions' THEN 'ALTER SYSTEM'
+                              ELSE 'read-only' END AS set_by) shown
     WHERE short_desc NOT LIKE 'Accepted for compatibility%' ORDER BY lower(name) COLLATE \"C\"";
 
 #[track_caller]
