@@ -80,12 +80,17 @@ impl LiftedLiteral {
 }
 
 impl Binder<'_> {
-    /// Records that the plan has `added` more copies of `written`, if that is a literal.
+    /// Records that the plan has `added` more copies of `written`, and so of each literal that can be lifted from it.
     pub(super) fn count_copies(&mut self, written: &ast::Expr, added: usize) {
-        if self.environment.lifts_literals
-            && let Some((at, _)) = literal_token(written, self.environment.source)
-        {
-            *self.literals.constant_copies.entry(at).or_default() += added.cast_signed();
+        if !self.environment.lifts_literals {
+            return;
+        }
+        let mut pending = vec![written];
+        while let Some(part) = pending.pop() {
+            match literal_token(part, self.environment.source) {
+                Some((at, _)) => *self.literals.constant_copies.entry(at).or_default() += added.cast_signed(),
+                None => pending.extend(written_operands(part)),
+            }
         }
     }
 
@@ -233,22 +238,31 @@ fn is_arithmetic(symbol: &str) -> bool {
     matches!(symbol, "+" | "-" | "*" | "/" | "%" | "||")
 }
 
+/// The parts of an expression from which literals can be lifted.
+fn written_operands(written: &ast::Expr) -> Vec<&ast::Expr> {
+    match &written.kind {
+        ExprKind::Cast(arg, _) => vec![&**arg],
+        ExprKind::Binary(binary) => vec![&binary.left, &binary.right],
+        ExprKind::Array(items) => items.iter().collect(),
+        ExprKind::Call(call) => call.args.iter().collect(),
+        _ => Vec::new(),
+    }
+}
+
 /// Pairs the operands of an operator, a function or an array constructor with their syntax.
 fn operands<'b, 'w>(bound: &'b mut Expr, written: &'w ast::Expr) -> Option<Vec<(&'b mut Expr, &'w ast::Expr)>> {
-    let written: Vec<&ast::Expr> = match (&*bound, &written.kind) {
-        (_, ExprKind::Cast(arg, _)) => return operands(bound, arg),
-        (Expr::Call { .. }, ExprKind::Binary(binary)) if is_arithmetic(&binary.operator.symbol) => {
-            vec![&binary.left, &binary.right]
-        }
-        (Expr::Array { .. }, ExprKind::Array(items)) => items.iter().collect(),
-        (Expr::Call { function, .. }, ExprKind::Call(call))
+    let bound = match (bound, &written.kind) {
+        (bound, ExprKind::Cast(arg, _)) => return operands(bound, arg),
+        (Expr::Call { args, .. }, ExprKind::Binary(binary)) if is_arithmetic(&binary.operator.symbol) => args,
+        (Expr::Array { elements, .. }, ExprKind::Array(_)) => elements,
+        (Expr::Call { function, args, .. }, ExprKind::Call(call))
             if call.arg_names.is_empty() && call.name.last()?.text == functions::by_id(*function)?.name =>
         {
-            call.args.iter().collect()
+            args
         }
         _ => return None,
     };
-    let (Expr::Call { args: bound, .. } | Expr::Array { elements: bound, .. }) = bound else { return None };
+    let written = written_operands(written);
     (bound.len() == written.len()).then(|| bound.iter_mut().zip(written).collect())
 }
 
