@@ -251,19 +251,18 @@ fn written_operands(written: &ast::Expr) -> Vec<&ast::Expr> {
 
 /// Pairs the operands of an operator, a function or an array constructor with their syntax.
 fn operands<'b, 'w>(bound: &'b mut Expr, written: &'w ast::Expr) -> Option<Vec<(&'b mut Expr, &'w ast::Expr)>> {
-    let bound = match (bound, &written.kind) {
-        (bound, ExprKind::Cast(arg, _)) => return operands(bound, arg),
-        (Expr::Call { args, .. }, ExprKind::Binary(binary)) if is_arithmetic(&binary.operator.symbol) => args,
-        (Expr::Array { elements, .. }, ExprKind::Array(_)) => elements,
-        (Expr::Call { function, args, .. }, ExprKind::Call(call))
-            if call.arg_names.is_empty() && call.name.last()?.text == functions::by_id(*function)?.name =>
-        {
-            args
+    let corresponds = match (&*bound, &written.kind) {
+        (_, ExprKind::Cast(arg, _)) => return operands(bound, arg),
+        (Expr::Call { .. }, ExprKind::Binary(binary)) => is_arithmetic(&binary.operator.symbol),
+        (Expr::Array { .. }, ExprKind::Array(_)) => true,
+        (Expr::Call { function, .. }, ExprKind::Call(call)) => {
+            call.arg_names.is_empty() && call.name.last()?.text == functions::by_id(*function)?.name
         }
-        _ => return None,
+        _ => false,
     };
+    let (Expr::Call { args: bound, .. } | Expr::Array { elements: bound, .. }) = bound else { return None };
     let written = written_operands(written);
-    (bound.len() == written.len()).then(|| bound.iter_mut().zip(written).collect())
+    (corresponds && bound.len() == written.len()).then(|| bound.iter_mut().zip(written).collect())
 }
 
 /// Replaces the constants of `expr` by parameters, and appends their literals. `None` if it has any other leaf.
