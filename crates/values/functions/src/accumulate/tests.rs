@@ -12,7 +12,9 @@ fn over(name: &str, ty: SqlType, values: &[Datum]) -> String {
     let result = if result == SqlType::ANYARRAY { ty.array().unwrap() } else { result };
     let ctx = EvalContext::detached();
     let mut whole = Accumulator::of(entry.id, [ty, SqlType::TEXT], result).unwrap();
-    values.iter().for_each(|value| whole.update(&[value.clone(), Datum::text(", ")], &ctx).unwrap());
+    values.iter().for_each(|value| {
+        whole.update(&[value.clone(), Datum::text(", ")][..entry.function.args.len()], &ctx).unwrap()
+    });
     let whole = whole.finish().unwrap();
     if whole.is_null() { "NULL".to_owned() } else { whole.text_form(result, &ctx).unwrap() }
 }
