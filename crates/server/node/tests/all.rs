@@ -14,6 +14,7 @@ mod healing;
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
 mod key_formats;
+mod large_values;
 mod local_cluster;
 #[cfg(debug_assertions)]
 mod lock_counts;

@@ -12,7 +12,6 @@ mod ddl_beside_writers;
 mod explain;
 mod large_catalog;
 mod large_statements;
-mod large_values;
 mod load_control;
 mod loads;
 mod monitoring;
