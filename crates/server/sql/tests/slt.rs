@@ -101,10 +101,10 @@ fn many_ranges() -> Vec<Key> {
 /// Ends each of our own files, on a new connection: whatever the file did, rows, indexes and constraints must agree.
 const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
 
-/// The fake cluster has no sorted runs. These scripts need them, or take minutes without. The tests of `cairn` run them on a
-/// real node.
-const NEEDS_REAL_RANGES: [&str; 4] =
-    ["bulk_writes.slt", "fast_paths.slt", "large_inserts.slt", "spilling_foreign_keys.slt"];
+/// The fake cluster has no sorted runs and no prepared transactions. These scripts need them, or take minutes without.
+/// The tests of `cairn` run them on a real node.
+const NEEDS_REAL_RANGES: [&str; 5] =
+    ["bulk_writes.slt", "fast_paths.slt", "large_inserts.slt", "spilling_foreign_keys.slt", "two_phase_commit.slt"];
 
 fn run_file(path: &Path, split_keys: Vec<Key>, epilogue: &str) -> Result<(), String> {
     block_on(async {
