@@ -227,13 +227,14 @@ mod tests {
                 "0.00000000000000000000000000000000000000000000000001",
                 "0.00000000000000000000000000000000000000000000000001",
             ),
+            ("1_000", "1000"),
             ("nan", "NaN"),
             ("-inf", "-Infinity"),
             ("+Infinity", "Infinity"),
         ] {
             assert_eq!(text.parse::<Numeric>().unwrap().to_string(), expected, "{text}");
         }
-        for text in ["", "abc", "1.2.3", "1e", "--1", "1 2", ".", "e5", "-nan", "1_000"] {
+        for text in ["", "abc", "1.2.3", "1e", "--1", "1 2", ".", "e5", "-nan", "1__000", "_1", "1_"] {
             let error = text.parse::<Numeric>().unwrap_err().0;
             assert_eq!(
                 (error.state.as_str(), error.message),
