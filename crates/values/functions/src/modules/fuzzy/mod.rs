@@ -1,10 +1,9 @@
 //! The extension fuzzystrmatch: edit distances and phonetic codes.
 
+mod daitch_mokotoff;
 mod metaphone;
 
-use std::sync::LazyLock;
-
-use rphonetic::{DaitchMokotoffSoundex, DoubleMetaphone, DoubleMetaphoneResult};
+use rphonetic::{DoubleMetaphone, DoubleMetaphoneResult};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, SqlType};
 
@@ -96,13 +95,10 @@ fn double_metaphone(text: &str) -> DoubleMetaphoneResult {
     DoubleMetaphone::default().double_metaphone(&ascii)
 }
 
-/// A code has six digits, so only the start of a long text matters.
 fn daitch_mokotoff(text: &str) -> Datum {
-    static ENCODER: LazyLock<DaitchMokotoffSoundex> = LazyLock::new(DaitchMokotoffSoundex::default);
-    let is_latin = |it: &char| it.is_alphabetic() && *it < '\u{250}';
-    let letters: String = text.chars().filter(is_latin).take(CHARACTERS_MAX).collect();
-    if letters.is_empty() {
+    let codes = daitch_mokotoff::encode(text);
+    if codes.is_empty() {
         return Datum::Null;
     }
-    Datum::array(SqlType::TEXT, ENCODER.inner_soundex(&letters, true).into_iter().map(Datum::text).collect())
+    Datum::array(SqlType::TEXT, codes.into_iter().map(Datum::text).collect())
 }
