@@ -41,6 +41,9 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
                 recursion::check_action(editor, &table, action, alter.only)?;
             }
             let actions: Vec<_> = alter.actions.iter().map(|action| by_column(&table, action)).collect();
+            if !alter.only {
+                recursion::drop_inherited_defaults(editor, &table, &actions);
+            }
             let mut added = AddedColumns::new();
             alter_one(editor, table.oid, &actions, Scope::Named { only: alter.only }, &mut added).await?;
             if alter.only {

@@ -1,11 +1,13 @@
 //! Which subcommands of ALTER TABLE reach the children of a table, and which would make a child differ from its parents.
 
+use std::collections::BTreeSet;
+
 use catalog::{Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ColumnChange, TableConstraintKind};
 
 use crate::Editor;
-use crate::relation::{inheritance, not_null};
+use crate::relation::{columns, inheritance, not_null};
 
 /// Whether a subcommand can change the tables that inherit from the named one. Partitions follow in more respects.
 pub fn is_inherited(action: &AlterTableAction) -> bool {
@@ -133,6 +135,27 @@ fn inherits_constraint(editor: &Editor<'_>, table: &TableDescriptor, name: &str)
     editor.catalog.parents_with_check(table, name) > 0
         || table.foreign_keys.iter().any(|key| key.parent.is_some() && key.name == name)
         || table.indexes.iter().any(|index| index.parent.is_some() && index.name == name)
+}
+
+/// Descendants lose a column after their parents. Until then their defaults would keep a sequence that the column owns from
+/// being dropped with it, so the defaults go first.
+pub(super) fn drop_inherited_defaults(editor: &mut Editor<'_>, root: &Table, actions: &[AlterTableAction]) {
+    for action in actions {
+        let AlterTableAction::DropColumn { name, .. } = action else { continue };
+        let (name, mut losers) = (name.as_str(), BTreeSet::from([root.oid]));
+        for child in inheritance::tree(editor, root).into_iter().skip(1) {
+            let column = child.column_named(name).filter(|it| it.inherited || child.partition_of.is_some());
+            let keeps = |parent: &Table| !losers.contains(&parent.oid) && parent.column_named(name).is_some();
+            let is_kept = editor.catalog.parent_tables(&child).into_iter().any(keeps);
+            let Some(column) = column.filter(|_| !is_kept) else { continue };
+            losers.insert(child.oid);
+            if column.default.is_some() && column.identity.is_none() {
+                let mut changed = TableDescriptor::clone(&child);
+                columns::column_mut(&mut changed, column.id).default = None;
+                editor.save_table(changed);
+            }
+        }
+    }
 }
 
 /// Makes what ONLY the parent has dropped the children's own. `parent` is the descriptor from before the statement.
