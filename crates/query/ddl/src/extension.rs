@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use catalog::{ExtensionDescriptor, ObjectId};
+use catalog::{ExtensionDescriptor, ObjectId, RoutineDescriptor, TextSearchKind};
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult};
 use types::Oid;
 
@@ -35,6 +35,7 @@ impl ExtensionStep {
             return Err(SqlError::not_supported("an extension in a temporary schema"));
         }
         if self.previous.is_none() {
+            check_names_free(editor, &extension.name, extension.schema)?;
             extension.oid = editor.oid().await?;
         }
         extension.dumped.retain(|(relation, _)| extension.members.contains(&ObjectId::Relation(*relation)));
@@ -50,4 +51,45 @@ impl ExtensionStep {
 pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<ExtensionDescriptor>> {
     let found = editor.catalog.extension(editor.database(), name).cloned();
     found.ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist")))
+}
+
+/// Fails if a built-in member of an extension would hide an object of the schema into which the extension is about to go.
+pub fn check_names_free(editor: &Editor<'_>, extension: &str, schema: Oid) -> SqlResult<()> {
+    let catalog = &editor.catalog;
+    for entry in types::all().iter().filter(|entry| entry.extension == Some(extension) && !entry.is_array()) {
+        editor.check_type_free(schema, entry.name)?;
+    }
+    for entry in functions::all().iter().filter(|entry| entry.extension == Some(extension)) {
+        if catalog.routines_in(schema, entry.name).iter().any(|own| own.signature()[..] == entry.args[..]) {
+            return Err(duplicate_function(entry.name));
+        }
+    }
+    for entry in types::operators::all().iter().filter(|entry| entry.extension == Some(extension)) {
+        if catalog.operators_in(schema, entry.name).iter().any(|own| (own.left, own.right) == (entry.left, entry.right))
+        {
+            return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, format!("operator {} already exists", entry.name)));
+        }
+    }
+    for (oid, (name, _)) in types::text_search::built_in() {
+        if ObjectId::TextSearch(*oid).extension() == Some(extension)
+            && catalog.text_search_in(editor.database(), TextSearchKind::Dictionary, schema, name).is_some()
+        {
+            let message = format!("text search dictionary \"{name}\" already exists");
+            return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+        }
+    }
+    Ok(())
+}
+
+/// True if an extension has a built-in function with the routine's schema, name and argument types.
+pub fn hides(editor: &Editor<'_>, routine: &RoutineDescriptor) -> bool {
+    functions::by_name(&routine.name).iter().any(|entry| {
+        entry.extension.is_some()
+            && editor.catalog.builtin_schema(editor.database(), entry.extension) == Some(routine.schema)
+            && entry.args[..] == routine.signature()[..]
+    })
+}
+
+pub fn duplicate_function(name: &str) -> SqlError {
+    SqlError::new(sqlstate::DUPLICATE_FUNCTION, format!("function \"{name}\" already exists with same argument types"))
 }

@@ -92,6 +92,7 @@ fn move_extension(editor: &mut Editor<'_>, extension: &ExtensionDescriptor, sche
     {
         return Err(fixed().with_detail(format!("Extension \"{}\" requests no relocation of it.", other.name)));
     }
+    crate::extension::check_names_free(editor, name, schema)?;
     for &member in &extension.members {
         let Some(descriptor) = editor.descriptor(member.descriptor()).filter(|it| it.schema().is_some()) else {
             continue;

@@ -123,11 +123,14 @@ fn check_pseudo_types(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlRe
 
 /// Gives `routine` the OID, owner and privileges of the one that it replaces. Existing calls must remain valid.
 pub fn replace_existing(editor: &Editor<'_>, routine: &mut RoutineDescriptor, or_replace: bool) -> SqlResult<()> {
-    let Some(old) = signature::existing(editor, routine) else { return Ok(()) };
-    if !or_replace {
-        let message = format!("function \"{}\" already exists with same argument types", routine.name);
-        return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message));
+    let (old, is_hidden) = (signature::existing(editor, routine), crate::extension::hides(editor, routine));
+    if !or_replace && (old.is_some() || is_hidden) {
+        return Err(crate::extension::duplicate_function(&routine.name));
     }
+    if old.is_none() && is_hidden {
+        return Err(SqlError::not_supported("replacing a function of a built-in extension"));
+    }
+    let Some(old) = old else { return Ok(()) };
     let (keyword, description) = match old.kind {
         RoutineKind::Function => ("FUNCTION", "a function"),
         RoutineKind::Procedure => ("PROCEDURE", "a procedure"),

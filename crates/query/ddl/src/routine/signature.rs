@@ -10,7 +10,7 @@ use syntax::ast::{ObjectKind, ObjectName, ObjectReference, Signature};
 use types::Oid;
 
 use crate::editor::lookup;
-use crate::{Editor, command};
+use crate::{Editor, command, extension};
 
 /// The routine that a DROP, ALTER or COMMENT names.
 pub fn user_routine(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Arc<RoutineDescriptor>> {
@@ -121,7 +121,7 @@ pub fn existing(editor: &Editor<'_>, routine: &RoutineDescriptor) -> Option<Arc<
 
 /// Saves a routine under its new name or in its new schema.
 pub fn save_moved(editor: &mut Editor<'_>, routine: RoutineDescriptor) -> SqlResult<()> {
-    if existing(editor, &routine).is_some() {
+    if existing(editor, &routine).is_some() || extension::hides(editor, &routine) {
         let (name, types, schema) =
             (&routine.name, type_list(editor, &routine.signature()), editor.schema_name(routine.schema));
         let message = format!("function {name}({types}) already exists in schema \"{schema}\"");
