@@ -48,6 +48,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSubscription) -> Sql
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("subscription \"{name}\" already exists")));
     }
     editor.cx.subscriber.check_connection(&create.connection)?;
+    if given.asks_for_streaming {
+        editor
+            .warning(sqlstate::WARNING, "streaming = parallel is not supported; the subscription has streaming = off");
+    }
     let subscription = SubscriptionDescriptor {
         oid: editor.oid().await?,
         database: editor.database(),

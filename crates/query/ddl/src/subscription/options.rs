@@ -41,6 +41,8 @@ pub struct Options {
     pub slot: Option<Option<String>>,
     pub synchronous_commit: Option<String>,
     pub skip_lsn: Option<Option<Lsn>>,
+    /// `streaming = parallel`, the default that a dump of PostgreSQL 18 states together with `connect = false`.
+    pub asks_for_streaming: bool,
 }
 
 impl Options {
@@ -54,6 +56,9 @@ impl Options {
                 return Err(syntax("conflicting or redundant options".to_owned()));
             }
             options.set(name, setting.value.as_ref().map(|value| value.to_text()))?;
+        }
+        if options.asks_for_streaming && options.connect != Some(false) {
+            return Err(SqlError::not_supported("a subscription with streaming = parallel"));
         }
         options.complete()?;
         Ok(options)
@@ -76,8 +81,7 @@ impl Options {
             "slot_name" => self.slot = Some(unless_none()?.map(slot_name).transpose()?),
             "synchronous_commit" => self.synchronous_commit = Some(commit_level(text()?)?),
             "lsn" => self.skip_lsn = Some(unless_none()?.map(lsn).transpose()?),
-            // A dump of PostgreSQL 18 states this default. It only permits a transaction to be sent before its commit.
-            "streaming" if value.as_deref() == Some("parallel") => {}
+            "streaming" if value.as_deref() == Some("parallel") => self.asks_for_streaming = true,
             "origin" if text()?.eq_ignore_ascii_case("any") => {}
             "origin" => return Err(SqlError::not_supported(format!("a subscription with origin = {}", text()?))),
             _ if flag()? == Some(true) => {
