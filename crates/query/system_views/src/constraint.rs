@@ -21,6 +21,8 @@ struct Constraint<'a> {
     deferrable: bool,
     deferred: bool,
     not_valid: bool,
+    not_enforced: bool,
+    period: bool,
     index: Oid,
     parent: Option<Oid>,
     inherited: bool,
@@ -95,6 +97,7 @@ fn check<'a>(table: Option<&TableDescriptor>, check: &'a CheckDescriptor) -> Con
         // pg_dump prints the definition of a check as it is, and so keeps a NOT NULL that is NOT VALID or NO INHERIT.
         kind: if check.is_plain_not_null() { 'n' } else { 'c' },
         not_valid: !check.validated,
+        not_enforced: check.not_enforced,
         no_inherit: check.no_inherit,
         columns: table.map(|table| attnums(table, check.columns.iter().copied())).unwrap_or_default(),
         ..Constraint::default()
@@ -116,6 +119,7 @@ fn key<'a>(catalog: &Catalog, table: &TableDescriptor, index: &'a IndexDescripto
         },
         deferrable: index.deferrable,
         deferred: index.initially_deferred,
+        period: index.without_overlaps,
         index: index.oid,
         parent,
         inherited: parent.is_some(),
@@ -136,6 +140,8 @@ fn foreign_key<'a>(catalog: &Catalog, table: &TableDescriptor, key: &'a ForeignK
         deferrable: key.deferrable,
         deferred: key.initially_deferred,
         not_valid: !key.validated,
+        not_enforced: key.not_enforced,
+        period: key.period,
         index: index.map_or(Oid(0), |index| index.oid),
         parent: key.parent,
         inherited: key.parent.is_some(),
@@ -185,6 +191,8 @@ fn make(
         confdelsetcols: set_columns.map(|(table, key, _)| attnums(table, key.delete_set_columns.iter().copied())),
         conexclop: Some(constraint.exclusion).filter(|operators| !operators.is_empty()),
         conbin: (constraint.kind == 'c').then_some(NodeTree::Check(constraint.oid)),
+        conenforced: !constraint.not_enforced,
+        conperiod: constraint.period,
     }
 }
 
