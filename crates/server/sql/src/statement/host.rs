@@ -152,6 +152,10 @@ impl Host for SessionHost {
     }
 
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
+        if functions::by_id(function).is_some_and(|entry| entry.source == "pg_listening_channels") {
+            self.cx.state().require_client()?;
+            return Ok(self.cx.session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
+        }
         self.functions.call_set(function, args)
     }
 

@@ -31,6 +31,11 @@ impl Listener {
         Listener { server, session, database, subscribed: Mutex::default() }
     }
 
+    /// The channels of the committed LISTEN commands, by name.
+    pub fn channels(&self) -> Vec<Arc<str>> {
+        names(&self.subscribed.lock().channels)
+    }
+
     /// `None` while the session listens on no channel.
     fn mailbox(&self) -> Option<Arc<Mailbox>> {
         let subscribed = self.subscribed.lock();
