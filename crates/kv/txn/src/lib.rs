@@ -107,7 +107,7 @@ pub mod fake;
 
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::cluster::IdKind;
-pub use rpc::prepared::{PreparedTxn, TableLock};
+pub use rpc::prepared::{AdvisoryLock, PreparedTxn, TableLock};
 pub use rpc::range::{
     Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,
     LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,

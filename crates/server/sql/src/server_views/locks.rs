@@ -8,7 +8,7 @@ use executor::write::NamedKey;
 use keyspace::{Key, TxnId};
 use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
-use txn::LockMode;
+use txn::{LockMode, PreparedTxn};
 use types::{Datum, EvalContext, Oid, Row};
 
 use super::ViewContext;
@@ -16,7 +16,7 @@ use crate::monitor::KeyNames;
 use crate::services::advisory::LockName;
 use crate::services::providers::{OwnerRow, TransactionRow};
 use crate::services::waits::WaitGraph;
-use crate::services::{peers, waits};
+use crate::services::{Server, peers, waits};
 
 /// `pg_locks` does not show which row is locked.
 static ANY_ROW: Key = Key::MIN;
@@ -147,7 +147,7 @@ fn may_see_keys(cx: &ViewContext<'_>, table: Option<Oid>) -> bool {
 }
 
 /// As in PostgreSQL, a transaction's row locks appear as one lock on its own id, for which the waiters for its rows wait.
-pub(super) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Option<&Server>) -> SqlResult<Vec<Row>> {
     let (waits, transactions, advisory) =
         futures::join!(waits::all(cx.views), peers::all_transactions(cx.views), peers::all_advisory_locks(cx.views));
     let waits = waits?;
@@ -163,7 +163,7 @@ pub(super) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
         // A transaction that waits for several holders still waits for only one lock.
         let locks = others.into_iter().chain(own_id).chain(awaited_by(&graph, transaction).first().copied());
         rows.extend(
-            locks.map(|lock| pg_lock(equal, (transaction.session, transaction.id), transaction.database, lock)),
+            locks.map(|lock| pg_lock(equal, (Some(transaction.session), transaction.id), transaction.database, lock)),
         );
     }
     let open: BTreeMap<u32, TxnId> =
@@ -171,13 +171,34 @@ pub(super) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
     for held in advisory {
         let Some(name) = LockName::of_queue_key(&held.key) else { continue };
         let mode = if held.is_shared { LockMode::Share } else { LockMode::Update };
-        let holder = (held.session, open.get(&held.session).copied().unwrap_or(TxnId(0)));
+        let holder = (Some(held.session), open.get(&held.session).copied().unwrap_or(TxnId(0)));
         rows.push(pg_lock(equal, holder, name.database, Lock::held(Locked::Advisory(name), mode)));
+    }
+    if let Some(server) = server {
+        for prepared in server.config.txn.list_prepared().await? {
+            let (holder, database) = ((None, prepared.id()), Oid(prepared.database));
+            rows.extend(held_by_prepared(&prepared).into_iter().map(|lock| pg_lock(equal, holder, database, lock)));
+        }
     }
     Ok(rows)
 }
 
-fn pg_lock(equal: &Equal<'_>, (session, txn): (u32, TxnId), database: Oid, lock: Lock<'_>) -> Row {
+fn held_by_prepared(prepared: &PreparedTxn) -> Vec<Lock<'static>> {
+    let mut locks = vec![Lock::held(Locked::Row(&ANY_ROW), LockMode::Update)];
+    for lock in &prepared.tables {
+        let mode = LockMode::ALL.get(lock.mode as usize).copied();
+        locks.extend(mode.map(|mode| Lock::held(Locked::Table(Oid(lock.table)), mode)));
+    }
+    for lock in &prepared.advisory_locks {
+        let mode = if lock.is_shared { LockMode::Share } else { LockMode::Update };
+        let name = LockName::of_queue_key(&Key::from(&lock.key[..]));
+        locks.extend(name.map(|name| Lock::held(Locked::Advisory(name), mode)));
+    }
+    locks
+}
+
+/// A prepared transaction has no session.
+fn pg_lock(equal: &Equal<'_>, (session, txn): (Option<u32>, TxnId), database: Oid, lock: Lock<'_>) -> Row {
     let (mode, relation, advisory, of_transaction) = match (lock.locked, lock.blocked_by) {
         (Locked::Table(table), _) => (lock.mode_name(), Some(table), None, None),
         (Locked::Advisory(name), _) => (lock.mode_name(), None, Some(name), None),
@@ -192,8 +213,8 @@ fn pg_lock(equal: &Equal<'_>, (session, txn): (u32, TxnId), database: Oid, lock:
         classid: advisory.map(|name| Oid((name.number >> 32) as u32)),
         objid: advisory.map(|name| Oid(name.number as u32)),
         objsubid: advisory.map(|name| 1 + i16::from(name.is_pair)),
-        virtualtransaction: format!("{session}/{}", txn.0),
-        pid: session as i32,
+        virtualtransaction: format!("{}/{}", session.map_or(-1, i64::from), txn.0),
+        pid: session.map(|session| session as i32),
         mode: mode,
         granted: lock.blocked_by.is_none(),
         fastpath: lock.by_use,

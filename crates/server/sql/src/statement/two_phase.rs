@@ -8,7 +8,7 @@ use catalog_store::rows::{parse_table_lock_key, table_lock_key};
 use keyspace::cluster_version::V8;
 use keyspace::{Span, table_span};
 use sqlstate::{Notice, Retry, SqlError, SqlResult};
-use txn::{Isolation, Keep, LockMode, NotPrepared, Preparation, PreparedTxn, TableLock, Transaction};
+use txn::{AdvisoryLock, Isolation, Keep, LockMode, NotPrepared, Preparation, PreparedTxn, TableLock, Transaction};
 use types::Oid;
 
 use super::block::Open;
@@ -58,6 +58,10 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     check_session_state(cx, &open)?;
     check_request(cx, name, count_max).await?;
     let mut locks = session.state.advisory.to_prepare()?;
+    let advisory_locks: Vec<AdvisoryLock> = locks
+        .iter()
+        .map(|(span, mode)| AdvisoryLock { key: span.start.to_vec().into(), is_shared: *mode == LockMode::Share })
+        .collect();
     let tables = lock_tables(cx, &open, &mut locks).await?;
     let row = PreparedTxn {
         name: name.to_owned(),
@@ -65,6 +69,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
         owner: session.state.role().oid.0,
         prepared_at: server.now_micros(),
         tables,
+        advisory_locks,
         ..PreparedTxn::default()
     };
     session.portals.close_in_block();
