@@ -120,3 +120,26 @@ fn every_kind_of_object_survives_a_dump() {
         }
     }
 }
+
+#[test]
+fn the_programs_of_postgresql_15_warn_of_what_they_cannot_dump() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let schema =
+        "CREATE TABLE t (n int, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL); CREATE ROLE staff; CREATE ROLE ann;
+                  GRANT MAINTAIN ON t TO staff; GRANT staff TO ann WITH SET FALSE";
+    psql(&node.url, "-c", schema);
+    let run = |program: &str, flag: &str| {
+        let output = Command::new(scratch_postgres::path_of(program)).args([flag, "-d", node.url.as_str()]).output();
+        let output = output.expect("the program starts");
+        assert!(output.status.success(), "{output:?}");
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("the output is UTF-8"))
+    };
+
+    let [dump, warnings] = run("pg_dump", "--schema-only");
+    assert!(dump.contains("twice integer GENERATED ALWAYS AS ((2 * n)) STORED"), "{dump}");
+    assert!(warnings.contains("virtual column \"twice\"") && warnings.contains("MAINTAIN on public.t"), "{warnings}");
+    let [_, warnings] = run("pg_dumpall", "--roles-only");
+    assert!(warnings.contains("GRANT staff TO ann WITH INHERIT true, SET false"), "{warnings}");
+    assert_eq!(psql(&node.url, "-c", "SELECT attgenerated FROM pg_attribute WHERE attname = 'twice'"), "v\n");
+}

@@ -244,7 +244,9 @@ impl Host for SessionHost {
             state.require_client()?;
             let host = ServerViews::of_session(server, state.id);
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
-            system_views::rows(&cx, table, equal).await
+            let mut rows = system_views::rows(&cx, table, equal).await?;
+            super::dump_clients::adapt(state, catalog, table, &mut rows);
+            Ok(rows)
         })
     }
 

@@ -21,6 +21,7 @@ mod context;
 pub mod cursor;
 pub mod describe;
 mod dispatch;
+mod dump_clients;
 mod error_context;
 pub mod execution;
 pub mod forward;
