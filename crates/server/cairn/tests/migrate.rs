@@ -139,7 +139,7 @@ fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
          REVOKE staff FROM ann; DROP SEQUENCE gone; {}",
         function(2)
     );
-    psql(&source.url, &format!("{deployment}; SELECT lo_create(0)"));
+    psql(&source.url, &format!("{deployment}; CREATE SEQUENCE late"));
     psql(&source.url, "SELECT pg_create_logical_replication_slot('loader', 'pgoutput')");
     psql(
         &source.url,
@@ -151,7 +151,7 @@ fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
         "left out: the rows of public.scratch",
         "differs: TABLE public.log_1: only on the source",
         "differs: ROW SECURITY public.log: only on the source",
-        "differs: large objects: only on the source",
+        "differs: SEQUENCE public.late: only on the source",
         "differs: SUBSCRIPTION rates: only on the source",
         "note: the default work_mem=5MB is not copied",
         "note: the replication slot loader is not copied",
@@ -161,11 +161,31 @@ fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
     ] {
         assert!(report.contains(line), "{line}: {report}");
     }
-    operator.fails_with(&format!("{migrate} --accept 'large objects'"), "cannot copy TABLE public.log_1");
+    operator.fails_with(&format!("{migrate} --accept 'SEQUENCE public.late'"), "cannot copy TABLE public.log_1");
     psql(&source.url, "INSERT INTO log VALUES (1); DROP SUBSCRIPTION rates");
     psql(&operator.node.url, &deployment);
     operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal, apart from 3 objects");
     assert_eq!(psql(&operator.node.url, "TABLE log"), "1\n");
+}
+
+#[test]
+fn large_objects_arrive_with_their_latest_changes() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE files (id oid PRIMARY KEY); CREATE ROLE ann; SELECT lo_from_bytea(n, 'old') FROM generate_series(1, 4) n;
+         SELECT lo_put(1, 1 << 20, 'a second part'); ALTER LARGE OBJECT 2 OWNER TO ann; COMMENT ON LARGE OBJECT 2 IS 'Ann''s'",
+    );
+    let migrate = format!("cairn migrate --from {}", source.url);
+    operator.prints(&migrate, "Cairn follows the source");
+    psql(
+        &source.url,
+        "SELECT lo_put(2, 0, 'new'), lo_unlink(3), lo_create(4000000000); GRANT SELECT ON LARGE OBJECT 4 TO ann WITH GRANT OPTION",
+    );
+    operator.prints(&format!("{migrate} --cut-over"), "cut over");
+    let objects = "SELECT oid, md5(lo_get(oid)), lomowner::regrole, obj_description(oid, 'pg_largeobject'),
+                   array(SELECT unnest(lomacl)::text ORDER BY 1) FROM pg_largeobject_metadata ORDER BY 1";
+    assert_eq!(psql(&operator.node.url, objects), psql(&source.url, objects));
 }
 
 #[test]

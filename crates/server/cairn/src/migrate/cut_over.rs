@@ -9,6 +9,7 @@ use super::checks::{self, Check};
 use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::drift::Schemas;
 use super::follow::Replication;
+use super::large_objects::LargeObjects;
 use super::peer::Peer;
 use super::record::Record;
 use super::source::{RELATIONS, Table};
@@ -16,7 +17,7 @@ use crate::verb::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The source takes writes again if the switch takes this much longer than a comparison of the schemas.
+/// The source takes writes again if the switch takes this much longer than a comparison of the schemas and large objects.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub async fn run(
@@ -26,8 +27,10 @@ pub async fn run(
     tables: &[Table],
 ) -> Result<(), Failure> {
     let source = &replication.source.peer;
+    let mut large_objects = LargeObjects::copy(source, replication.target).await?;
     refresh_materialized_views(replication).await?;
     let start = Instant::now();
+    large_objects.catch_up().await?;
     let drift = schemas.compare(record).await?;
     drift.require_none(record)?;
     if !schemas.tables(&drift, record).await?.iter().map(|it| &it.sql_name).eq(tables.iter().map(|it| &it.sql_name)) {
@@ -40,7 +43,8 @@ pub async fn run(
     let undo = format!("{alter} RESET default_transaction_read_only");
     let stop_writes_and_switch = async {
         source.run(&format!("{alter} SET default_transaction_read_only = on")).await?;
-        let switched = tokio::time::timeout(timeout, switch(replication, schemas, record, &drift.source)).await;
+        let switching = switch(replication, schemas, record, &drift.source, &mut large_objects);
+        let switched = tokio::time::timeout(timeout, switching).await;
         switched.map_err(|_| Failure::new("it took too long"))?
     };
     if let Err(Failure(why)) = unless_interrupted(stop_writes_and_switch).await {
@@ -79,6 +83,7 @@ async fn switch(
     schemas: &Schemas<'_>,
     record: &Record,
     compared: &str,
+    large_objects: &mut LargeObjects<'_>,
 ) -> Result<(), Failure> {
     let drain = async {
         end_sessions(&replication.source.peer).await?;
@@ -88,6 +93,7 @@ async fn switch(
     if schemas.source_now(record).await?.digest() != compared {
         return Err(Failure::new("the source's schema has changed since it was compared"));
     }
+    large_objects.catch_up().await?;
     set_sequences(replication).await?;
     checks::restore(replication.target, &Check::postponed(&replication.source.peer, record).await?).await?;
     compare::take_snapshots(replication).await

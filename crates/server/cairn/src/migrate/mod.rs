@@ -11,6 +11,7 @@ mod drift;
 mod dump;
 mod follow;
 mod inventory;
+mod large_objects;
 mod libpq;
 mod lines;
 mod peer;
@@ -28,6 +29,7 @@ use self::checks::Check;
 use self::drift::{Drift, Schemas};
 use self::follow::Replication;
 use self::inventory::Inventory;
+use self::large_objects::LargeObjects;
 use self::peer::Peer;
 use self::record::Record;
 use self::report::Report;
@@ -147,7 +149,9 @@ async fn proceed(
     drift.allow(&mut record, &arguments.accept);
     record.store(target).await?;
     drift.print_allowed(&record);
-    match drift.require_none(&record) {
+    let comparison = drift.require_none(&record);
+    let is_in_step = comparison.is_ok();
+    match comparison {
         Err(Failure(why)) if !arguments.cut_over => println!("note: a cut-over would stop, because {why}"),
         outcome => outcome?,
     }
@@ -167,6 +171,10 @@ async fn proceed(
     checks::restore(target, postponed.iter().filter(|check| check.holds_for_changes())).await?;
     if arguments.cut_over {
         return cut_over::run(replication, schemas, &record, &tables).await;
+    }
+    // A new owner of an object may be among the roles that Cairn lacks.
+    if is_in_step {
+        LargeObjects::copy(source, target).await?;
     }
     println!("Cairn follows the source. To finish, run this command again with --cut-over.");
     Ok(())

@@ -7,6 +7,7 @@ use security::Verification;
 use tokio_postgres::error::SqlState;
 
 use super::defaults::ISOLATION;
+use super::large_objects::IS_OWNED;
 use super::peer::{DATABASE, Peer};
 use super::record::SUBSCRIPTION;
 use super::report::Report;
@@ -108,7 +109,10 @@ impl Source {
         if target.value("SHOW is_superuser").await? != "on" {
             report.obstacles.push("only a superuser of Cairn can migrate into it".to_owned());
         }
-        if let Some(name) = target.column(&format!("SELECT sql_name FROM {RELATIONS} LIMIT 1")).await?.pop() {
+        let contents = format!(
+            "SELECT sql_name FROM {RELATIONS} UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata LIMIT 1"
+        );
+        if let Some(name) = target.column(&contents).await?.pop() {
             report.obstacles.push(format!("the database in Cairn is not empty: it has {name}"));
         }
         report.unsupported.extend(self.unreplicated().await?);
@@ -143,7 +147,8 @@ impl Source {
         let rows =
             self.tables().await?.into_iter().filter_map(|table| Some((table.subject_of_rows(), table.obstacle?)));
         let others = format!(
-            "SELECT 'large objects', 'they are not replicated' WHERE EXISTS (SELECT FROM pg_largeobject_metadata)
+            "SELECT 'large objects', 'those of other roles are copied only if the user of --from is a superuser'
+             WHERE EXISTS (SELECT FROM pg_largeobject_metadata WHERE NOT {IS_OWNED})
              UNION ALL SELECT 'SUBSCRIPTION ' || subname, 'what it receives after the cut-over does not reach Cairn'
              FROM pg_subscription WHERE subdbid = {DATABASE}
              UNION ALL SELECT 'the rows of ' || relation::regclass, 'the data of an extension is not replicated'
