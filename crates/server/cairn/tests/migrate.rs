@@ -245,6 +245,9 @@ fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
             "CREATE TABLE log (n int NOT NULL) PARTITION BY LIST (n); CREATE TABLE logs PARTITION OF log DEFAULT",
         );
     }
+    psql(&source.url, "REVOKE MAINTAIN ON keyed FROM staff");
+    operator.fails_with(&format!("{migrate} --cut-over"), "beginning with ACL TABLE keyed");
+    psql(&source.url, "GRANT MAINTAIN ON keyed TO staff");
     operator.prints(&format!("{migrate} --cut-over"), "the checksums are equal: 1 row in 2 tables");
     let rights = "SELECT has_table_privilege(oid, 'keyed', 'SELECT'), has_table_privilege(oid, 'keyed', 'MAINTAIN'),
                   pg_has_role(oid, 'staff', 'SET'), rolcreaterole

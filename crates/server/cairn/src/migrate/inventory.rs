@@ -62,8 +62,8 @@ impl Ignored {
         let mut sql = entry.sql.clone();
         if entry.has_privileges() {
             // Their order is that in which they were granted.
-            let mut statements = privileges::without_maintain(&sql);
-            statements.sort();
+            let mut statements: Vec<&str> = privileges::statements(&sql).collect();
+            statements.sort_unstable();
             return statements.join("\n");
         }
         for check in &self.checks {
