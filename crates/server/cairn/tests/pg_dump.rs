@@ -34,7 +34,10 @@ fn psql(url: &str, flag: &str, input: &str) -> String {
 
 /// A plain dump without the lines that hold a random key, and sorted, because a dump lists rows in no defined order.
 fn dump_lines(url: &str) -> Vec<String> {
-    let dump = client("pg_dump", &[url]);
+    sorted_lines(&client("pg_dump", &[url]))
+}
+
+fn sorted_lines(dump: &str) -> Vec<String> {
     let is_key = |line: &&str| line.starts_with("\\restrict") || line.starts_with("\\unrestrict");
     let mut lines: Vec<String> = dump.lines().filter(|line| !is_key(line)).map(str::to_owned).collect();
     lines.sort();
@@ -142,4 +145,34 @@ fn the_programs_of_postgresql_15_warn_of_what_they_cannot_dump() {
     let [_, warnings] = run("pg_dumpall", "--roles-only");
     assert!(warnings.contains("GRANT staff TO ann WITH INHERIT true, SET false"), "{warnings}");
     assert_eq!(psql(&node.url, "-c", "SELECT attgenerated FROM pg_attribute WHERE attname = 'twice'"), "v\n");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
+fn every_feature_survives_postgresql_18_and_a_backup() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let (external, script) = (folder.path().join("external"), folder.path().join("dump.sql"));
+    std::fs::create_dir(&external).expect("a folder can be made");
+    let node = process::Node::start(&folder.path().join("node"), &["--external-dir", text(&external)]);
+    let [original, returned] = ["original", "returned"].map(|name| database(&node, name));
+    for file in [LIBRARY, HARBOUR, "tests/pg_dump/events.sql", "tests/pg_dump/hotel.sql"] {
+        psql(&original, "-f", file);
+    }
+    let pg_dump = scratch_postgres::path_of("pg_dump");
+    let lines = |url: &str| sorted_lines(&client(text(&pg_dump), &[url]));
+    psql(&original, "-c", "BACKUP TO 'file:all'");
+    psql(&node.url, "-c", "RESTORE DATABASE original AS restored FROM 'file:all'");
+    assert_eq!(lines(&format!("postgresql://root@{}/restored", node.sql)), lines(&original));
+
+    // PostgreSQL spells out the defaults of some expressions, so the definitions are compared as it prints them.
+    let postgres = Postgres::start(&[]);
+    psql(&postgres.url, "-c", "CREATE DATABASE again");
+    let again = postgres.url_of("again");
+    for (from, to) in [(&original, &postgres.url), (&postgres.url, &returned), (&returned, &again)] {
+        client(text(&pg_dump), &["-f", text(&script), from.as_str()]);
+        psql(to, "-f", text(&script));
+    }
+    assert_eq!(lines(&again), lines(&postgres.url));
+    let probes = "TABLE stays ORDER BY 1; SELECT name, lo_get(card) FROM guests ORDER BY id; TABLE items; TABLE plans";
+    assert_eq!(psql(&returned, "-c", probes), psql(&original, "-c", probes));
 }
