@@ -106,6 +106,10 @@ fn a_few_large_intents_are_reclaimed_automatically() {
 #[test]
 fn only_compactions_run_at_a_lower_priority() {
     let folder = tempfile::tempdir().unwrap();
+    // The second engine needs a larger pool than the first.
+    let mut directory = StoreDirectory::open(folder.path()).unwrap();
+    directory.set_identity(Identity { token: 1, member: None }).unwrap();
+    drop(RocksEngine::open(directory, &RocksOptions { background_jobs: 1, ..RocksOptions::default() }).unwrap());
     let _engine = filled(folder.path());
     // The name is in parentheses, and the niceness is the 17th field after it.
     let niceness_of = |name: &str| -> Vec<i32> {

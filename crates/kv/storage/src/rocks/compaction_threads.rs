@@ -1,6 +1,6 @@
 //! The threads on which RocksDB compacts, at a lower priority than statements.
 
-use std::sync::Once;
+use env::sync::Mutex;
 
 use super::options::RocksOptions;
 
@@ -8,9 +8,9 @@ use super::options::RocksOptions;
 /// compactions less than 2% of it.
 const NICENESS: i32 = 5;
 
-/// Starts the pool that all databases of the process share. RocksDB would otherwise start it at the normal priority.
+/// Starts or enlarges the pool that all databases of the process share. RocksDB would otherwise add threads at the normal priority.
 pub(super) fn start(options: &RocksOptions) {
-    static STARTED: Once = Once::new();
+    static STARTED: Mutex<i32> = Mutex::new(0);
     // RocksDB keeps a quarter of the jobs for flushes.
     let threads = (options.background_jobs - (options.background_jobs / 4).max(1)).max(1);
     let start_pool = move || {
@@ -18,10 +18,12 @@ pub(super) fn start(options: &RocksOptions) {
         unsafe { libc::nice(NICENESS) };
         rocksdb::Env::new().map(|mut env| env.set_low_priority_background_threads(threads))
     };
+    let mut started = STARTED.lock();
     // Threads inherit the priority of the one that starts them, which cannot raise its own again.
-    STARTED.call_once(|| {
-        if let Ok(thread) = std::thread::Builder::new().spawn(start_pool) {
-            let _else_at_normal_priority = thread.join();
-        }
-    });
+    if *started < threads
+        && let Ok(thread) = std::thread::Builder::new().spawn(start_pool)
+    {
+        let _else_at_normal_priority = thread.join();
+        *started = threads;
+    }
 }
