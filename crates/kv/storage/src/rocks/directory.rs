@@ -48,8 +48,17 @@ pub struct StoreDirectory {
     path: PathBuf,
     identity: Option<Identity>,
     format: Format,
-    /// The lock goes with the file.
-    _lock: File,
+    _lock: DirectoryLock,
+}
+
+/// A locked file. Closing it would not end the lock while a child process, between its fork and its exec, shares the file.
+#[derive(Debug)]
+struct DirectoryLock(File);
+
+impl Drop for DirectoryLock {
+    fn drop(&mut self) {
+        let _else_at_the_close = self.0.unlock();
+    }
 }
 
 impl StoreDirectory {
@@ -62,11 +71,11 @@ impl StoreDirectory {
             return Err(unusable(path, "is not empty and not a data directory of Cairn"));
         }
         let lock = File::options().create(true).truncate(false).write(true).open(path.join("LOCK")).map_err(failed)?;
-        match lock.try_lock() {
-            Ok(()) => {}
+        let lock = match lock.try_lock() {
+            Ok(()) => DirectoryLock(lock),
             Err(TryLockError::WouldBlock) => return Err(unusable(path, "is in use by another process")),
             Err(TryLockError::Error(error)) => return Err(failed(error)),
-        }
+        };
         let (identity, format) = match fs::read_to_string(path.join("STORE")) {
             Ok(text) => decode(path, &text).map(|(identity, format)| (Some(identity), format))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => (None, Format::SegmentedLog),
@@ -296,6 +305,8 @@ mod tests {
         let store = StoreDirectory::open(dir.path()).unwrap();
         let second = StoreDirectory::open(dir.path()).unwrap_err();
         assert!(second.to_string().contains("in use"), "{second}");
+        let StoreDirectory { _lock: DirectoryLock(file), .. } = &store;
+        let _as_in_a_forked_child = file.try_clone().unwrap();
         drop(store);
         StoreDirectory::open(dir.path()).unwrap();
     }
