@@ -18,13 +18,12 @@ use futures::future::join_all;
 use keyspace::{Key, Timestamp, TxnId};
 use rpc::range::{FollowerReadRequest, ReadRequest};
 
+use crate::recent_snapshot::Fetched;
 use crate::shared::Client;
 use crate::{CatalogTimestamp, Transaction, TxnClient, TxnOptions, TxnResult};
 
 /// A tighter bound reads at the leaders, because closing timestamps that often would starve writers.
 const LOCAL_BOUND_MIN: Duration = Duration::from_secs(1);
-/// The longest time that a timestamp ages.
-const AGING_MAX: Duration = Duration::from_secs(3);
 
 /// A read timestamp that was at most `bound` old when it was chosen.
 #[derive(Clone, Copy, Debug)]
@@ -51,8 +50,9 @@ impl TxnClient {
                 probe!("stale_snapshot_reused");
                 return Ok(StaleSnapshot { timestamp, bound });
             }
-            let timestamp = shared.fresh().await?;
-            shared.recent.lock().advance(timestamp, now);
+            let fetched = fetch(shared).await?;
+            let timestamp = fetched.timestamp;
+            shared.recent.lock().advance(fetched);
             Ok(StaleSnapshot { timestamp, bound })
         })
     }
@@ -73,25 +73,28 @@ impl TxnClient {
 
 /// A published timestamp gets two periods of aging old, which leaves half of the bound for round trips.
 async fn keep_recent(env: Env, client: Weak<Client>) -> Option<()> {
-    // Of the published timestamp.
-    let mut protection = None;
     loop {
-        let (shared, requested) = (client.upgrade()?, env.now());
-        let bound = shared.recent.lock().tightest_bound(requested)?;
-        let fetched = shared.fresh().await.map(|timestamp| (timestamp, shared.router.readers.protect(timestamp.at)));
+        let shared = client.upgrade()?;
+        let bound = shared.recent.lock().tightest_bound(env.now())?;
+        let fetched = fetch(&shared).await;
         drop(shared);
-        env.sleep((bound / 4).min(AGING_MAX)).await;
+        env.sleep(bound / 4).await;
 
-        let (shared, Ok((timestamp, protected))) = (client.upgrade()?, fetched) else { continue };
-        let ranges = shared.recent.lock().ranges_in_use(env.now());
-        let closing: Vec<_> = ranges.into_iter().map(|start| close(&shared, start, timestamp.at)).collect();
+        let (shared, Ok(fetched)) = (client.upgrade()?, fetched) else { continue };
+        let (ranges, at) = (shared.recent.lock().ranges_in_use(env.now()), fetched.timestamp.at);
+        let closing: Vec<_> = ranges.into_iter().map(|start| close(&shared, start, at)).collect();
         // Otherwise the older timestamp serves better, for as long as the bounds permit it.
         let is_closed = join_all(closing).await.into_iter().all(|is_closed| is_closed);
         if is_closed {
-            shared.recent.lock().advance(timestamp, requested);
+            shared.recent.lock().advance(fetched);
         }
-        drop(std::mem::replace(&mut protection, is_closed.then_some(protected)));
     }
+}
+
+async fn fetch(client: &Client) -> TxnResult<Fetched> {
+    let requested = client.env.now();
+    let timestamp = client.fresh().await?;
+    Ok(Fetched::new(timestamp, requested, client.router.readers.protect(timestamp.at)))
 }
 
 /// A follower read of nothing makes the replica close its timestamp. Returns false if that fails.

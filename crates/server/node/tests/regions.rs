@@ -62,10 +62,14 @@ async fn a_stale_read_sends_no_request_and_keeps_its_bound() {
 
     // Neither side needs the other, until the bound has passed.
     sleep(Duration::from_secs(2)).await;
+    cluster.node(REMOTE).txn().advance_read_horizon().await.unwrap();
     cluster.network().isolate(&[cluster.address(REMOTE)]);
     assert_eq!([run(&near, "UPDATE t SET n = 9 WHERE id = 1").await, run(&far, STALE).await], ["1 rows", "8"]);
     sleep(Duration::from_secs(4)).await;
     assert_eq!([run(&far, STALE).await, run(&far, &STALE.replace("4s", "1min")).await], ["57014", "8"]);
+    // By now the node has tried several heartbeats, which must have kept the snapshot protected.
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(run(&far, &STALE.replace("4s", "1min")).await, "8");
 
     cluster.network().heal();
     near.batch_execute("REVOKE ALL ON t FROM app").await.unwrap();
