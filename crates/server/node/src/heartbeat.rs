@@ -13,7 +13,7 @@ use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
 use rpc::{KvError, Transport, codec};
 use storage::{Batch, Durability, Engine, Family};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// The key of the other nodes' addresses, by which a restarted node finds them.
 pub const NEIGHBOURS: &[u8] = b"n/neighbours";
@@ -42,6 +42,7 @@ pub struct Heartbeat {
 #[derive(Debug, Default)]
 pub struct Contact {
     last: Mutex<Option<Mono>>,
+    restored: Notify,
     life: Mutex<Timestamp>,
     gc_threshold: Mutex<Timestamp>,
     version: AtomicU32,
@@ -74,6 +75,11 @@ impl Contact {
     /// The leader has answered a request.
     pub fn note_response(&self, now: Mono) {
         *self.last.lock() = Some(now);
+    }
+
+    /// Waits for a heartbeat that ends so long a silence that the node may have counted as dead. Only one task may call it.
+    pub async fn until_restored(&self) {
+        self.restored.notified().await;
     }
 
     /// The GC threshold, as reported by the leader.
@@ -177,6 +183,9 @@ impl Heartbeat {
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
                 reported.replicas.told(leader.leader(), marks);
+                if self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2) {
+                    self.contact.restored.notify_one();
+                }
                 self.contact.note_response(env.now());
                 *self.contact.refusal.lock() = None;
                 let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);

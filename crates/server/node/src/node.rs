@@ -7,6 +7,7 @@ mod process;
 mod report;
 mod settings;
 mod start;
+mod table_locks;
 
 use std::sync::Arc;
 use std::time::Duration;

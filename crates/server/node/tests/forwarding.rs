@@ -166,3 +166,22 @@ async fn a_wait_can_be_seen_and_cancelled_and_other_sessions_take_effect() {
     other.batch_execute("REVOKE UPDATE ON t FROM app").await.unwrap();
     assert_eq!(run(&client, INCREMENT).await, "42501");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_was_cut_off_learns_which_table_locks_have_begun_and_ended() {
+    let (cluster, _client) = start(VERSIONS).await;
+    let other = connect(cluster.node(0)).await;
+    other.batch_execute("BEGIN; LOCK t").await.unwrap();
+    cluster.network().isolate(&[cluster.address(GATEWAY)]);
+    sleep(Duration::from_secs(8)).await;
+    other.batch_execute("COMMIT; BEGIN; LOCK plain").await.unwrap();
+    cluster.network().heal();
+    sleep(Duration::from_secs(30)).await;
+
+    let client = connect(cluster.node(GATEWAY)).await;
+    client.batch_execute("SET lock_timeout = 100").await.unwrap();
+    assert_eq!(run(&client, "INSERT INTO plain VALUES (2, 0)").await, "55P03");
+    // Neither the lock that has ended nor that of another table keeps the statement at the gateway.
+    assert_eq!([run(&client, COUNTER).await, run(&client, INCREMENT).await], ["1", "1 rows"]);
+    assert_eq!(forwarded(&client).await, 1);
+}

@@ -201,6 +201,7 @@ impl Node {
             jobs.stop_adopting();
         }
         env.spawn("cluster settings", self.clone().follow_settings());
+        env.spawn("table locks", self.clone().follow_table_locks());
         env.spawn("health", self.clone().watch_health());
         env.spawn("greeting", self.clone().greet_peers());
         env.spawn("node start", self.clone().become_ready());

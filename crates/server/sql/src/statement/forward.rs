@@ -15,7 +15,7 @@ use syntax::ast::Statement;
 use txn::{Forwarded, TxnError};
 
 use super::session_context::Beginning;
-use super::{Execution, Planned, Request, StatementContext};
+use super::{Execution, Planned, Request, StatementContext, locks};
 use crate::services::proto::ForwardedStatement;
 use crate::services::proxies::image_of;
 
@@ -33,8 +33,7 @@ struct Expected {
 pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
     let applies = matches!(request.prepared.statement, Some(Statement::Update(_) | Statement::Delete(_)))
         && cx.fast_paths().are_enabled()
-        && cx.server().config.txn.may_begin_elsewhere()
-        && !cx.server().table_locks.are_announced();
+        && cx.server().config.txn.may_begin_elsewhere();
     if !applies {
         return Ok(None);
     }
@@ -62,7 +61,9 @@ impl Expected {
         let invocation = request.plan(cx, &catalog).ok().filter(|it| it.planned.current_of.is_empty())?;
         let planned = invocation.planned;
         let key = planned.row_write.as_ref()?.key(&invocation.slots).ok()??;
-        let may_run = planned.denial.is_none() && request.check_result_type(&planned).is_ok();
+        let may_run = planned.denial.is_none()
+            && request.check_result_type(&planned).is_ok()
+            && !locks::may_be_contested(cx, &planned);
         (may_run && cx.server().config.txn.is_led_elsewhere(&key)).then_some(Expected {
             planned,
             key,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, Table, TableUses};
 use catalog_store::rows::table_lock_key;
-use keyspace::{Span, table_span};
+use keyspace::{Span, TxnId, table_span};
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{Keep, LockMode, LockWait};
 use types::Oid;
@@ -195,6 +195,13 @@ pub async fn within_lock_timeout(
         cx.env().timeout(timeout, announce).await.unwrap_or_else(|| Err(timed_out()))
     };
     cx.guard(announced).await
+}
+
+/// True if a new transaction would probably have to request a lock on one of the plan's tables.
+pub fn may_be_contested(cx: &StatementContext, planned: &Planned) -> bool {
+    let locks = &cx.server().table_locks;
+    locks.were_announced()
+        && weak_locks_of(&planned.tables).into_iter().any(|(table, mode)| locks.is_against(table, mode, TxnId(0)))
 }
 
 /// The weak locks that the transaction lacks, and that conflict with an announced one.

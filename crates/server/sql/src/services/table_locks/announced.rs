@@ -51,7 +51,9 @@ impl TableLocks {
 
     pub fn announce(&self, announcement: Announcement) {
         let mut listed = self.listed.lock();
-        listed.insert((announcement.table, announcement.owner), announcement);
+        // Announcements of one lock can arrive in any order.
+        let known = listed.entry((announcement.table, announcement.owner)).or_insert(announcement);
+        known.mode = known.mode.with(announcement.mode);
         self.count.store(listed.len(), Ordering::Relaxed);
         drop(listed);
         fence(Ordering::SeqCst);
@@ -71,7 +73,7 @@ impl TableLocks {
         self.ends.load(Ordering::SeqCst)
     }
 
-    /// Removes the announcements of sessions that have ended.
+    /// Removes the announcements of locks that have ended without a withdrawal.
     pub fn forget(&self, is_over: impl Fn(&Announcement) -> bool) {
         let mut listed = self.listed.lock();
         let before = listed.len();
@@ -87,6 +89,11 @@ impl TableLocks {
         let listed = self.listed.lock();
         let of_table = listed.range((table, TxnId(0))..=(table, TxnId(u64::MAX)));
         of_table.into_iter().any(|((_, other), it)| *other != owner && !mode.is_compatible_with(it.mode))
+    }
+
+    /// The nodes whose sessions have announced locks.
+    pub fn nodes(&self) -> BTreeSet<NodeId> {
+        self.listed.lock().values().map(|it| it.node).collect()
     }
 
     pub fn of_node(&self, node: NodeId) -> Vec<Announcement> {
@@ -121,6 +128,7 @@ mod tests {
         assert!(!locks.is_against(Oid(7), LockMode::AccessShare, TxnId(5)), "readers proceed");
         assert!(!locks.is_against(Oid(8), LockMode::RowExclusive, TxnId(5)));
         locks.announce(Announcement { mode: LockMode::AccessExclusive, ..share });
+        locks.announce(share);
         assert!(locks.is_against(Oid(7), LockMode::AccessShare, TxnId(5)));
         assert_eq!(locks.of_node(NodeId(2)).len(), 1);
         let before = locks.ends();

@@ -35,7 +35,7 @@ use super::peers::{PeerRequest, PeerResponse};
 /// The pause between two attempts to reach a node.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Attempts at a withdrawal. A node also forgets an announcement by itself once the owner's session has ended.
+/// Attempts at a withdrawal. A node that misses them all finds out in [`Server::forget_ended_table_locks`].
 const WITHDRAWALS_MAX: u32 = 100;
 
 /// Stands for all objects that have no lock of their own. No statement uses it.
@@ -108,7 +108,7 @@ impl Announcer {
         let Some(cluster) = &self.server.views().cluster else { return Ok(()) };
         loop {
             let response = self.server.ask(node, request).await;
-            // A node that is not live has no sessions, or is just starting and will query the others.
+            // A node that is not live has no sessions, and will query the others when it starts or returns.
             if response.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
                 return Ok(());
             }
@@ -127,8 +127,8 @@ impl Drop for Announcer {
 }
 
 impl Server {
-    /// Fetches the announcements of all other nodes, before this node's first session. Later announcers already know
-    /// this node.
+    /// Fetches the announcements of all other nodes, before this node's first session and after it may have counted as dead.
+    /// Later announcers wait for this node.
     pub fn learn_table_locks(self: &Arc<Self>) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
             let Some(cluster) = self.views().cluster.clone() else { return Ok(()) };
@@ -138,6 +138,25 @@ impl Server {
                 }
             }
             Ok(())
+        })
+    }
+
+    /// Removes the announcements of other nodes whose withdrawal was lost, or has overtaken them.
+    pub fn forget_ended_table_locks(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Some(cluster) = self.views().cluster.clone() else { return };
+            self.table_locks.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
+            let mut owners = self.table_locks.nodes();
+            owners.remove(&self.config.node);
+            for node in owners {
+                // An owner lists a lock before it tells others. So its response has all of these that still exist.
+                let lock = |it: &Announcement| (it.table, it.owner);
+                let known: BTreeSet<_> = self.table_locks.of_node(node).iter().map(lock).collect();
+                if let Ok(PeerResponse::Announced(current)) = self.ask(node, &PeerRequest::Announced).await {
+                    let current: BTreeSet<_> = current.iter().map(lock).collect();
+                    self.table_locks.forget(|it| known.contains(&lock(it)) && !current.contains(&lock(it)));
+                }
+            }
         })
     }
 
