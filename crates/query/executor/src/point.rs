@@ -188,7 +188,7 @@ impl RowWrite {
         let is_eligible = matches!(node.operation, Operation::Update(_))
             || matches!(node.operation, Operation::Delete) && node.returning.is_empty();
         let mut input = &node.input;
-        while let Node::Filter { input: below, .. } = &input.node {
+        while let Node::Filter { input: below, .. } | Node::Project { input: below, .. } = &input.node {
             input = &**below;
         }
         let Node::Scan(scan) = &input.node else { return None };

@@ -82,6 +82,10 @@ const CASES: &[(&str, &str, bool)] = &[
     ("UPDATE child SET parent = 9 WHERE id = 1", "23503", false),
     ("DELETE FROM t WHERE id = 3", "1 rows", true),
     ("SELECT count(*) FROM child", "0", false),
+    ("CREATE TABLE v (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL, n int)", "0 rows", false),
+    ("INSERT INTO v (id, n) VALUES (1, 1)", "1 rows", false),
+    ("UPDATE v SET n = twice + 1 WHERE id = 1 RETURNING n", "3", true),
+    ("UPDATE v SET n = 4 WHERE id = 1 RETURNING twice", "8", false),
     // Settings go along. All else of a session keeps the statement at the gateway.
     ("SET TimeZone = 'Asia/Tokyo'; SET app.tenant = '2'", "0 rows", false),
     ("UPDATE t SET s = to_timestamp(n) WHERE id = 1 RETURNING s", "1970-01-01 09:00:06+09", true),
