@@ -110,6 +110,10 @@ fn check_session_state(cx: &StatementContext, open: &Open) -> SqlResult<()> {
         "operated on temporary objects"
     } else if session.block_is(|block| !block.notifications.is_empty()) {
         "executed LISTEN, UNLISTEN, or NOTIFY"
+    } else if session.state.open().is_some_and(|shown| !shown.snapshots.is_empty()) {
+        "exported snapshots"
+    } else if open.txn.is_historic() {
+        "used AS OF SYSTEM TIME"
     } else {
         return Ok(());
     };
