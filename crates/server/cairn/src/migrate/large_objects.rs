@@ -47,7 +47,7 @@ struct Object {
 impl<'a> LargeObjects<'a> {
     /// Makes the first pass.
     pub async fn copy(source: &'a Peer, target: &'a Peer) -> Result<LargeObjects<'a>, Failure> {
-        let mut objects = LargeObjects { source, target, copied: list(target, "true").await? };
+        let mut objects = LargeObjects { source, target, copied: list(target).await? };
         objects.catch_up().await?;
         Ok(objects)
     }
@@ -55,11 +55,11 @@ impl<'a> LargeObjects<'a> {
     /// Makes Cairn's objects equal to a snapshot of the source's.
     pub async fn catch_up(&mut self) -> Result<(), Failure> {
         self.source.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
-        let wanted = list(self.source, "true").await?;
+        let wanted = list(self.source).await?;
         let removed: Vec<&str> =
             self.copied.keys().map(String::as_str).filter(|oid| !wanted.contains_key(*oid)).collect();
         for batch in removed.chunks(BATCH_OBJECTS) {
-            self.target.run(&unlink(batch)).await?;
+            self.target.run(&self.unlink(batch)).await?;
         }
         let is_outdated = |oid: &&str| !wanted[*oid].checksum.is_empty() && self.copied.get(*oid) != wanted.get(*oid);
         let outdated: Vec<&str> = wanted.keys().map(String::as_str).filter(is_outdated).collect();
@@ -72,7 +72,7 @@ impl<'a> LargeObjects<'a> {
 
     /// An object that an interruption leaves incomplete has another checksum, so the next run replaces it.
     async fn replace(&self, oids: &[&str], wanted: &Listing) -> Result<(), Failure> {
-        let mut sql = unlink(oids);
+        let mut sql = self.unlink(oids);
         for &oid in oids {
             sql += &format!("SELECT lo_create({oid}); {}", wanted[oid].properties);
             for start in (0_u64..).step_by(PART_BYTES) {
@@ -88,33 +88,39 @@ impl<'a> LargeObjects<'a> {
             }
         }
         self.target.run(&sql).await?;
-        let stored = list(self.target, &is_among(oids)).await?;
-        match oids.iter().find(|&&oid| stored.get(oid).is_none_or(|it| it.checksum != wanted[oid].checksum)) {
-            Some(oid) => Err(Failure::new(format!("the checksums of large object {oid} differ"))),
-            None => Ok(()),
+        let stored = format!("SELECT m.oid, {} FROM unnest('{{{}}}'::oid[]) m (oid)", checksum(), oids.join(","));
+        for [oid, checksum] in self.target.rows(&stored).await? {
+            if wanted.get(&oid).is_none_or(|object| object.checksum != checksum) {
+                return Err(Failure::new(format!("the checksums of large object {oid} differ")));
+            }
         }
+        Ok(())
+    }
+
+    /// The statement that removes those of the objects that Cairn has.
+    fn unlink(&self, oids: &[&str]) -> String {
+        let is_copied = |oid: &&str| self.copied.get(*oid).is_some_and(|object| !object.checksum.is_empty());
+        let copied: Vec<&str> = oids.iter().copied().filter(is_copied).collect();
+        format!("SELECT lo_unlink(oid) FROM unnest('{{{}}}'::oid[]) oid;", copied.join(","))
     }
 }
 
-/// An object may be larger than any value, so its checksum is that of the checksums of its parts.
-async fn list(side: &Peer, condition: &str) -> Result<Listing, Failure> {
+async fn list(side: &Peer) -> Result<Listing, Failure> {
     let query = format!(
-        "SELECT m.oid, CASE WHEN {IS_OWNED} THEN (
-             WITH RECURSIVE part (start, checksum) AS (
-                 SELECT 0::int8, md5(lo_get(m.oid, 0, {PART_BYTES}))
-                 UNION ALL SELECT start + {PART_BYTES}, md5(lo_get(m.oid, start + {PART_BYTES}, {PART_BYTES}))
-                 FROM part WHERE checksum <> md5(''))
-             SELECT md5(string_agg(checksum, '' ORDER BY start)) FROM part) END, {PROPERTIES}
-         FROM pg_largeobject_metadata m WHERE {condition}"
+        "SELECT m.oid, CASE WHEN {IS_OWNED} THEN {} END, {PROPERTIES} FROM pg_largeobject_metadata m",
+        checksum()
     );
     let entry = |[oid, checksum, properties]: [String; 3]| (oid, Object { checksum, properties });
     Ok(side.rows(&query).await?.into_iter().map(entry).collect())
 }
 
-fn unlink(oids: &[&str]) -> String {
-    format!("SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE {};", is_among(oids))
-}
-
-fn is_among(oids: &[&str]) -> String {
-    format!("oid = ANY ('{{{}}}')", oids.join(","))
+/// The checksum of the object `m`, as SQL. An object may be larger than any value, so it is read in parts.
+fn checksum() -> String {
+    format!(
+        "(WITH RECURSIVE part (start, checksum) AS (
+             SELECT 0::int8, md5(lo_get(m.oid, 0, {PART_BYTES}))
+             UNION ALL SELECT start + {PART_BYTES}, md5(lo_get(m.oid, start + {PART_BYTES}, {PART_BYTES}))
+             FROM part WHERE checksum <> md5(''))
+         SELECT md5(string_agg(checksum, '' ORDER BY start)) FROM part)"
+    )
 }

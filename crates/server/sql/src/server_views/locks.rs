@@ -191,7 +191,7 @@ fn held_by_prepared(prepared: &PreparedTxn) -> Vec<Lock<'static>> {
     }
     for lock in &prepared.advisory_locks {
         let mode = if lock.is_shared { LockMode::Share } else { LockMode::Update };
-        let name = LockName::of_queue_key(&Key::from(&lock.key[..]));
+        let name = LockName::of_queue_key(&lock.key);
         locks.extend(name.map(|name| Lock::held(Locked::Advisory(name), mode)));
     }
     locks
