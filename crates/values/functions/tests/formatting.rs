@@ -187,8 +187,11 @@ fn any_template_does_as_in_postgres() {
     cases.extend(number_cases(count, &mut random, &ctx));
     // In PostgreSQL 15 the thousands of a year wrap around.
     let overflows = |case: &Case, _: &str| case.ours == "!22008: value for \"Y,YYY\" in source string is out of range";
-    // It cannot read TZ and OF, as later versions do.
-    let accepted =
-        |case: &Case, theirs: &str| overflows(case, theirs) || theirs.ends_with("is only supported in to_char");
+    // It cannot read TZ, OF and RN, as later versions do.
+    let accepted = |case: &Case, theirs: &str| {
+        overflows(case, theirs)
+            || theirs.ends_with("is only supported in to_char")
+            || theirs.ends_with("\"RN\" not supported for input")
+    };
     assert_eq!(differences(&cases, accepted), 0, "they are listed above");
 }

@@ -7,6 +7,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{EvalContext, Numeric};
 
 use super::number_template::{Node, Pattern, Template, parse};
+use super::roman;
 
 /// NULL for an empty template.
 pub(super) fn read(text: &str, template: &str) -> SqlResult<Option<Numeric>> {
@@ -14,7 +15,8 @@ pub(super) fn read(text: &str, template: &str) -> SqlResult<Option<Numeric>> {
         return Ok(None);
     }
     let template = parse(template)?;
-    for (is_there, name) in [(template.has_exponent, "EEEE"), (template.is_roman, "RN")] {
+    let mixes_numerals = template.is_roman && (template.whole > 0 || template.has_point || template.has_shift);
+    for (is_there, name) in [(template.has_exponent, "EEEE"), (mixes_numerals, "RN")] {
         if is_there {
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("\"{name}\" not supported for input")));
         }
@@ -27,6 +29,10 @@ pub(super) fn read(text: &str, template: &str) -> SqlResult<Option<Numeric>> {
         }
         match node {
             Node::Character(_) => reader.skip_character(),
+            Node::Pattern(Pattern::Roman { .. }) => {
+                let invalid = || SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid Roman numeral");
+                return Ok(Some(Numeric::from(roman::read(&reader.text[reader.at..]).ok_or_else(invalid)?)));
+            }
             Node::Pattern(pattern) => reader.pattern(*pattern),
         }
     }

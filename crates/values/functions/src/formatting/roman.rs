@@ -37,6 +37,19 @@ pub(super) fn numeral(mut number: i32) -> String {
     out
 }
 
+/// The value of the numeral, in either case, with which a text begins. Only the form that [`numeral`] writes is valid.
+pub(super) fn read(text: &[u8]) -> Option<i32> {
+    let letters = text.trim_ascii_start().iter().map(|byte| char::from(byte.to_ascii_uppercase()));
+    let written: String = letters.take_while(|letter| "IVXLCDM".contains(*letter)).take(WIDTH).collect();
+    let (mut rest, mut number) = (written.as_str(), 0);
+    for (value, symbol) in NUMERALS {
+        while let Some(after) = rest.strip_prefix(symbol) {
+            (rest, number) = (after, number + value);
+        }
+    }
+    (numeral(number) == written).then_some(number)
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
