@@ -8,7 +8,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let folder = Path::new(&package).join("../../../proto");
     println!("cargo::rerun-if-changed={}", folder.display());
     let files = protox::compile(
-        ["forward.proto", "peer.proto", "prepared.proto", "retention.proto"].map(|name| folder.join(name)),
+        ["branch.proto", "forward.proto", "peer.proto", "prepared.proto", "retention.proto"]
+            .map(|name| folder.join(name)),
         [&folder],
     )?;
     tonic_prost_build::configure().bytes(".").compile_fds(files)?;

@@ -54,6 +54,7 @@ fast_paths! {
     SubqueryMemo: "subquery memo", 20;
     SubqueryBatch: "subquery batch", 1;
     SharedRequest: "shared request", 1;
+    BaseScan: "base scan", 1;
     OffsetSkip: "offset skip", 1;
     // Own deletions that a scan has passed.
     EmptiedSpan: "emptied span", 16;
@@ -84,6 +85,7 @@ fast_paths! {
     SortedRun: "sorted run", 16;
     // Bytes of a new table or index, which then exceeds one request.
     WriteAhead: "write ahead", 512 << 10;
+    Branch: "branch", 1;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -146,6 +146,8 @@ pub const PROBES_ELSEWHERE: &[&str] = &[
     "run_resolved",
     "read_a_committed_run",
     "request_shared",
+    "link_read_again",
+    "inherited_rows_copied",
     "rows_locked_together",
     "ended_the_locks_of_a_committed_transaction",
     "notification_dropped",

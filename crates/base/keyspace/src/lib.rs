@@ -15,6 +15,7 @@
 //! * **Not empty**: the empty key is only ever a bound, the start of everything.
 
 mod block;
+pub mod branch;
 pub mod cluster_version;
 pub mod encoding;
 mod ids;

@@ -92,8 +92,9 @@ impl Reader<'_> {
                 old = value_of(iter, next_at)?;
             }
         }
-        // A transaction that inserts a row and deletes it again leaves a deletion of nothing.
-        if old.is_some() || new.is_some() {
+        // A transaction that inserts a row and deletes it again leaves a deletion of nothing. In a branch, only the
+        // gateway can tell that from the deletion of an inherited row.
+        if old.is_some() || new.is_some() || keyspace::branch::storage_of(&key).is_some() {
             self.taken += key.len() + old.iter().chain(&new).map(Bytes::len).sum::<usize>() + VERSION_OVERHEAD;
             self.page.changes.push((key, at, old, new));
         }

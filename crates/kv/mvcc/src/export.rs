@@ -74,6 +74,32 @@ pub fn read_history(snapshot: &dyn Snapshot, span: &Span, history: History, byte
     Ok(page)
 }
 
+/// The first keys of `span` that have a row or a deletion at or below `at`, and the end of the part that they cover.
+pub fn written_keys(snapshot: &dyn Snapshot, span: &Span, at: Timestamp, count_max: usize) -> Result<(Vec<Key>, Key)> {
+    let mut keys = Vec::new();
+    let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
+    iter.seek(&span.start)?;
+    while iter.valid() {
+        let (key, written_at) = split_data_key(iter.key())?;
+        let key = Key::from(key);
+        if key >= span.end {
+            break;
+        }
+        if keys.len() == count_max {
+            return Ok((keys, key));
+        }
+        if written_at > at {
+            iter.seek(&data_key(&key, at))?;
+            continue;
+        }
+        skip_key(&mut *iter, &key)?;
+        if key >= span.start {
+            keys.push(key);
+        }
+    }
+    Ok((keys, span.end.clone()))
+}
+
 /// Most keys have one version, so a step is tried before a seek.
 pub(crate) fn skip_key(iter: &mut dyn Iter, key: &[u8]) -> Result<()> {
     iter.next()?;

@@ -1,11 +1,12 @@
 //! Garbage collection below the GC threshold (rule 16).
 //!
 //! Reads happen only above the GC threshold. So each key keeps all versions above it, and the newest one at or below it
-//! unless that is a deletion. The state that readers see does not change.
+//! unless that is a deletion. The state that readers see does not change. It also keeps what [`Pins`] ask for.
 
 use keyspace::{Key, Span, Timestamp};
 use storage::{Batch, Family, Snapshot, after_entries, entries_end};
 
+use crate::pins::{Pin, Pins};
 use crate::record::{record_key, records_from};
 use crate::version::{decode_head, split_data_key};
 use crate::{Record, Result, remove_record};
@@ -42,6 +43,7 @@ pub fn collect_versions(
     snapshot: &dyn Snapshot,
     span: &Span,
     threshold: Timestamp,
+    pins: &Pins,
     versions_max: u64,
     visited_max: u64,
 ) -> Result<Collected> {
@@ -51,6 +53,8 @@ pub fn collect_versions(
         key: Vec::new(),
         newer: None,
         covered: false,
+        pin: None,
+        replaced_at: Timestamp::MAX,
         deletion: None,
     };
     let mut visited = 0;
@@ -78,6 +82,7 @@ pub fn collect_versions(
         }
         if is_new_key {
             collector.enter_key(key);
+            collector.pin = pins.of(key);
         }
         collector.visit(iter.key(), at, iter.value())?;
         visited += 1;
@@ -140,7 +145,7 @@ pub fn clear_versions_at_once(snapshot: &dyn Snapshot, span: &Span, versions_max
     Ok(cleared)
 }
 
-struct Collector {
+struct Collector<'p> {
     threshold: Timestamp,
     collected: Collected,
     key: Vec<u8>,
@@ -148,22 +153,32 @@ struct Collector {
     newer: Option<Timestamp>,
     /// True once a version at or below the GC threshold was visited.
     covered: bool,
+    pin: Option<&'p Pin>,
+    /// The timestamp of the key's last visited version.
+    replaced_at: Timestamp,
     /// The entry of the newest version at or below the GC threshold, if it is a deletion.
     deletion: Option<(Vec<u8>, usize)>,
 }
 
-impl Collector {
+impl Collector<'_> {
     fn enter_key(&mut self, key: &[u8]) {
         self.leave_key();
         self.key.clear();
         self.key.extend_from_slice(key);
         self.newer = None;
         self.covered = false;
+        self.replaced_at = Timestamp::MAX;
     }
 
     fn visit(&mut self, data_key: &[u8], at: Timestamp, stored: &[u8]) -> Result<()> {
+        let replaced_at = std::mem::replace(&mut self.replaced_at, at);
         if self.covered {
-            self.remove(data_key.to_vec(), stored.len());
+            if self.pin.is_some_and(|pin| pin.sees(at, replaced_at)) {
+                // A deletion must go on hiding this version.
+                self.deletion = None;
+            } else {
+                self.remove(data_key.to_vec(), stored.len());
+            }
             return Ok(());
         }
         let is_deletion = decode_head(at, stored)?.deleted;
@@ -174,7 +189,7 @@ impl Collector {
             return Ok(());
         }
         self.covered = true;
-        if is_deletion {
+        if is_deletion && !self.pin.is_some_and(|pin| pin.keeps_deletions) {
             self.deletion = Some((data_key.to_vec(), stored.len()));
         } else if let Some(newer) = self.newer {
             self.collected.becomes_garbage_at(newer);

@@ -41,6 +41,7 @@ mod durable_lock;
 mod export;
 mod garbage;
 mod intent;
+mod pins;
 mod read;
 mod record;
 mod run;
@@ -53,12 +54,13 @@ pub use changes::{ChangePage, Interval, read_changes};
 pub use checksum::checksum;
 pub use deleted::DeletedRun;
 pub use durable_lock::DurableLock;
-pub use export::{History, HistoryPage, read_history};
+pub use export::{History, HistoryPage, read_history, written_keys};
 pub use garbage::{
     Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_versions,
 };
 pub use intent::{Intent, Intents, get_intent, intents_of, put_intent, remove_intent, resolve_intent};
-pub use read::{changed_in, get, is_vacant, key_changed_since, newest, version_by_writer};
+pub use pins::Pins;
+pub use read::{changed_in, get, head_at, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};
 pub use run::{admits_run, expand_run, run_versions};
 pub use scan::{Direction, Limits, Row, Visit, scan, scan_parts};

@@ -17,6 +17,11 @@ pub fn newest(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<VersionHead>
     Ok(seek(snapshot, key, Timestamp::MAX)?.map(|(head, _)| head))
 }
 
+/// The version of `key` that a reader at `at` sees, which may be a deletion. One seek.
+pub fn head_at(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> Result<Option<VersionHead>> {
+    Ok(seek(snapshot, key, at)?.map(|(head, _)| head))
+}
+
 /// True if no key from `first` to `last` has a version. One seek is cheaper than a lookup of each new key.
 pub fn is_vacant(snapshot: &dyn Snapshot, first: &[u8], last: &[u8]) -> Result<bool> {
     let mut iter = snapshot.iter(Family::Data, first, &after_entries(last));

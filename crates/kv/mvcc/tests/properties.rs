@@ -155,7 +155,7 @@ proptest! {
         let before = checksum(&engine);
         let (mut span, mut next_threshold) = (Some(Span::all()), None);
         while let Some(todo) = span {
-            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(threshold), max, visited).unwrap();
+            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(threshold), &mvcc::Pins::default(), max, visited).unwrap();
             engine.write(&collected.batch, Durability::Logged).unwrap();
             span = collected.resume;
             next_threshold = next_threshold.into_iter().chain(collected.next_threshold).min();
@@ -167,7 +167,7 @@ proptest! {
         prop_assert_eq!(before, checksum(&engine), "the checksum does not see garbage");
         let left = engine.snapshot();
         let is_garbage_at = |threshold: &u64| {
-            mvcc::collect_versions(&*left, &Span::all(), Timestamp(*threshold), u64::MAX, u64::MAX).unwrap().versions > 0
+            mvcc::collect_versions(&*left, &Span::all(), Timestamp(*threshold), &mvcc::Pins::default(), u64::MAX, u64::MAX).unwrap().versions > 0
         };
         prop_assert_eq!(next_threshold, (threshold..50).find(is_garbage_at).map(Timestamp));
         for (key, versions) in &model {
@@ -237,7 +237,7 @@ proptest! {
         let mut expected = mvcc::measure(&*engine.snapshot(), &Span::all()).unwrap();
         let mut span = Some(Span::all());
         while let Some(todo) = span {
-            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(threshold), max, 10).unwrap();
+            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(threshold), &mvcc::Pins::default(), max, 10).unwrap();
             let keys: usize = collected.batch.operations().iter().map(|operation| match operation {
                 storage::Operation::Delete { key, .. } => key.len(),
                 _ => 0,

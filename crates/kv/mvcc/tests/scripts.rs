@@ -206,7 +206,14 @@ fn run(engine: &dyn Engine, command: &Command) -> Outcome {
             writeln!(out, "records: {}", batch.operations().len())?;
             engine.write(&batch, Durability::Logged)?;
             let collect = |snapshot: &dyn Snapshot, span: &Span| {
-                mvcc::collect_versions(snapshot, span, Timestamp(*threshold), max.unwrap_or(1000), 1000)
+                mvcc::collect_versions(
+                    snapshot,
+                    span,
+                    Timestamp(*threshold),
+                    &mvcc::Pins::default(),
+                    max.unwrap_or(1000),
+                    1000,
+                )
             };
             return remove(engine, Span::all(), collect, out);
         }

@@ -84,7 +84,7 @@ async fn commit(store: &Store, clock: &Clock, n: u64) {
 async fn read(store: &Store, clock: &Clock, n: u64) {
     let reads = vec![ReadOp::Get { key: key(n), program: None }];
     let at = clock.now();
-    let body = RangeBody::Read(ReadRequest { at, txn: Some(at.into()), reads, lock: None, bytes_max: 0 });
+    let body = RangeBody::Read(ReadRequest { at, txn: Some(at.into()), reads, lock: None, bytes_max: 0, layer: None });
     store.handle(NodeId(1), RangeRequest { range: RANGE, epoch: EPOCH, body }).await.expect("a read");
 }
 

@@ -40,7 +40,8 @@ async fn ingest(client: &Client, key: &str) {
     let write =
         keyspace::PackedWrite { value: Some(b"ingested"), changes_key: false, must_be_absent: false, is_locked: false };
     rows.push(key.as_bytes(), |out| write.encode(out));
-    let request = IngestRequest { at: client.0.now(), run: rows.finish().unwrap().bytes().clone() };
+    let request =
+        IngestRequest { at: client.0.now(), run: rows.finish().unwrap().bytes().clone(), is_inherited: false };
     client.0.ask(&key.into(), RangeBody::Ingest(request)).await.unwrap();
 }
 

@@ -48,7 +48,7 @@ async fn an_export_has_exactly_the_versions_between_its_timestamps() {
         assert_eq!(export(&client, None, at).await.unwrap(), ["b=3", "d=1", "n=2"]);
 
         let leader = cluster.store(cluster.leader("b").await);
-        leader.collect_garbage(RangeId(2), after).await.unwrap();
+        leader.collect_garbage(RangeId(2), after, &Default::default()).await.unwrap();
         assert_eq!(export(&client, Some(after), at).await.unwrap().len(), 4);
         let too_old = export(&client, Some(after.before()), at).await;
         assert!(matches!(too_old, Err(KvError::BelowGcThreshold { .. })), "{too_old:?}");

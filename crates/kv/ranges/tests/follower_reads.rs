@@ -18,7 +18,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
 /// The response of the replica on `node`, whether or not it is the leader.
 async fn ask(cluster: &Cluster, node: u64, key: &str, at: Timestamp) -> KvResult<Option<String>> {
     let reads = vec![ReadOp::Get { key: key.into(), program: None }];
-    let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max: 0 };
+    let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max: 0, layer: None };
     let mut reply = read_at(cluster, node, key, read).await?;
     Ok(reply.results.remove(0).rows.pop().map(|row| text(&row.value)))
 }
@@ -91,7 +91,7 @@ async fn pages_are_those_of_the_leader() {
         for reverse in [false, true] {
             let scan = ScanOp { span: Span::new("k".into(), "l".into()), reverse, rows_max, program: None };
             let reads = vec![ReadOp::Scan(scan), ReadOp::Get { key: "k07".into(), program: None }];
-            let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max };
+            let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max, layer: None };
             let page = async |node: u64| {
                 let results = read_at(&cluster, node, "k", read.clone()).await.unwrap().results;
                 results.into_iter().map(|result| (result.rows, result.resume.is_some())).collect::<Vec<_>>()

@@ -273,7 +273,8 @@ async fn gc_removes_only_invisible_versions() {
     let late = client.0.txn();
     let threshold = client.0.now();
     client.put("hot", "last").await.unwrap();
-    let collected = cluster.store(1).collect_garbage(keyspace::RangeId(2), threshold).await.unwrap();
+    let collected =
+        cluster.store(1).collect_garbage(keyspace::RangeId(2), threshold, &Default::default()).await.unwrap();
     assert_eq!(collected.versions, 49 + 2);
     for _ in 0..2 {
         assert_eq!(client.get("hot").await.unwrap().as_deref(), Some("last"));

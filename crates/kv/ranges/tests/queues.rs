@@ -19,8 +19,13 @@ async fn think(job: u64, salt: u64) {
 
 async fn lock_first_job(client: &Client, txn: TxnId) -> Option<String> {
     let scan = ScanOp { span: Span::new("j".into(), "k".into()), reverse: false, rows_max: 1, program: None };
-    let request =
-        SkipLockedRequest { at: txn.start(), txn, mode: LockMode::Update, candidates: Candidates::Scan(scan) };
+    let request = SkipLockedRequest {
+        at: txn.start(),
+        txn,
+        mode: LockMode::Update,
+        candidates: Candidates::Scan(scan),
+        layer: None,
+    };
     let Ok(RangeReply::Read(reply)) = client.0.ask(&"j".into(), RangeBody::SkipLocked(request)).await else {
         panic!("the scan failed")
     };

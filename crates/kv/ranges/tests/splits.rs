@@ -81,7 +81,7 @@ async fn a_request_under_the_old_descriptor_is_refused_with_the_new_ones() {
     client.get("z").await.unwrap();
     let read = |key: &str| {
         let reads = vec![ReadOp::Get { key: key.into(), program: None }];
-        RangeBody::Read(ReadRequest { at: client.0.now(), txn: None, reads, lock: None, bytes_max: 0 })
+        RangeBody::Read(ReadRequest { at: client.0.now(), txn: None, reads, lock: None, bytes_max: 0, layer: None })
     };
     for key in ["a", "z"] {
         let request = RangeRequest { range: before.id, epoch: before.epoch, body: read(key) };
@@ -253,7 +253,7 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
     // Garbage goes, and its bytes with it; so it is known after a crash, too.
     let threshold = client.0.now();
     let leader = cluster.store(cluster.leader("k30").await);
-    assert_eq!(leader.collect_garbage(range, threshold).await.unwrap().versions, 10);
+    assert_eq!(leader.collect_garbage(range, threshold, &Default::default()).await.unwrap().versions, 10);
     let kept = size(&cluster, "k30", 3).await;
     assert_eq!(kept, (right.0 / 2, 10));
     client.put("k35", "again").await.unwrap();

@@ -76,6 +76,7 @@ async fn an_isolated_leader_serves_nothing_stale() {
         reads: vec![ReadOp::Get { key: "a".into(), program: None }],
         lock: None,
         bytes_max: 0,
+        layer: None,
     };
     let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body: RangeBody::Read(read) };
     let asked = cluster.store(old);

@@ -5,6 +5,7 @@
 //!
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
+//! * [`branch`]: the links of branches, and reads through them.
 //! * [`prepared`]: prepared transactions.
 //! * [`retention`]: protected timestamps and garbage collection.
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
@@ -16,6 +17,7 @@
 //! Messages may be lost, duplicated and reordered, and each request's documentation says why that is harmless. After
 //! [`NetworkError::Unreachable`] or [`NetworkError::Timeout`] it is unknown whether the request was executed.
 
+pub mod branch;
 pub mod cluster;
 pub mod forward;
 pub mod leader;

@@ -16,6 +16,7 @@ pub use self::export::{ExportReply, ExportRequest, ExportedVersion};
 pub use self::run::{IngestRequest, PrewriteRunRequest, RunOutcome};
 pub use self::sequence::{Allocation, SequenceOptions, SequenceRequest, SequenceState};
 use crate::KvResult;
+use crate::branch::Layer;
 use crate::cluster::TimestampReply;
 
 /// The span and the replicas of a range. The range itself is the authority on it.
@@ -150,6 +151,20 @@ pub struct ReadRequest {
     pub lock: Option<LockSpec>,
     /// The bytes of rows after which the response ends with a resume span.
     pub bytes_max: usize,
+    /// The router sets it for the keys of a branch.
+    pub layer: Option<Box<Layer>>,
+}
+
+impl ReadRequest {
+    /// The timestamp that must be above the GC threshold.
+    #[inline]
+    pub fn oldest(&self) -> Timestamp {
+        match &self.layer {
+            None => self.at,
+            Some(layer) if layer.is_base => Timestamp(layer.linked_at),
+            Some(layer) => self.at.min(Timestamp(layer.linked_at)),
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -287,6 +302,8 @@ pub struct SkipLockedRequest {
     pub txn: TxnId,
     pub mode: LockMode,
     pub candidates: Candidates,
+    /// The inherited rows among the candidates, in their order.
+    pub layer: Option<Box<Layer>>,
 }
 
 #[derive(Clone, Debug)]
@@ -547,6 +564,10 @@ pub enum AdminRequest {
     },
     /// Measures the range's size and finds its middle key.
     Measure,
+    /// Estimates the size of these spans within the range. Requires cluster version 8.
+    Estimate {
+        spans: Vec<Span>,
+    },
     /// Computes a checksum of the versions above the GC threshold, at this replica's applied index.
     Checksum,
     /// Removes part of a span that is permanently unreachable above `threshold` (rule 35), and raises the GC threshold to
@@ -621,6 +642,9 @@ pub enum AdminReply {
         bytes: u64,
         versions: u64,
         middle: Option<Key>,
+    },
+    Estimated {
+        bytes: u64,
     },
     /// The span is cleared below `until`, which may be its end.
     Cleared {

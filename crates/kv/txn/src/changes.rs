@@ -12,7 +12,11 @@ impl TxnClient {
     pub async fn changes(&self, request: ChangesRequest) -> TxnResult<ChangesReply> {
         let key = request.spans.first().map_or(Key::MIN, |span| span.start.clone());
         match self.ask(&key, RangeBody::Changes(request)).await? {
-            RangeReply::Changed(page) => Ok(page),
+            RangeReply::Changed(mut page) => {
+                // The range of a branch cannot tell that a deleted row never existed.
+                page.changes.retain(|change| change.old.is_some() || change.new.is_some());
+                Ok(page)
+            }
             other => Err(unexpected(&other)),
         }
     }

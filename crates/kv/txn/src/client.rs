@@ -220,7 +220,7 @@ impl TxnClient {
         let bytes_max = self.shared.env.knobs().scan_page_bytes;
         let request = || {
             let reads = vec![ReadOp::Get { key: key.clone(), program: None }];
-            RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max })
+            RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max, layer: None })
         };
         loop {
             let route = router.route(key, &mut backoff).await?;

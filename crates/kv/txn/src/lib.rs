@@ -26,7 +26,8 @@
 //! | `shared.rs`, `state.rs` | the state of the node, and of one transaction |
 //! | `readers.rs` | the timestamps that garbage collection must spare |
 //! | `load_control.rs` | how many transactions run at once under contention |
-//! | `route/` | the range cache, and sending requests to leaders |
+//! | `route/` | the range cache, sending requests to leaders, and merging a branch with its bases |
+//! | `branches.rs` | creating, measuring and detaching branches |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
 //! | `bulk.rs`, `implicit_locks.rs` | writes in batches, and inserts without explicit locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
@@ -67,6 +68,7 @@ mod buffer;
 mod bulk;
 mod scratch;
 
+mod branches;
 mod changes;
 mod delegate;
 mod export;
@@ -106,6 +108,7 @@ mod sql_error;
 pub mod fake;
 
 // Re-exported so that `sql` need not depend on `rpc`.
+pub use rpc::branch::{Base, Link, TypeOid};
 pub use rpc::cluster::IdKind;
 pub use rpc::prepared::{AdvisoryLock, PreparedTxn, TableLock};
 pub use rpc::range::{
@@ -113,6 +116,7 @@ pub use rpc::range::{
     LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
 };
 
+pub use branches::Links;
 pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};

@@ -291,7 +291,14 @@ impl Core {
     // ---- shared with scans ----
 
     pub(crate) fn read_request(&self, at: Timestamp, lock: Option<LockSpec>, reads: Vec<ReadOp>) -> ReadRequest {
-        ReadRequest { at, txn: self.reader(), reads, lock, bytes_max: self.client.env.knobs().scan_page_bytes }
+        ReadRequest {
+            at,
+            txn: self.reader(),
+            reads,
+            lock,
+            bytes_max: self.client.env.knobs().scan_page_bytes,
+            layer: None,
+        }
     }
 
     /// Sends a read, with others of its group if it has one. `lock` is that of the request, with its whole timeout.

@@ -442,6 +442,19 @@ impl PageRequest {
     async fn ask(self, core: &Core, group: Option<ReadGroup>, backoff: &mut Backoff) -> Reply {
         let lock = core.within_time_limit(self.lock);
         let request = || core.read_request(self.at, lock(), vec![ReadOp::Scan(self.scan.clone())]);
+        let router = &core.client.router;
+        if router.may_scan_at_base(&self.scan)
+            && self.lock.is_none()
+            && group.is_none()
+            && core.fast_paths.are_enabled()
+        {
+            let at_base = router.scan_at_base(&self.route, request());
+            if let Some(reply) = at_base.await? {
+                core.fast_paths.count(FastPath::BaseScan);
+                core.count_read(&reply);
+                return Ok(Some(reply));
+            }
+        }
         match core.send_read(group, &self.route, self.lock, backoff, request).await? {
             Sent::Reply(RangeReply::Read(reply)) => Ok(Some(reply)),
             Sent::Reply(other) => Err(unexpected(&other)),

@@ -130,7 +130,7 @@ impl Core {
     }
 
     fn request(&self, at: Timestamp, mode: LockMode, candidates: Candidates) -> RangeBody {
-        RangeBody::SkipLocked(SkipLockedRequest { at, txn: self.id, mode, candidates })
+        RangeBody::SkipLocked(SkipLockedRequest { at, txn: self.id, mode, candidates, layer: None })
     }
 
     /// Adds the rows of a reply to the lock set and the read set.

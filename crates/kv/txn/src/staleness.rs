@@ -101,6 +101,6 @@ async fn fetch(client: &Client) -> TxnResult<Fetched> {
 async fn close(client: &Client, start: Key, at: Timestamp) -> bool {
     let router = &client.router;
     let Some(route) = router.cached(&start).filter(|route| router.follows(route)) else { return true };
-    let read = ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0 };
+    let read = ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0, layer: None };
     router.read_here(&route, FollowerReadRequest { read, further: at }).await.is_some()
 }

@@ -31,6 +31,9 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
             let measured = size::measure(request, env::Priority::Normal).await?;
             Ok(AdminReply::Measured { bytes: measured.bytes, versions: measured.versions, middle: measured.middle() })
         }
+        AdminRequest::Estimate { spans } => {
+            size::estimate(request, spans).await.map(|bytes| AdminReply::Estimated { bytes })
+        }
         AdminRequest::Checksum => checksum(request),
         AdminRequest::Clear { span, threshold } => clear::clear(request, &span, threshold).await,
         AdminRequest::RaiseGcThreshold { within, threshold } => {

@@ -7,9 +7,12 @@
 //! A transaction that began at or below the threshold can no longer commit, so its record is removed too once no intent
 //! needs it.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use env::Priority;
 use keyspace::{Span, Timestamp};
+use mvcc::Pins;
 use rpc::{KvError, KvResult};
 use storage::{Batch, Operation, Snapshot};
 
@@ -67,12 +70,12 @@ impl Forecast {
 
 /// The future garbage of the range, or `None` if it has some at `threshold`. It writes nothing, so a sleeping range stays
 /// asleep.
-pub async fn forecast(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Option<Forecast>> {
+pub async fn forecast(request: &Evaluation<'_>, threshold: Timestamp, pins: &Arc<Pins>) -> KvResult<Option<Forecast>> {
     let span = request.replica.descriptor().span.clone();
     let (mut forecast, mut left) = (Forecast::default(), Some(span.clone()));
     while let Some(todo) = left {
-        let snapshot = request.shared.engine.snapshot();
-        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, 1, VISITED_PER_COMMAND);
+        let (snapshot, pins) = (request.shared.engine.snapshot(), pins.clone());
+        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, &pins, 1, VISITED_PER_COMMAND);
         let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
         if found.versions > 0 {
             return Ok(None);
@@ -95,13 +98,13 @@ pub async fn forecast(request: &Evaluation<'_>, threshold: Timestamp) -> KvResul
 }
 
 /// Raises the GC threshold and removes the garbage below it.
-pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Collected> {
+pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp, pins: &Arc<Pins>) -> KvResult<Collected> {
     let ticket = request.admit().await?;
     raise_gc_threshold(request, &ticket, threshold).await?;
     let mut collected = Collected::default();
     let mut left = Some(request.replica.descriptor().span.clone());
     while let Some(span) = left {
-        left = collect_some(request, &ticket, &span, threshold, &mut collected).await?;
+        left = collect_some(request, &ticket, &span, threshold, pins.clone(), &mut collected).await?;
     }
     let span = request.replica.descriptor().span.clone();
     let mut from = Some(span.start.to_vec());
@@ -147,14 +150,15 @@ pub async fn exceeds(
     request: &Evaluation<'_>,
     span: Span,
     threshold: Timestamp,
+    pins: &Arc<Pins>,
     versions: u64,
     bytes: u64,
 ) -> KvResult<bool> {
     let (mut found_versions, mut found_bytes, mut left) = (0, 0, Some(span));
     while found_versions < versions && found_bytes < bytes {
         let Some(todo) = left else { return Ok(false) };
-        let snapshot = request.shared.engine.snapshot();
-        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, versions, VISITED_PER_COMMAND);
+        let (snapshot, pins) = (request.shared.engine.snapshot(), pins.clone());
+        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, &pins, versions, VISITED_PER_COMMAND);
         let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
         (found_versions, found_bytes, left) =
             (found_versions + found.versions, found_bytes + found.value_bytes, found.resume);
@@ -173,11 +177,12 @@ async fn collect_some(
     ticket: &Ticket,
     span: &Span,
     threshold: Timestamp,
+    pins: Arc<Pins>,
     collected: &mut Collected,
 ) -> KvResult<Option<Span>> {
     let span = span.clone();
     let search = move |engine: &dyn Snapshot| {
-        mvcc::collect_versions(engine, &span, threshold, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
+        mvcc::collect_versions(engine, &span, threshold, &pins, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
     };
     let found = remove(request, ticket, Priority::Background, search).await?;
     collected.versions += found.versions;

@@ -25,6 +25,7 @@ mod fence;
 mod follower;
 pub mod garbage;
 mod implicit_locks;
+mod layer;
 mod lock;
 mod locking_read;
 mod merge;

@@ -4,8 +4,10 @@ mod blocks;
 mod decode;
 mod fragment;
 mod invariants;
+mod layers;
 mod row_filter;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -16,9 +18,10 @@ use rpc::range::{KeyValue, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, 
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
+use self::decode::malformed;
 pub use self::row_filter::{RowFilter, RowFilters, evaluation_error};
 use super::fence::Fenced;
-use super::{Evaluation, engine_error};
+use super::{Evaluation, engine_error, layer};
 use crate::replica::empty_spans::View;
 use crate::replica::leadership::Ticket;
 
@@ -103,6 +106,10 @@ impl Page<'_> {
     }
 
     fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut RowFilters) -> KvResult<Vec<ReadResult>> {
+        let read = self.read;
+        if let Some(others) = &read.layer {
+            self.add_layers(others)?;
+        }
         let mut results = Vec::with_capacity(reads.len());
         for (position, Narrowed { op, span }) in reads.iter().enumerate() {
             if self.is_full() {
@@ -126,6 +133,9 @@ impl Page<'_> {
         if scan.span.is_empty() {
             return Ok(ReadResult::default());
         }
+        if self.read.layer.as_ref().is_some_and(|layer| layer.wants_deletions) {
+            return self.scan_writes(scan, narrowed);
+        }
         self.check_empty_spans(narrowed)?;
         let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
         let (narrowed, from_intents) = self.rows_with_intents(scan, narrowed, bytes_left)?;
@@ -144,7 +154,8 @@ impl Page<'_> {
             if intents.visible.contains_key(row.key) || intents.skipped.contains(row.key) {
                 return Ok(Visit::Drop);
             }
-            let Some(value) = program.pass(row.key, row.value).map_err(Failure)? else {
+            let stored = layer::translate(read, row.key, row.value).map_err(|error| Failure(malformed(error)))?;
+            let Some(value) = program.pass(row.key, &stored).map_err(Failure)? else {
                 filtered += 1;
                 return Ok(Visit::Drop);
             };
@@ -209,6 +220,17 @@ impl Page<'_> {
 
     /// The version of `key` that the reader sees, which may still be an intent.
     fn version(&self, key: &Key) -> KvResult<Option<Version>> {
+        let Some(mut version) = self.stored_version(key)? else { return Ok(None) };
+        // The rows of other layers are translated already. A second translation leaves them as they are.
+        let translated = match layer::translate(self.read, key, &version.value).map_err(malformed)? {
+            Cow::Owned(value) => Some(Bytes::from(value)),
+            Cow::Borrowed(_) => None,
+        };
+        version.value = translated.unwrap_or(version.value);
+        Ok(Some(version))
+    }
+
+    fn stored_version(&self, key: &Key) -> KvResult<Option<Version>> {
         if self.intents.skipped.contains(key) {
             return Ok(None);
         }
@@ -253,7 +275,7 @@ impl Page<'_> {
 }
 
 /// Splits `span` into the part that a scan visits before `key`, and the rest.
-fn split_before(span: &Span, key: &Key, reverse: bool) -> (Span, Span) {
+pub fn split_before(span: &Span, key: &Key, reverse: bool) -> (Span, Span) {
     let boundary = if reverse { key.successor() } else { key.clone() };
     let (low, high) = (Span::new(span.start.clone(), boundary.clone()), Span::new(boundary, span.end.clone()));
     if reverse { (high, low) } else { (low, high) }
@@ -311,6 +333,10 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
     let (Some(LockSpec { mode, wait: LockWait::SkipLocked, .. }), Some(txn)) = (read.lock, read.txn) else {
         return Ok(false);
     };
+    if read.layer.is_some() {
+        // Inherited rows may displace this one from the page, so it is locked with them afterwards.
+        return Ok(false);
+    }
     if request.replica.intents.get(key).is_some_and(|intent| intent.txn != txn)
         || request.replica.intents.foreign_lock(key, txn, mode).is_some()
     {

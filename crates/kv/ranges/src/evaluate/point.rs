@@ -13,7 +13,7 @@ use rpc::{KvError, KvResult};
 use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
 use super::page::ROW_OVERHEAD;
-use super::{Evaluation, engine_error, read};
+use super::{Evaluation, engine_error, layer, read};
 use crate::replica::timestamp_cache::Read;
 
 /// Serves uncontended gets at a sole voter or under a lease. `None` means that the general path is needed.
@@ -32,7 +32,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
     let mut reply = ReadReply { results: Vec::with_capacity(read.reads.len()), ..ReadReply::default() };
     let mut bytes = 0;
     for key in keys() {
-        let version = mvcc::get(&fenced.latest(), key, read.at).map_err(engine_error)?;
+        let version = layer::get(&fenced.latest(), read, key)?;
         let row = version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at });
         if let (Some(lock), Some(txn)) = (read.lock, read.txn) {
             reply.lock_table = replica.locks.table();
@@ -46,7 +46,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
             break;
         }
     }
-    Ok(fenced.confirm_at_once(&ticket, read.at)?.then_some(reply))
+    Ok(fenced.confirm_at_once(&ticket, read.oldest())?.then_some(reply))
 }
 
 fn plain_key(op: &ReadOp) -> Option<&Key> {
@@ -72,6 +72,7 @@ fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
     let reads_from_disk = reader.needs_prefetch();
     let is_ready = |key: &Key| replica.contains(key) && (!reads_from_disk || reader.has_cached(key));
     read.reads.iter().all(|op| plain_key(op).is_some_and(is_ready))
+        && read.layer.as_deref().is_none_or(layer::is_simple)
         && (read.lock.is_none() || blocking_lock(read).is_some_and(is_lockable))
 }
 
@@ -126,7 +127,7 @@ pub async fn fresh_lock(request: &Evaluation<'_>, key: Key, mode: LockMode) -> K
     probe!("locked_at_leaders_timestamp");
     let lock = LockSpec { mode, wait: LockWait::Block { timeout: Some(Duration::from_millis(1)) }, absent_too: false };
     let reads = vec![ReadOp::Get { key, program: None }];
-    let read = serve(request, ReadRequest { at, txn: Some(txn), reads, lock: Some(lock), bytes_max: 0 });
+    let read = serve(request, ReadRequest { at, txn: Some(txn), reads, lock: Some(lock), bytes_max: 0, layer: None });
     let read = request.shared.env.timeout(BRIEF_WAIT, read).await.and_then(Result::ok);
     Ok(RangeReply::FreshLock { timestamp, read: read.map(Box::new) })
 }
@@ -136,7 +137,9 @@ pub async fn fresh_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeRepl
     let timestamp = senders_timestamp(request).await?;
     probe!("read_at_leaders_timestamp");
     let reads = vec![ReadOp::Get { key, program: None }];
-    let reply = serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0 }).await?;
+    let reply =
+        serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0, layer: None })
+            .await?;
     let value = reply.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
     Ok(RangeReply::FreshValue { timestamp, value })
 }
@@ -187,7 +190,7 @@ async fn queue(
     let locks = &request.replica.locks;
     if locks.conflicting_holders(txn, key, lock.mode).is_empty()
         || locks.holds(txn, key, LockMode::KeyShare)
-        || mvcc::get(&request.latest(), key, read.at).map_err(engine_error)?.is_none()
+        || layer::get(&request.latest(), read, key)?.is_none()
     {
         return Ok(None);
     }

@@ -71,7 +71,7 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
                     waits += locking.waits;
                     newer = locking.newer;
                 }
-                if fenced.confirm(&ticket, read.at).await? {
+                if fenced.confirm(&ticket, read.oldest()).await? {
                     return Ok(ReadReply { results, newer, waited, waits, lock_table });
                 }
                 probe!("read_reevaluated");
@@ -117,9 +117,11 @@ fn within_range<'r>(
     let descriptor = request.replica.descriptor();
     let mut reads = Vec::with_capacity(read.reads.len());
     let (mut visited, skips_locked) = (0, read.lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked));
+    // Nothing is written at the timestamp of a base any more.
+    let reads_base = read.layer.as_ref().is_some_and(|layer| layer.is_base);
     let is_narrowed = |scan: &ScanOp| {
         let is_one_of_many_lookups = read.reads.len() >= LOOKUPS_MIN && scan.span.end == scan.span.start.prefix_end();
-        (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked && !is_one_of_many_lookups
+        (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked && !is_one_of_many_lookups && !reads_base
     };
     for (position, op) in read.reads.iter().enumerate() {
         if visited >= VISITED_BYTES_MAX {

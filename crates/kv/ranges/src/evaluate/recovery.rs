@@ -206,7 +206,7 @@ async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> 
 async fn read_decision(request: &Evaluation<'_>, intent: &IntentHead) -> KvResult<Fate> {
     let (at, bytes_max) = (request.fresh_timestamp().await?.first, request.shared.env.knobs().scan_page_bytes);
     let reads = vec![ReadOp::Get { key: intent.anchor.clone(), program: None }];
-    let read = RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max });
+    let read = RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max, layer: None });
     let row = match ask(request, &intent.anchor, read).await? {
         RangeReply::Read(mut reply) => reply.results.pop().and_then(|mut result| result.rows.pop()),
         other => return Err(unexpected(&other)),

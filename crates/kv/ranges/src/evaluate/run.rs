@@ -7,12 +7,13 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use env::{hesitate, probe};
+use keyspace::branch::INHERITED;
 use keyspace::cluster_version::V7;
-use keyspace::{Block, PackedWrite, Timestamp, TxnId};
+use keyspace::{Block, BlockBuilder, PackedWrite, Timestamp, TxnId};
 use mvcc::Intent;
 use rpc::range::{IngestRequest, PrewriteRunRequest, RunOutcome};
 use rpc::{KvError, KvResult};
-use storage::Batch;
+use storage::{Batch, Snapshot};
 
 use super::{Evaluation, engine_error};
 use crate::format::command::{Body, Run, expanded_len};
@@ -25,9 +26,11 @@ use crate::replica::leadership::Ticket;
 const WAITS_MAX: u32 = 3;
 
 /// Writes the versions of a run. Their span is unreachable, so they conflict with no lock and no read.
-pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run }: IngestRequest) -> KvResult<()> {
+pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run, is_inherited }: IngestRequest) -> KvResult<()> {
     let (rows, writer) = (decode(run)?, TxnId::from(at));
     let (first, last) = (rows.first_key(), rows.last_key());
+    // No garbage is chosen while inherited rows are on their way. Writers do not wait for this lock, because it is taken first.
+    let _no_removal = if is_inherited { Some(request.replica.counting.lock().await) } else { None };
     loop {
         let ticket = request.admit().await?;
         request.check_keys_inside([&first, &last])?;
@@ -38,6 +41,9 @@ pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run }: IngestR
                 continue;
             }
         };
+        if is_inherited {
+            return Box::pin(copy_inherited(request, &ticket, at, rows, in_flight_write)).await;
+        }
         let is_repeated = mvcc::version_by_writer(&request.latest(), &first, writer).map_err(engine_error)?.is_some();
         request.replica.check_gc_threshold(at)?;
         if is_repeated {
@@ -48,6 +54,40 @@ pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run }: IngestR
         let run = Run { at, writer, rows, resolves_intent: false, is_compressed: compresses_runs(request) };
         return propose_run(request, &ticket, run, holding(in_flight_write)).await;
     }
+}
+
+/// Writes inherited rows below all versions of their keys. Deletions are kept until the GC threshold has passed `linked_at`, so a
+/// delayed request cannot bring a row back.
+async fn copy_inherited(
+    request: &Evaluation<'_>,
+    ticket: &Ticket,
+    linked_at: Timestamp,
+    rows: Block,
+    in_flight_write: InFlightWrite,
+) -> KvResult<()> {
+    let snapshot = request.shared.engine.snapshot();
+    let rows = request.shared.env.blocking(move || uncopied(&*snapshot, rows)).await.map_err(engine_error)?;
+    request.replica.check_gc_threshold(linked_at)?;
+    let Some(rows) = rows else { return Ok(()) };
+    check_disk_space(request, &rows)?;
+    probe!("inherited_rows_copied");
+    let (writer, is_compressed) = (INHERITED.into(), compresses_runs(request));
+    let run = Run { at: INHERITED, writer, rows, resolves_intent: false, is_compressed };
+    propose_run(request, ticket, run, holding(in_flight_write)).await
+}
+
+/// A job that is resumed divides the rows differently, and no version may count twice in the size of the range.
+fn uncopied(snapshot: &dyn Snapshot, rows: Block) -> storage::Result<Option<Block>> {
+    if mvcc::is_vacant(snapshot, &rows.first_key(), &rows.last_key())? {
+        return Ok(Some(rows));
+    }
+    let mut rest = BlockBuilder::with_capacity(rows.bytes().len());
+    for (key, write) in rows.entries().iter() {
+        if mvcc::head_at(snapshot, key, INHERITED)?.is_none() {
+            rest.push(key, |out| out.extend_from_slice(write));
+        }
+    }
+    Ok(rest.finish())
 }
 
 /// Stores a run as one intent, unless there is any sign of a conflict.

@@ -75,3 +75,21 @@ async fn put(request: &Evaluation<'_>, ticket: &Ticket, difference: Counted) -> 
     let body = Body::Metadata { name: Bytes::from_static(COUNTED), change: MetadataChange::Put(difference.encode()) };
     request.send_proposal(ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::propose).await
 }
+
+/// A span whose files have fewer bytes is read, because most of it may not be in files yet.
+const ESTIMATED_BYTES_MIN: u64 = 256 << 10;
+
+/// About how many bytes the versions of `spans` take.
+pub async fn estimate(request: &Evaluation<'_>, spans: Vec<keyspace::Span>) -> KvResult<u64> {
+    request.admit().await?;
+    let engine = request.shared.engine.clone();
+    let count = move || -> storage::Result<u64> {
+        let (snapshot, mut total) = (engine.snapshot(), 0);
+        for span in &spans {
+            let in_files = mvcc::approximate_bytes(&*engine, span)?;
+            total += if in_files < ESTIMATED_BYTES_MIN { mvcc::measure(&*snapshot, span)?.bytes } else { in_files };
+        }
+        Ok(total)
+    };
+    request.shared.env.blocking(count).await.map_err(engine_error)
+}

@@ -3,26 +3,33 @@
 //! Only the rows that are returned count as read. So the request neither raises the timestamp cache over the rows that it
 //! passes nor waits for their writers, and consumers of a queue push no commit of each other or of a producer.
 
+use std::collections::BTreeSet;
+
 use env::probe;
+use keyspace::branch::INHERITED;
 use keyspace::{Key, Timestamp};
 use mvcc::{Limits, Row, Visit};
 use rpc::KvResult;
+use rpc::branch::LayerRow;
 use rpc::range::{Candidates, KeyValue, ReadReply, ReadResult, ScanOp, SkipLockedRequest};
 
 use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
-use super::page::{Failure, ROW_OVERHEAD, RowFilter, VISITED_BYTES_MAX, direction, scan_occupied};
-use super::{Evaluation, Obstacle, engine_error};
+use super::page::{Failure, ROW_OVERHEAD, RowFilter, VISITED_BYTES_MAX, direction, scan_occupied, split_before};
+use super::{Evaluation, Obstacle, engine_error, layer};
 use crate::replica::leadership::Ticket;
 use crate::replica::locks::Taken;
 use crate::replica::timestamp_cache::Read;
 
 pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest) -> KvResult<ReadReply> {
+    let below = wanted.layer.as_ref().map_or(&[][..], |layer| &layer.below[..]);
+    let oldest = wanted.layer.as_ref().map_or(wanted.at, |layer| wanted.at.min(Timestamp(layer.linked_at)));
     loop {
         let ticket = request.admit().await?;
         // Before the first lock is taken: if the table is lost meanwhile, the commit finds out.
         let lock_table = request.replica.locks.table();
-        let locker = Locker { request, wanted: &wanted };
+        let inherited: BTreeSet<&[u8]> = below.iter().map(|row| &row.key[..]).collect();
+        let locker = Locker { request, wanted: &wanted, inherited };
         let results = match &wanted.candidates {
             Candidates::Keys { keys, rows_max } => {
                 request.check_keys_inside(keys)?;
@@ -35,10 +42,10 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
                 if !env::sabotage("skip_committed_intents") {
                     locker.settle_intents(scan).await?;
                 }
-                vec![locker.scan(&ticket, scan)?]
+                vec![locker.scan_between(&ticket, scan, below)?]
             }
         };
-        request.replica.check_gc_threshold(wanted.at)?;
+        request.replica.check_gc_threshold(oldest)?;
         if request.confirm(&ticket).await {
             return Ok(ReadReply { results, lock_table, ..ReadReply::default() });
         }
@@ -48,6 +55,8 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
 struct Locker<'l> {
     request: &'l Evaluation<'l>,
     wanted: &'l SkipLockedRequest,
+    /// The keys that have a row in the bases of a branch.
+    inherited: BTreeSet<&'l [u8]>,
 }
 
 impl Locker<'_> {
@@ -74,9 +83,50 @@ impl Locker<'_> {
         Ok(())
     }
 
-    fn scan(&self, ticket: &Ticket, scan: &ScanOp) -> KvResult<ReadResult> {
-        let shared = self.request.shared;
+    /// Tries the inherited rows, and the stored rows between them, in the order of the scan.
+    fn scan_between(&self, ticket: &Ticket, scan: &ScanOp, inherited: &[LayerRow]) -> KvResult<ReadResult> {
         let mut program = RowFilter::new(scan.program.as_ref())?;
+        let (mut rows, mut rest) = (Vec::new(), scan.span.clone());
+        let is_full = |found: usize| scan.rows_max > 0 && found as u64 >= scan.rows_max;
+        let part =
+            |span, found: usize| ScanOp { span, rows_max: scan.rows_max.saturating_sub(found as u64), ..scan.clone() };
+        for row in inherited {
+            let key = Key::new(row.key.clone());
+            if !rest.contains(&key) || layer::is_overwritten(&self.request.latest(), &key, Timestamp::MAX)? {
+                continue;
+            }
+            let (before, from_key) = split_before(&rest, &key, scan.reverse);
+            let stored = self.scan(ticket, &part(before, rows.len()), &mut program)?;
+            rows.extend(stored.rows);
+            if stored.resume.is_some() || is_full(rows.len()) {
+                let unread = stored.resume.unwrap_or(from_key);
+                if scan.reverse {
+                    rest.end = unread.end
+                } else {
+                    rest.start = unread.start
+                }
+                return Ok(ReadResult { rows, resume: Some(rest), filtered: 0 });
+            }
+            rest = split_before(&rest, &key, !scan.reverse).0;
+            if let Some(value) = program.pass(&key, &row.value().unwrap_or_default())?
+                && self.try_lock(&key, INHERITED)?
+            {
+                rows.push(KeyValue { key, value, at: INHERITED });
+            }
+            if is_full(rows.len()) {
+                return Ok(ReadResult { rows, resume: Some(rest).filter(|rest| !rest.is_empty()), filtered: 0 });
+            }
+        }
+        let stored = self.scan(ticket, &part(rest, rows.len()), &mut program)?;
+        rows.extend(stored.rows);
+        Ok(ReadResult { rows, ..stored })
+    }
+
+    fn scan(&self, ticket: &Ticket, scan: &ScanOp, program: &mut RowFilter) -> KvResult<ReadResult> {
+        if scan.span.is_empty() {
+            return Ok(ReadResult::default());
+        }
+        let shared = self.request.shared;
         let empty = self.request.replica.empty_spans.view(ticket);
         let latest = self.request.latest();
         let (mut rows, mut visited) = (Vec::new(), 0);
@@ -150,6 +200,9 @@ impl Locker<'_> {
 
     /// The timestamp of the row's newest version, unless that is a deletion.
     fn newest_version(&self, key: &Key) -> KvResult<Option<Timestamp>> {
+        if self.inherited.contains(&key[..]) && !layer::is_overwritten(&self.request.latest(), key, Timestamp::MAX)? {
+            return Ok(Some(INHERITED));
+        }
         let newest = mvcc::get(&self.request.latest(), key, Timestamp::MAX).map_err(engine_error)?;
         Ok(newest.map(|version| version.at))
     }

@@ -50,8 +50,16 @@ pub struct Lookup {
     pub has_free_space: bool,
 }
 
-/// The range of a block and the start of its span. The blocks of one range are disjoint.
-type BlockId = (RangeId, Key);
+/// A set of blocks that are disjoint.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Partition {
+    pub range: RangeId,
+    /// For the base of a branch: its timestamp, and one of the type OIDs of that branch if its rows are translated.
+    pub base: Option<(Timestamp, u32)>,
+}
+
+/// The partition of a block and the start of its span.
+type BlockId = (Partition, Key);
 
 #[derive(Default)]
 struct Blocks {
@@ -127,12 +135,12 @@ impl ColumnCache {
     }
 
     /// Finds the block with which a scan of `span` begins. Its `wanted` columns count as used.
-    pub fn get(&self, range: RangeId, span: &Span, wanted: &[ColumnSource]) -> Lookup {
-        let id = (range, span.start.clone());
+    pub fn get(&self, partition: Partition, span: &Span, wanted: &[ColumnSource]) -> Lookup {
+        let id = (partition, span.start.clone());
         let Blocks { by_start, uses, bytes } = &mut *self.blocks.lock();
         let mut found = None;
         if let Some(((own, _), (last_use, block))) = by_start.range_mut::<BlockId, _>(..=&id).next_back()
-            && *own == range
+            && *own == partition
             && span.start < block.span.end
         {
             let used = block.columns.iter_mut().filter(|column| wanted.contains(&column.source));
@@ -142,17 +150,17 @@ impl ColumnCache {
         }
         let previous = by_start.range::<BlockId, _>(..&id).next_back();
         let follows_block =
-            previous.is_some_and(|((own, _), (_, block))| *own == range && block.span.end == span.start);
-        let mut starts = by_start.range(id..(range, span.end.clone())).map(|((_, start), _)| start);
+            previous.is_some_and(|((own, _), (_, block))| *own == partition && block.span.end == span.start);
+        let mut starts = by_start.range(id..(partition, span.end.clone())).map(|((_, start), _)| start);
         let next_start = starts.find(|start| **start > span.start).cloned();
         Lookup { block: found, next_start, follows_block, has_free_space: *bytes < self.capacity_bytes / 4 * 3 }
     }
 
     /// Keeps a block in place of those that overlap it. Its columns are new, or come from a block of the same span.
-    pub fn insert(&self, range: RangeId, mut block: SpanBlock) {
-        let (id, bytes) = ((range, block.span.start.clone()), block.bytes());
+    pub fn insert(&self, partition: Partition, mut block: SpanBlock) {
+        let (id, bytes) = ((partition, block.span.start.clone()), block.bytes());
         let blocks = &mut *self.blocks.lock();
-        blocks.remove_overlapping(range, &block.span);
+        blocks.remove_overlapping(partition, &block.span);
         for CachedColumn { last_use, .. } in &mut block.columns {
             if last_use.number == 0 {
                 *last_use = blocks.uses.add(id.clone(), last_use.is_wanted);
@@ -171,8 +179,12 @@ impl ColumnCache {
 
     pub fn check_invariants(&self) {
         let Blocks { by_start, uses, bytes } = &*self.blocks.lock();
-        for (((range, _), (_, block)), (next_range, next_start)) in by_start.iter().zip(by_start.keys().skip(1)) {
-            assert!(range != next_range || block.span.end <= *next_start, "the blocks of a range are disjoint");
+        for (((partition, _), (_, block)), (next_partition, next_start)) in by_start.iter().zip(by_start.keys().skip(1))
+        {
+            assert!(
+                partition != next_partition || block.span.end <= *next_start,
+                "the blocks of a partition are disjoint"
+            );
         }
         for (last_use, block) in by_start.values() {
             assert!(block.columns.iter().all(|column| column.last_use < *last_use), "a block outlives its columns");
@@ -199,9 +211,10 @@ impl Uses {
 }
 
 impl Blocks {
-    fn remove_overlapping(&mut self, range: RangeId, span: &Span) {
-        let below_end = self.by_start.range(..(range, span.end.clone())).rev();
-        let overlapping = below_end.take_while(|((own, _), (_, block))| *own == range && block.span.end > span.start);
+    fn remove_overlapping(&mut self, partition: Partition, span: &Span) {
+        let below_end = self.by_start.range(..(partition, span.end.clone())).rev();
+        let overlapping =
+            below_end.take_while(|((own, _), (_, block))| *own == partition && block.span.end > span.start);
         for id in overlapping.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             self.remove(&id);
         }
@@ -229,7 +242,7 @@ impl Blocks {
 mod tests {
     use super::*;
 
-    const RANGE: RangeId = RangeId(1);
+    const RANGE: Partition = Partition { range: RangeId(1), base: None };
 
     fn insert(cache: &ColumnCache, start: &str, end: &str, at: u64, columns: Vec<CachedColumn>) {
         let span = Span::new(start.into(), end.into());

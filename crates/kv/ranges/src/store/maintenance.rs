@@ -2,9 +2,11 @@
 //!
 //! The methods that write run at the range's leader. They fail with `NotLeader` elsewhere, and otherwise as any write may.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use keyspace::{Key, NodeId, RangeId, Span, Timestamp};
-use mvcc::Measured;
+use mvcc::{Measured, Pins};
 use rpc::{KvError, KvResult};
 
 use super::Store;
@@ -36,13 +38,18 @@ impl Store {
     }
 
     /// The future garbage of the range, or `None` if it has some at `threshold`. It does not wake the range.
-    pub async fn forecast_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Option<Forecast>> {
-        garbage::forecast(&Evaluation::local(&self.shared, range)?, threshold).await
+    pub async fn forecast_garbage(
+        &self,
+        range: RangeId,
+        threshold: Timestamp,
+        pins: &Arc<Pins>,
+    ) -> KvResult<Option<Forecast>> {
+        garbage::forecast(&Evaluation::local(&self.shared, range)?, threshold, pins).await
     }
 
     /// Raises the GC threshold and removes the garbage below it. After a failure the next call does the rest.
-    pub async fn collect_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Collected> {
-        garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, threshold).await
+    pub async fn collect_garbage(&self, range: RangeId, threshold: Timestamp, pins: &Arc<Pins>) -> KvResult<Collected> {
+        garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, threshold, pins).await
     }
 
     /// True if at least `versions` or `bytes` of a span in the range are garbage at `threshold`.
@@ -51,10 +58,11 @@ impl Store {
         range: RangeId,
         span: Span,
         threshold: Timestamp,
+        pins: &Arc<Pins>,
         versions: u64,
         bytes: u64,
     ) -> KvResult<bool> {
-        garbage::exceeds(&Evaluation::local(&self.shared, range)?, span, threshold, versions, bytes).await
+        garbage::exceeds(&Evaluation::local(&self.shared, range)?, span, threshold, pins, versions, bytes).await
     }
 
     /// Replicates the result of a garbage collection, for [`Store::last_gc_pass`] at later leaders.

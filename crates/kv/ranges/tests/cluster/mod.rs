@@ -467,7 +467,7 @@ impl Cluster {
     pub async fn ask_node(&self, node: u64, key: &str) -> Option<RangeResponse> {
         let (descriptor, _) = self.store(node).lookup(&key.into())?;
         let reads = vec![ReadOp::Get { key: key.into(), program: None }];
-        let read = ReadRequest { at: self.world.now(), txn: None, reads, lock: None, bytes_max: 0 };
+        let read = ReadRequest { at: self.world.now(), txn: None, reads, lock: None, bytes_max: 0, layer: None };
         let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body: RangeBody::Read(read) };
         tokio::time::timeout(Duration::from_millis(1), self.store(node).handle(CLIENT, request)).await.ok()
     }
@@ -617,7 +617,7 @@ impl Client {
             ReadOp::Get { key, .. } | ReadOp::Writer { key } => key.clone(),
             ReadOp::Scan(scan) => scan.span.start.clone(),
         };
-        let read = ReadRequest { at, txn, reads, lock, bytes_max: 0 };
+        let read = ReadRequest { at, txn, reads, lock, bytes_max: 0, layer: None };
         match self.0.ask(&key, RangeBody::Read(read)).await? {
             RangeReply::Read(reply) => Ok(reply),
             other => panic!("{other:?}"),

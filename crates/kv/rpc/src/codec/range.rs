@@ -1,6 +1,7 @@
 //! The encoding of range requests. The tags below are the format: add new ones, and never change one.
 
 use super::wire::{wire_enum, wire_protobuf, wire_struct};
+use crate::branch::Layer;
 use crate::prepared::StoreLocks;
 use crate::range::*;
 
@@ -60,7 +61,8 @@ wire_enum!(RangeReply {
     22 => Intended(intention),
 });
 
-wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max });
+wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max } since 3 { layer });
+wire_protobuf!(Layer);
 wire_enum!(ReadOp {
     1 => Get { key, program },
     2 => Scan(scan),
@@ -95,7 +97,7 @@ wire_struct!(Waits { locks, writers });
 wire_struct!(ReadResult { rows, resume } since 3 { filtered });
 wire_struct!(KeyValue { key, value, at });
 
-wire_struct!(SkipLockedRequest { at, txn, mode, candidates });
+wire_struct!(SkipLockedRequest { at, txn, mode, candidates } since 3 { layer });
 wire_enum!(Candidates {
     1 => Scan(scan),
     2 => Keys { keys, rows_max },
@@ -106,7 +108,7 @@ wire_struct!(SequenceOptions { start, increment, min, max, cycle });
 wire_struct!(SequenceState { last_value, is_called });
 wire_struct!(Allocation { state, count });
 
-wire_struct!(IngestRequest { at, run });
+wire_struct!(IngestRequest { at, run } since 3 { is_inherited });
 wire_struct!(PrewriteRunRequest { txn, at, attempt, anchor, unchanged_since, lock_table, run });
 wire_enum!(RunOutcome {
     1 => Accepted,
@@ -178,6 +180,7 @@ wire_enum!(AdminRequest {
     4 => TransferLeader { to },
     5 => Checksum,
     6 => Measure,
+    40 => Estimate { spans },
     7 => Clear { span, threshold },
     30 => RaiseGcThreshold { within, threshold },
     8 => Comparison { id },
@@ -192,6 +195,7 @@ wire_enum!(AdminReply {
     2 => Done,
     3 => Checksum { applied, hash },
     4 => Measured { bytes, versions, middle },
+    40 => Estimated { bytes },
     5 => Cleared { versions, until },
     6 => Comparison { hash },
     7 => Comparing,

@@ -14,6 +14,9 @@ pub struct IngestRequest {
     /// The timestamp of the versions, which the oracle has issued for this run.
     pub at: Timestamp,
     pub run: Bytes,
+    /// The rows are those that a branch inherits, and are written at [`keyspace::branch::INHERITED`]. Its link was attached at
+    /// `at`. Requires cluster version 8.
+    pub is_inherited: bool,
 }
 
 /// Prewrites a run as a single intent, for a commit in two rounds. It is idempotent.

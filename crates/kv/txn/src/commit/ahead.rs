@@ -56,11 +56,15 @@ impl TxnClient {
     /// Writes rows that no reader can reach yet, as versions at `at`. That timestamp must serve no other write to these
     /// rows. The call may be repeated.
     pub fn ingest(&self, at: Timestamp, rows: Block) -> BoxFuture<'_, TxnResult<()>> {
+        self.ingest_run(at, rows, false)
+    }
+
+    pub(crate) fn ingest_run(&self, at: Timestamp, rows: Block, is_inherited: bool) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             let (router, mut backoff, mut left) = (&self.shared.router, Backoff::new(), vec![rows]);
             while let Some(rows) = left.pop() {
                 for (route, rows) in self.shared.route_run(rows, &mut backoff).await? {
-                    let request = || RangeBody::Ingest(IngestRequest { at, run: rows.bytes().clone() });
+                    let request = || RangeBody::Ingest(IngestRequest { at, run: rows.bytes().clone(), is_inherited });
                     match router.send(&route, &mut backoff, request).await? {
                         Sent::Reply(RangeReply::Ingested) => {}
                         Sent::Reply(other) => return Err(unexpected(&other)),

@@ -9,8 +9,14 @@
 //! does that for lists of keys or spans.
 //!
 //! A request to a replica on this node goes through the same [`Network`], as a plain function call.
+//!
+//! A request that concerns the inherited rows of a branch takes a detour through `merge.rs`.
 
+mod base_scan;
 mod forward;
+mod inherit;
+mod links;
+mod merge;
 mod search;
 
 use std::collections::BTreeMap;
@@ -30,6 +36,7 @@ use rpc::{KvError, KvResult, Network, Request, Response};
 use crate::TxnResult;
 use crate::metrics::Metrics;
 use crate::readers::Readers;
+use links::LinkCache;
 use search::RangeSearch;
 
 /// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
@@ -114,6 +121,7 @@ pub(crate) struct Router {
     metrics: Arc<Metrics>,
     /// True once a range was seen to have a replica on another node.
     has_peers: AtomicBool,
+    links: LinkCache,
     pub readers: Readers,
     /// Sentences about what keeps old versions on the disks, for [`KvError::DiskFull`].
     pub space_holders: RwLock<String>,
@@ -127,8 +135,8 @@ impl Router {
         directory: Arc<dyn Directory>,
         metrics: Arc<Metrics>,
     ) -> Router {
-        let (routes, has_peers, readers, space_holders) = Default::default();
-        Router { env, node, network, directory, routes, metrics, has_peers, readers, space_holders }
+        let (routes, has_peers, links, readers, space_holders) = Default::default();
+        Router { env, node, network, directory, routes, metrics, has_peers, links, readers, space_holders }
     }
 
     pub fn cluster_version(&self) -> u32 {
@@ -265,7 +273,13 @@ impl Router {
         make: impl Fn() -> RangeBody,
     ) -> KvResult<Sent> {
         let mut search = RangeSearch::new(self, route, make);
-        let outcome = call_leader(&self.env, &*self.network, &mut search, backoff).await;
+        search.first = Some((search.make)());
+        let outcome = if search.first.as_ref().is_some_and(|body| self.needs_merge(body)) {
+            let merged = self.send_merged(route, backoff, search.first.take().expect("the request was just made"));
+            merged.await
+        } else {
+            call_leader(&self.env, &*self.network, &mut search, backoff).await
+        };
         let reply = outcome.map_err(|error| self.explain(error, &search.make))?;
         Ok(reply.map_or(Sent::Rerouted, Sent::Reply))
     }
@@ -304,6 +318,9 @@ impl Router {
 
     /// Sends a request to this node's replica, once.
     pub async fn call_here(&self, route: &Route, body: RangeBody) -> KvResult<RangeReply> {
+        if self.needs_merge(&body) && !self.inherits_nothing(body.clone()).await {
+            return Err(KvError::Refused { why: "the request depends on inherited rows".to_owned() });
+        }
         let (range, epoch) = (route.descriptor.id, route.descriptor.epoch);
         match self.network.call(self.node, Request::Range(RangeRequest { range, epoch, body })).await {
             Ok(Response::Range(response)) => response,

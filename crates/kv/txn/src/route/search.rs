@@ -22,6 +22,8 @@ pub(super) struct RangeSearch<'r, F> {
     router: &'r Router,
     route: &'r Arc<Route>,
     pub make: F,
+    /// A request that was made before its first attempt.
+    pub first: Option<RangeBody>,
     /// True if the request may wait for a lock, which has no time limit.
     waits_for_locks: bool,
     timeouts: u32,
@@ -29,7 +31,7 @@ pub(super) struct RangeSearch<'r, F> {
 
 impl<'r, F: Fn() -> RangeBody> RangeSearch<'r, F> {
     pub fn new(router: &'r Router, route: &'r Arc<Route>, make: F) -> RangeSearch<'r, F> {
-        RangeSearch { router, route, make, waits_for_locks: false, timeouts: 0 }
+        RangeSearch { router, route, make, first: None, waits_for_locks: false, timeouts: 0 }
     }
 
     fn voters(&self) -> impl Iterator<Item = NodeId> {
@@ -90,7 +92,7 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
     }
 
     fn request(&mut self) -> Request {
-        let body = (self.make)();
+        let body = self.first.take().unwrap_or_else(&self.make);
         self.waits_for_locks =
             matches!(body, RangeBody::Read(ReadRequest { lock: Some(_), .. }) | RangeBody::LockRow(_));
         Request::Range(RangeRequest { range: self.range(), epoch: self.route.descriptor.epoch, body })

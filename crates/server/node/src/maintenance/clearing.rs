@@ -10,6 +10,8 @@
 //!   a later look at the span finds nothing: the row goes
 //! ```
 //!
+//! A span that is the base of a branch waits until that branch is detached or cleared.
+//!
 //! The catalog rows are the only state. A new leader starts a span over and finds what remains. Two that clear it at
 //! once do no harm.
 //!
@@ -29,6 +31,7 @@ use rpc::retention::Retention;
 use tokio::sync::watch;
 use txn::{CatalogTimestamp, LockMode, LockSpec, LockWait, ScanSpec, TxnError, TxnOptions, TxnResult};
 
+use crate::maintenance::bases::Bases;
 use crate::maintenance::garbage::SPLIT_BYTES_MIN;
 use crate::maintenance::history::History;
 use crate::maintenance::thresholds::storage_span;
@@ -100,22 +103,30 @@ impl Clearing {
         self.decide_ahead(retention.common_threshold()).await?;
         let notes = self.notes(rows::dropped_span(), Timestamp(retention.threshold), rows::parse_dropped_key).await?;
         self.former_tables.retain(|key, _| notes.binary_search_by(|note| note.key.cmp(key)).is_ok());
+        let Some(mut bases) = Bases::read(&self.history.txn, retention.common_threshold()).await? else {
+            return Ok(());
+        };
+        bases.delete_unused(&self.history.txn).await?;
         if notes.is_empty() {
             return Ok(());
         }
         let (catalog, mut result) = (self.history.sql.catalogs().latest(None).await?, Ok(()));
-        for note in notes {
+        // A branch has higher storage ids than its bases, so one round can clear both.
+        for note in notes.into_iter().rev() {
+            if bases.include(note.storage, note.index) {
+                continue;
+            }
             if note.is_in_use(&catalog) {
                 tracing::error!(storage = %note.storage, "a table that is listed as dropped is in use, and is not cleared");
                 continue;
             }
             // Other tables need not wait for one that fails.
-            result = self.clear_note(note, retention).await.and(result);
+            result = self.clear_note(note, retention, &mut bases).await.and(result);
         }
         result
     }
 
-    async fn clear_note(&mut self, note: Note, retention: &Retention) -> TxnResult<()> {
+    async fn clear_note(&mut self, note: Note, retention: &Retention, bases: &mut Bases) -> TxnResult<()> {
         let common = retention.common_threshold();
         if note.at > common {
             let Some(table) = self.former_table(&note).await? else { return Ok(()) };
@@ -125,7 +136,9 @@ impl Clearing {
             }
             self.history.raise_apart(&storage_span(note.storage), threshold).await?;
         }
-        match self.clear(&note.span(), common).await? {
+        let cleared = self.clear(&note.span(), common).await?;
+        bases.unlink(&self.history.txn, note.storage, note.index).await?;
+        match cleared {
             0 => {
                 self.let_merge(&note.span()).await?;
                 self.forget(note.key).await?;

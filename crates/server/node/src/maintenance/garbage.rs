@@ -7,10 +7,12 @@
 //! A range has one GC threshold. If a protection of another table holds back much garbage, the range is split.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::stream::{self, StreamExt};
 use keyspace::cluster_version::V8;
 use keyspace::{RangeId, Timestamp};
+use mvcc::Pins;
 use prost::Message;
 use ranges::Forecast;
 use rpc::cluster::ReplicaStatus;
@@ -18,6 +20,7 @@ use rpc::retention::{Retention, StoredPass};
 use tokio::sync::watch;
 use txn::TxnResult;
 
+use crate::maintenance::bases::Bases;
 use crate::maintenance::history::History;
 use crate::maintenance::thresholds::Thresholds;
 
@@ -39,6 +42,8 @@ const STORED_BYTES_MIN: u64 = 1 << 20;
 pub struct GarbageCollection {
     history: History,
     passes: BTreeMap<RangeId, Pass>,
+    /// What the current round keeps for branches.
+    pins: Arc<Pins>,
 }
 
 /// The result of the last pass over a range.
@@ -51,6 +56,8 @@ struct Pass {
     /// The versions that the range had then, without those that the pass removed.
     versions: u64,
     forecast: Forecast,
+    /// The fingerprint of what it has kept for branches.
+    pins: u64,
     /// The highest threshold at which the pass has looked for garbage that a split would release.
     split_checked: Timestamp,
     /// The rounds since then in which the range may have had garbage.
@@ -72,7 +79,7 @@ impl Pass {
 
 impl GarbageCollection {
     pub fn new(history: History) -> GarbageCollection {
-        GarbageCollection { history, passes: BTreeMap::new() }
+        GarbageCollection { history, passes: BTreeMap::new(), pins: Arc::default() }
     }
 
     pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
@@ -98,6 +105,8 @@ impl GarbageCollection {
         if thresholds.common == Timestamp::ZERO {
             return Ok(());
         }
+        let Some(bases) = Bases::read(&self.history.txn, thresholds.common).await? else { return Ok(()) };
+        self.pins = Arc::new(bases.pins());
         self.passes.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
         led.retain(|status| is_forced || self.is_due(status, &thresholds));
         let passes: Vec<_> = led.into_iter().map(|status| Box::pin(self.pass(status, &thresholds))).collect();
@@ -116,6 +125,9 @@ impl GarbageCollection {
         let (range, span) = (status.descriptor.id, &status.descriptor.span);
         let last = self.passes.remove(&range).or_else(|| self.inherit(status));
         let Some(last) = last.filter(|last| last.span == status.descriptor.epoch.span) else { return true };
+        if last.pins != 0 && last.pins != self.pins.fingerprint(span) {
+            return true;
+        }
         // Garbage that a split would release counts too, until a pass has looked for it.
         let highest = thresholds.held_back(span).into_iter().map(|(_, threshold)| threshold).max();
         let threshold = highest.filter(|_| last.split_checked < last.forecast.last).unwrap_or(thresholds.of(span));
@@ -132,7 +144,14 @@ impl GarbageCollection {
         };
         // Elections advance the applied index too, so only the count of versions shows writes.
         let applied = if status.keys == stored.versions { status.applied } else { 0 };
-        Some(Pass { span: stored.span, applied, versions: stored.versions, forecast, ..Pass::default() })
+        Some(Pass {
+            span: stored.span,
+            applied,
+            versions: stored.versions,
+            forecast,
+            pins: stored.pins,
+            ..Pass::default()
+        })
     }
 
     /// `None` if the range was split, so that its parts need passes of their own.
@@ -143,7 +162,7 @@ impl GarbageCollection {
             split_checked = split_checked.max(higher);
             let versions =
                 if env::buggify!(&self.history.env, "few_keys_are_many", 0.5) { 1 } else { SPLIT_VERSIONS_MIN };
-            if store.garbage_exceeds(range, part.clone(), higher, versions, SPLIT_BYTES_MIN).await? {
+            if store.garbage_exceeds(range, part.clone(), higher, &self.pins, versions, SPLIT_BYTES_MIN).await? {
                 self.history.raise_apart(&part, higher).await?;
                 tracing::info!(%range, %part, "split off a table whose garbage a protection of another table held back");
                 is_split = true;
@@ -153,19 +172,20 @@ impl GarbageCollection {
             return Ok(None);
         }
         self.history.gc_read_bytes.inc_by(status.size_bytes);
-        let (removed, forecast) = match store.forecast_garbage(range, threshold).await? {
+        let (removed, forecast) = match store.forecast_garbage(range, threshold, &self.pins).await? {
             Some(forecast) => (0, forecast),
             None => {
                 if threshold > thresholds.common {
                     self.history.raise_apart(span, threshold).await?;
                 }
-                let collected = store.collect_garbage(range, threshold).await?;
+                let collected = store.collect_garbage(range, threshold, &self.pins).await?;
                 tracing::debug!(%range, versions = collected.versions, records = collected.records, "collected garbage");
                 (collected.versions, collected.left)
             }
         };
+        let pins = self.pins.fingerprint(span);
         let (span, versions) = (status.descriptor.epoch.span, status.keys.saturating_sub(removed));
-        let mut pass = Pass { span, applied: status.applied, versions, forecast, split_checked, rounds: 0 };
+        let mut pass = Pass { span, applied: status.applied, versions, forecast, pins, split_checked, rounds: 0 };
         if self.store_pass(&status, &pass).await? {
             pass.applied += 1;
         }
@@ -177,7 +197,8 @@ impl GarbageCollection {
         let Forecast { first, last, versions: future_versions } = pass.forecast;
         let (first, last) = (first.map(|first| first.0), last.0);
         let encoded =
-            StoredPass { span: pass.span, versions: pass.versions, future_versions, first, last }.encode_to_vec();
+            StoredPass { span: pass.span, versions: pass.versions, future_versions, first, last, pins: pass.pins }
+                .encode_to_vec();
         let is_needed = match self.history.store.last_gc_pass(status.descriptor.id)? {
             Some(stored) => stored != encoded,
             None => status.size_bytes >= STORED_BYTES_MIN && self.history.contact.version() >= V8,

@@ -1,6 +1,7 @@
 //! The background tasks that keep ranges in shape: splits, merges, garbage collection, consistency checks and placement
 //! rules.
 
+mod bases;
 pub mod clearing;
 pub mod collect_now;
 pub mod consistency;

@@ -4,6 +4,9 @@
 //! the lower of the two. (A transaction may commit at the timestamp at which it has read.) The reader looks these keys up at R
 //! and patches a copy, whichever timestamp is the later one.
 //!
+//! The base of a branch never changes, so it has blocks of its own that are never patched. The branch's own rows have none while it
+//! is attached, because inherited rows are copied in below their timestamp.
+//!
 //! ## Invariant
 //! When a block is cached at a timestamp, every version of its span below that has been applied, and so is among the range's
 //! recent writes. That needs a fence over the whole span, and no intent of a committed transaction in it.
@@ -14,13 +17,14 @@ use std::sync::Arc;
 use columnar::fragment::Fragment;
 use columnar::{BLOCK_ROWS_MAX, Block, ChangedRow, ColumnSource, Patch};
 use env::Caching;
+use keyspace::branch::INHERITED;
 use keyspace::{Key, Span, Timestamp};
 use rpc::{KvError, KvResult};
 
 use super::decode::{ReadOptions, decode_keys, malformed};
 use super::{Page, ROW_OVERHEAD, VISITED_BYTES_MAX};
 use crate::evaluate::engine_error;
-use crate::reader::column_cache::{CachedColumn, Lookup, SpanBlock};
+use crate::reader::column_cache::{CachedColumn, Lookup, Partition, SpanBlock};
 use crate::replica::changed_keys::ChangedKeys;
 
 /// A lookup costs as much as a scan of this many rows.
@@ -38,6 +42,7 @@ pub(super) struct BlockReader<'r> {
     is_one_off: bool,
     wanted: Vec<ColumnSource>,
     uses_cache: bool,
+    partition: Partition,
     /// A scan that neither finds nor keeps a block does not have its index tracked.
     changes: OnceCell<Option<Arc<ChangedKeys>>>,
     /// Of the rows that were not cached.
@@ -47,10 +52,23 @@ pub(super) struct BlockReader<'r> {
 impl<'r> BlockReader<'r> {
     pub fn new(page: &'r Page<'r>, span: &Span, is_reverse: bool, fragment: &Fragment) -> BlockReader<'r> {
         let (shared, is_one_off) = (page.request.shared, fragment.is_one_off);
-        let uses_cache = !is_reverse && shared.reader.columns.is_on();
+        let layer = page.read.layer.as_deref();
+        let uses_cache = !is_reverse && shared.reader.columns.is_on() && layer.is_none_or(|layer| layer.is_base);
+        let base = layer.map(|layer| (page.read.at, layer.types.first().map_or(0, |ty| ty.wanted)));
+        let partition = Partition { range: page.request.replica.range, base };
         let changes = OnceCell::new();
         let wanted = ColumnSource::all_of(&fragment.program.layout);
-        BlockReader { page, unread: span.clone(), is_reverse, is_one_off, wanted, uses_cache, changes, bytes_read: 0 }
+        BlockReader {
+            page,
+            unread: span.clone(),
+            is_reverse,
+            is_one_off,
+            wanted,
+            uses_cache,
+            partition,
+            changes,
+            bytes_read: 0,
+        }
     }
 
     pub fn bytes_read(&self) -> usize {
@@ -69,7 +87,7 @@ impl<'r> BlockReader<'r> {
         }
         let request = self.page.request;
         let mut lookup = match self.uses_cache {
-            true => request.shared.reader.columns.get(request.replica.range, &self.unread, &self.wanted),
+            true => request.shared.reader.columns.get(self.partition, &self.unread, &self.wanted),
             false => Lookup::default(),
         };
         // A small block serves only at the end of the span. Elsewhere it is read again, and so joins its neighbour.
@@ -133,6 +151,9 @@ impl<'r> BlockReader<'r> {
 
     /// The keys at which the rows of `span` at `other` may differ from the reader's. `None` if they are unknown or too many.
     fn changed_keys(&self, span: &Span, other: Timestamp, count_max: usize) -> Option<Vec<Key>> {
+        if self.partition.base.is_some() {
+            return Some(Vec::new());
+        }
         let (after, until) = (other.min(self.page.read.at).before(), other.max(self.page.read.at));
         let tracked = self.changes().and_then(|changes| changes.changed_in(span, after, count_max + 1));
         // The recent writes also leave out the versions above both timestamps.
@@ -234,13 +255,13 @@ impl<'r> BlockReader<'r> {
 
     fn keep(&self, block: &SpanBlock) {
         let request = self.page.request;
-        if request.replica.check_gc_threshold(self.page.read.at).is_ok() {
-            request.shared.reader.columns.insert(request.replica.range, block.clone());
+        if request.replica.check_gc_threshold(self.page.read.oldest()).is_ok() {
+            request.shared.reader.columns.insert(self.partition, block.clone());
         }
     }
 
     fn has_intents(&self, span: &Span) -> bool {
-        self.page.intents.visible.range::<Key, _>(&span.start..&span.end).next().is_some()
+        self.page.intents.visible.range::<Key, _>(&span.start..&span.end).any(|(_, intent)| intent.at != INHERITED)
     }
 
     fn has(&self, caching: Caching) -> bool {

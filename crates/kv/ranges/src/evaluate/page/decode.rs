@@ -10,6 +10,7 @@ use storage::{NoFill, Snapshot};
 use types::stored::Malformed;
 
 use super::{Failure, Page, ROW_OVERHEAD, VISITED_BYTES_MAX, evaluation_error, scan_occupied, split_before};
+use crate::evaluate::layer;
 use crate::reader::column_cache::{CachedColumn, SpanBlock};
 
 /// A block is small if it has reached no more than this fraction of both limits of a block.
@@ -79,7 +80,8 @@ impl Page<'_> {
             }
             bytes += row.key.len() + row.value.len() + ROW_OVERHEAD;
             keys.push(row.key);
-            builder.push(row.key, row.value).map_err(|error| Failure(malformed(error)))?;
+            let value = layer::translate(self.read, row.key, row.value);
+            value.and_then(|value| builder.push(row.key, &value)).map_err(|error| Failure(malformed(error)))?;
             Ok(Visit::Drop)
         };
         let direction = if is_reverse { Direction::Reverse } else { Direction::Forward };

@@ -31,6 +31,11 @@ impl Page<'_> {
         if self.read.lock.is_some() {
             return Err(KvError::NotSupported { what: "a plan fragment that locks rows".to_owned() });
         }
+        if fragment.own_writes.is_some() && self.read.layer.as_ref().is_some_and(|layer| layer.is_base) {
+            return Err(KvError::Refused {
+                why: "the buffered writes of a branch have other keys than its base".into(),
+            });
+        }
         let overlay = self.overlay(span, scan.reverse, &from_intents, fragment);
         let span = &match overlay.get(BLOCK_ROWS_MAX) {
             Some((key, _)) => split_before(span, &Key::from(*key), scan.reverse).0,

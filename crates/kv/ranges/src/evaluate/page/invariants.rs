@@ -53,7 +53,8 @@ impl Page<'_> {
     /// The current ticket, if a comparison is due.
     fn sample(&self) -> Option<Ticket> {
         let env = &self.request.shared.env;
-        if !env.knobs().checks_invariants || env.random_below(USES_PER_CHECK) != 0 {
+        // The rows of a layer may be translated, or be copied in below the reader.
+        if !env.knobs().checks_invariants || self.read.layer.is_some() || env.random_below(USES_PER_CHECK) != 0 {
             return None;
         }
         self.request.replica.leadership.ticket()

@@ -10,7 +10,10 @@ const PAGE_VERSIONS: usize = 5;
 impl Store {
     pub fn export(&mut self, range: &Span, request: &ExportRequest) -> Outcome<RangeReply> {
         let (span, at) = (request.span.intersection(range), request.at);
-        self.prepare_read(&ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0 }, &span)?;
+        self.prepare_read(
+            &ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0, layer: None },
+            &span,
+        )?;
         let mut wanted = self.versions.range(span.start.clone()..span.end.clone()).flat_map(|(key, versions)| {
             let newest = if *key == request.span.start { request.first_key_at } else { at };
             let older = versions.iter().filter(move |version| version.at <= newest);

@@ -1,0 +1,62 @@
+//! A range's part in reading a branch. The gateway sends the rows of the other layers with its request, in a [`Layer`].
+//!
+//! A page treats those rows like the intents that its reader sees, so programs, limits and locks apply to them as to stored rows.
+
+use std::borrow::Cow;
+
+use keyspace::branch::{INHERITED, index_of};
+use keyspace::{IndexId, Timestamp};
+use mvcc::Version;
+use rpc::KvResult;
+use rpc::branch::{Layer, TypeOid};
+use rpc::range::ReadRequest;
+use storage::Snapshot;
+use types::stored::{Malformed, remap_row};
+use types::{Oid, UserTypeId};
+
+use super::engine_error;
+
+/// The most inherited rows that [`get`] should have to search.
+const SEARCHED_ROWS_MAX: usize = 8;
+
+/// True if a reader at `at` sees a row or a deletion that the storage has written itself.
+///
+/// The copy of an inherited row does not count. It is written below running readers, whose iterators may miss it.
+pub fn is_overwritten(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> KvResult<bool> {
+    Ok(mvcc::head_at(snapshot, key, at).map_err(engine_error)?.is_some_and(|head| head.at > INHERITED))
+}
+
+/// True if [`get`] does all that the layer asks for.
+pub fn is_simple(layer: &Layer) -> bool {
+    layer.below.len() <= SEARCHED_ROWS_MAX && layer.above.is_empty() && layer.types.is_empty()
+}
+
+/// The stored or the inherited row of a key.
+#[inline]
+pub fn get(snapshot: &dyn Snapshot, read: &ReadRequest, key: &[u8]) -> KvResult<Option<Version>> {
+    if let Some(layer) = &read.layer
+        && let Some(row) = layer.below.iter().find(|row| row.key[..] == *key)
+        && !is_overwritten(snapshot, key, read.at)?
+    {
+        return Ok(row.value().map(|value| Version { value, at: INHERITED, writer: INHERITED.into() }));
+    }
+    mvcc::get(snapshot, key, read.at).map_err(engine_error)
+}
+
+/// A stored value with the type OIDs of the branch that reads it.
+#[inline]
+pub fn translate<'v>(read: &ReadRequest, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Malformed> {
+    match &read.layer {
+        // The references in the rows translate the types within large values.
+        Some(layer) if !layer.types.is_empty() && !value.is_empty() && index_of(key) != Some(IndexId::LARGE_VALUES) => {
+            remap_row(value, &mut |oid| wanted_type(&layer.types, oid).unwrap_or(oid)).map(Cow::Owned)
+        }
+        _ => Ok(Cow::Borrowed(value)),
+    }
+}
+
+fn wanted_type(types: &[TypeOid], stored: Oid) -> Option<Oid> {
+    let ty = UserTypeId::of(stored)?;
+    let found = types.binary_search_by_key(&ty.object.0, |it| it.stored).ok()?;
+    Some(UserTypeId { object: Oid(types[found].wanted), ..ty }.oid())
+}

@@ -1,0 +1,84 @@
+//! Derives from the links of branches what garbage collection and clearing must keep (docs/internals/decisions/0121).
+//!
+//! ## Invariant
+//! Whatever removes versions under a GC threshold honours every link that was attached at any time above that threshold. So the
+//! links are read after the threshold, and a detached link counts until the threshold has passed its end.
+
+use keyspace::{IndexId, TableId, Timestamp};
+use mvcc::Pins;
+use txn::{Link, Links, TxnClient, TxnOptions, TxnResult};
+
+pub struct Bases {
+    links: Links,
+    threshold: Timestamp,
+}
+
+impl Bases {
+    /// `threshold` is the lowest that the caller uses. `None` if it is too old for the links that remain.
+    pub async fn read(client: &TxnClient, threshold: Timestamp) -> TxnResult<Option<Bases>> {
+        let links = client.links().await?;
+        Ok((links.watermark <= threshold).then_some(Bases { links, threshold }))
+    }
+
+    pub fn pins(&self) -> Pins {
+        let mut pins = Pins::default();
+        for link in self.in_use() {
+            let mut upper = TableId(link.storage);
+            for base in &link.bases {
+                pins.keep_deletions(std::mem::replace(&mut upper, TableId(base.storage)));
+                pins.keep_snapshot(upper, Timestamp(base.at));
+            }
+        }
+        pins
+    }
+
+    /// True if a branch reads this storage, or this index of it.
+    pub fn include(&self, storage: TableId, index: Option<IndexId>) -> bool {
+        let mut bases = self.in_use().flat_map(|link| &link.bases);
+        bases.any(|base| base.storage == storage.0 && index.is_none_or(|index| base.indexes.contains(&index.0)))
+    }
+
+    /// Removes a storage or an index that has been cleared from its own link.
+    pub async fn unlink(&mut self, client: &TxnClient, storage: TableId, index: Option<IndexId>) -> TxnResult<()> {
+        if self.links.of(storage).is_none() {
+            return Ok(());
+        }
+        let txn = client.begin(TxnOptions::default()).await?;
+        match (txn.link(storage).await?.filter(|link| !link.is_detached), index) {
+            (None, _) => {}
+            (Some(_), None) => txn.put(Link::key(storage), None, true)?,
+            (Some(mut link), Some(index)) => {
+                link.bases.iter_mut().for_each(|base| base.indexes.retain(|id| *id != index.0));
+                txn.put_link(&link)?;
+            }
+        }
+        txn.commit().await?;
+        if index.is_none() {
+            self.links.by_storage.remove(&storage);
+        }
+        Ok(())
+    }
+
+    /// Deletes the links that no reader can use any more.
+    pub async fn delete_unused(&self, client: &TxnClient) -> TxnResult<()> {
+        let (mut storages, mut latest) = (Vec::new(), Timestamp::ZERO);
+        for (storage, (_, at)) in self.links.by_storage.iter().filter(|(_, stored)| !self.is_in_use(stored)) {
+            storages.push(*storage);
+            latest = latest.max(*at);
+        }
+        if storages.is_empty() {
+            return Ok(());
+        }
+        let txn = client.begin(TxnOptions::default()).await?;
+        txn.delete_detached_links(&storages, latest).await?;
+        txn.commit().await.map(drop)
+    }
+
+    fn in_use(&self) -> impl Iterator<Item = &Link> {
+        self.links.by_storage.values().filter(move |stored| self.is_in_use(stored)).map(|(link, _)| link)
+    }
+
+    fn is_in_use(&self, (link, changed_at): &(Link, Timestamp)) -> bool {
+        !link.is_detached || *changed_at > self.threshold
+    }
+}
