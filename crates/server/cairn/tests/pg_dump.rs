@@ -102,6 +102,7 @@ fn newer_expressions_survive_a_dump() {
 
     assert_eq!(dump_lines(&restored), dump_lines(&original));
     assert_eq!(psql(&restored, "-c", "TABLE items; SELECT expire()"), "1016|[2, 1]|f\nUPDATE infinity 1 day\n");
+    assert_eq!(psql(&restored, "-c", "CREATE MATERIALIZED VIEW one AS SELECT 1; COPY one TO STDOUT"), "1\n");
 }
 
 #[test]

@@ -96,9 +96,9 @@ impl BodyParser<'_> {
         Ok(values.into_iter().flatten().collect())
     }
 
-    /// Consumes `name :=`, if it follows, and returns the position of that argument.
+    /// Consumes `name :=` or `name =>`, if it follows, and returns the position of that argument.
     fn named_cursor_argument(&mut self, cursor: &str, declared: &[VariableId]) -> SyntaxResult<Option<usize>> {
-        if self.sql.peek_at(1) != TokenKind::ColonEquals {
+        if !matches!(self.sql.peek_at(1), TokenKind::ColonEquals | TokenKind::Arrow) {
             return Ok(None);
         }
         let name = self.identifier()?;

@@ -105,6 +105,9 @@ impl BodyParser<'_> {
             ("pg_context", DiagnosticsItem::Context),
             ("pg_exception_context", DiagnosticsItem::ExceptionContext),
         ];
+        if self.take("pg_routine_oid") {
+            return Err(SyntaxError::not_supported("the diagnostics item PG_ROUTINE_OID"));
+        }
         let fields = FIELDS.map(|(field, _, name)| (name, DiagnosticsItem::Error(field)));
         let item = self.choice(&ITEMS).or_else(|| self.choice(&fields));
         item.ok_or_else(|| self.sql.error_near("unrecognized GET DIAGNOSTICS item"))

@@ -178,6 +178,9 @@ impl Parser<'_> {
         let revoke = self.either(Kw::Revoke, Kw::Grant)?;
         let mut change = self.privileges(revoke)?;
         self.expect_kw(Kw::On)?;
+        if self.take_kw(Kw::Large) {
+            return Err(crate::SyntaxError::not_supported("ALTER DEFAULT PRIVILEGES on large objects"));
+        }
         let kind = self.plural_kind()?;
         self.grantees(&mut change)?;
         change.behavior = self.revoke_behavior(revoke);

@@ -101,9 +101,8 @@ fn table_query(cx: &StatementContext, catalog: &Catalog, name: &ObjectName, colu
     };
     match table.kind {
         RelationKind::View { .. } => return Err(refused("view")),
-        RelationKind::MaterializedView { .. } => return Err(refused("materialized view")),
         RelationKind::Partitioned(_) => return Err(refused("partitioned table")),
-        RelationKind::Virtual => {}
+        RelationKind::Virtual | RelationKind::MaterializedView { .. } => {}
         _ => require_rows(&table, "copy from")?,
     }
     let columns: Vec<Name> = copied_columns(&table, columns)?.into_iter().map(|column| column.name).collect();
