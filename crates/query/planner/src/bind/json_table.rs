@@ -72,7 +72,8 @@ impl Binder<'_> {
                         variables: passed.clone(),
                         column: Some(name.as_str()),
                     };
-                    columns.push((name.text.clone(), self.path_function(operands, clauses, name.at)?));
+                    let value = self.path_function(operands, clauses, name.at)?;
+                    columns.push((name.text.clone(), null_without_item(value, index)));
                 }
                 JsonColumn::Nested { .. } => {}
             }
@@ -122,6 +123,15 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
+
+/// The columns of a nested path that has no item in a row are NULL, as in an outer join, even if their domain forbids that.
+fn null_without_item(value: Expr, index: usize) -> Expr {
+    if index == 0 || !matches!(&value, Expr::CheckDomain { domain, .. } if domain.not_null) {
+        return value;
+    }
+    let has_item = Expr::IsNull { arg: Box::new(Expr::Column { index, ty: SqlType::JSONB }), negated: true };
+    Expr::Case { ty: value.ty(), whens: vec![(has_item, value)], otherwise: None }
 }
 
 /// `$."name"`
