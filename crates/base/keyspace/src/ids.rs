@@ -42,6 +42,8 @@ impl IndexId {
     pub const PRIMARY: IndexId = IndexId(1);
     /// The chunks of the values that are stored outside their rows. They follow all indexes of the table.
     pub const LARGE_VALUES: IndexId = IndexId(1 << 31);
+    /// What an incremental materialized view stores beside its rows. Backups and copies of the view leave it out.
+    pub const VIEW_STATE: IndexId = IndexId((1 << 31) + 16);
 }
 
 /// The version of a range's descriptor. A request carries the epoch that its sender knows, and is rejected under any

@@ -38,5 +38,8 @@ pub use store::{Control, JobUpdate, Jobs};
 /// The cluster version from which on jobs may be created.
 pub const CLUSTER_VERSION: u32 = 5;
 
+/// The kind of the jobs that keep materialized views current. The subject is the OID of a view.
+pub const INCREMENTAL_VIEW: &str = "incremental view";
+
 /// The kind of the jobs that delete expired rows, which restores create too. The subject is the OID of a table.
 pub const ROW_TTL: &str = "row ttl";

@@ -85,7 +85,7 @@ impl TableDescriptor {
         {
             return Some(V8);
         }
-        if self.uses_geometry() {
+        if self.is_incremental() || self.uses_geometry() {
             return Some(V8);
         }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {

@@ -467,6 +467,16 @@ impl TableDescriptor {
         self.is_option_on("security_invoker")
     }
 
+    /// True for a materialized view with `refresh = 'incremental'`.
+    pub fn is_incremental(&self) -> bool {
+        self.options.iter().any(|(name, value)| name == "refresh" && value.eq_ignore_ascii_case("incremental"))
+    }
+
+    /// True for an incremental view that has rows to keep current.
+    pub fn is_maintained(&self) -> bool {
+        matches!(self.kind, RelationKind::MaterializedView { populated: true, .. }) && self.is_incremental()
+    }
+
     /// DDL has validated the value, so it is one of PostgreSQL's spellings of a Boolean.
     fn is_option_on(&self, option: &str) -> bool {
         let is_true = |value: &str| value.starts_with(['t', 'T', 'y', 'Y', '1']) || value.eq_ignore_ascii_case("on");

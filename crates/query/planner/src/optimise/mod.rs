@@ -8,10 +8,12 @@
 //! * `rewrites` gives a query its normal form.
 //! * `search` chooses indexes, the order and the methods of joins, and where to sort.
 //! * `finish` prepares the chosen plan for the executor.
+//! * [`incremental`] makes a circuit of the normal form instead, which maintains a materialized view.
 
 mod analysis;
 mod finish;
 mod hints;
+pub mod incremental;
 pub(crate) mod logical;
 mod parameter_tests;
 mod partitions;
@@ -68,6 +70,24 @@ pub fn optimise_for(plan: Plan, planning: &mut Planning<'_>, hints: Hints<'_>) -
 
 /// Like [`optimise_for`]. `trace` gets the name of each pass and the logical plan after it.
 fn optimise_traced(
+    plan: Plan,
+    planning: &mut Planning<'_>,
+    hints: Hints<'_>,
+    trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
+) -> SqlResult<(Plan, Sensitivity)> {
+    run_passes(REWRITES, plan, planning, hints, trace)
+}
+
+/// Optimises a plan whose scans have been rewritten before. The first rewrite, for virtual columns, must run only once.
+fn optimise_again(plan: Plan, planning: &mut Planning<'_>, hints: Hints<'_>) -> SqlResult<Plan> {
+    let cancellation = planning.cancellation;
+    let (plan, _) =
+        interrupt::scope(cancellation, || run_passes(&REWRITES[1..], plan, planning, hints, |_, _, _| Ok(())))?;
+    Ok(plan)
+}
+
+fn run_passes(
+    rewrites: &'static [(&'static str, Pass)],
     mut plan: Plan,
     planning: &mut Planning<'_>,
     hints: Hints<'_>,
@@ -78,7 +98,7 @@ fn optimise_traced(
     if cfg!(debug_assertions) {
         logical::validate(&plan, "bind", cx)?;
     }
-    for (name, pass) in [REWRITES, SEARCH, FINISH].into_iter().flatten() {
+    for (name, pass) in [rewrites, SEARCH, FINISH].into_iter().flatten() {
         pass(&mut plan, cx)?;
         if cfg!(debug_assertions) {
             logical::validate(&plan, name, cx)?;

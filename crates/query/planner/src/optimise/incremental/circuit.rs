@@ -1,0 +1,107 @@
+//! The operators of a circuit. Their expressions refer to the columns of their input by position.
+
+use catalog::Table;
+use functions::Expr;
+use types::SqlType;
+
+use crate::plan::{JoinKind, Plan};
+
+/// The query of a view under one version of the catalog.
+pub struct Circuit {
+    pub root: Step,
+    /// The result columns in which no two rows agree, if there are such.
+    pub key: Option<Vec<usize>>,
+    /// The relations whose rows it reads, by ascending storage id.
+    pub sources: Vec<Table>,
+    /// Circuits with equal signatures have the same operators over the same storage, so one can continue from the other's state.
+    pub signature: String,
+    /// It adds up floating-point numbers, so the query's result depends on the order of the rows.
+    pub is_approximate: bool,
+    pub(super) slots: usize,
+    /// No plan of the circuit has a column id from this one on.
+    pub(super) free_column: usize,
+}
+
+pub struct Step {
+    pub kind: StepKind,
+    pub inputs: Vec<Step>,
+    /// The types of the result columns.
+    pub types: Vec<SqlType>,
+    /// The logical plan of its whole result.
+    pub(super) plan: Plan,
+}
+
+pub enum StepKind {
+    Source(Source),
+    Map(Mapping),
+    /// UNION ALL. Constant rows are one without inputs, since they never change.
+    Union,
+    Join(JoinStep),
+    Group(Grouping),
+}
+
+pub struct Source {
+    pub table: Table,
+    /// The position of each result column in a table row.
+    pub positions: Vec<usize>,
+    /// Over the result columns.
+    pub filter: Option<Expr>,
+}
+
+#[derive(Debug)]
+pub enum Mapping {
+    Filter(Expr),
+    Project(Vec<Expr>),
+}
+
+pub struct JoinStep {
+    pub kind: JoinKind,
+    /// For each input, the columns that the condition reads. Their values are a row's *join key*.
+    pub keys: [Vec<usize>; 2],
+    /// It refers to columns by id.
+    pub(super) condition: Option<Expr>,
+}
+
+/// GROUP BY or DISTINCT. A result row has the keys, and then the aggregates.
+#[derive(Debug)]
+pub struct Grouping {
+    /// Identifies its stored state within the view.
+    pub number: u64,
+    pub keys: Vec<Expr>,
+    pub folds: Vec<Fold>,
+    /// There is one group, even for an empty input.
+    pub is_global: bool,
+}
+
+/// An aggregate from which values can also be removed. It ignores NULLs.
+#[derive(Debug)]
+pub struct Fold {
+    pub kind: FoldKind,
+    pub argument: Expr,
+    pub filter: Option<Expr>,
+    /// Never set for a minimum or maximum.
+    pub is_distinct: bool,
+    pub ty: SqlType,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FoldKind {
+    Count,
+    Sum,
+    Average,
+    Min,
+    Max,
+}
+
+impl Step {
+    /// Whether this operator or one below it stores groups.
+    pub fn has_state(&self) -> bool {
+        matches!(self.kind, StepKind::Group(_)) || self.inputs.iter().any(Step::has_state)
+    }
+}
+
+impl FoldKind {
+    pub fn is_extreme(self) -> bool {
+        matches!(self, FoldKind::Min | FoldKind::Max)
+    }
+}
