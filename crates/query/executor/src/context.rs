@@ -104,6 +104,15 @@ impl Context {
         Context { shared: Arc::new(shared), params: self.params.clone() }
     }
 
+    /// The same statement, reading through another transaction and its catalog.
+    pub(crate) fn reading_through(&self, txn: Transaction, catalog: Arc<Catalog>) -> Context {
+        let mut context = self.with_catalog(catalog);
+        let shared = Arc::get_mut(&mut context.shared).expect("the context is new");
+        shared.snapshot = Arc::new(txn.register(txn.snapshot()));
+        (shared.txn, shared.is_schema_change) = (Arc::new(txn), false);
+        context
+    }
+
     /// The name of a table's schema, for errors.
     pub fn schema_of(&self, table: &TableDescriptor) -> &str {
         self.shared.catalog.schema_by_oid(table.schema).map_or("", |schema| &schema.name)

@@ -22,6 +22,7 @@ mod eval;
 mod expressions;
 mod hash_key;
 mod host;
+pub mod incremental;
 pub mod large_objects;
 pub mod large_values;
 mod operator;

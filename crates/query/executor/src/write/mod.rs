@@ -35,6 +35,7 @@ mod subplans;
 mod target;
 mod trigger;
 mod unused;
+mod view_rows;
 mod writer;
 
 pub use self::deferred::{DeferredAtSavepoint, DeferredChecks, Due};
@@ -55,4 +56,5 @@ pub use plan::WritePlans;
 pub(crate) use stages::{Stage, Stages};
 pub use subplans::Subplans;
 pub use trigger::{TransitionTable, TriggerCall};
+pub(crate) use view_rows::{ViewRowWrite, write_view_rows};
 pub use writer::row_id;

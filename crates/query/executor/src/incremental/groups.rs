@@ -1,0 +1,276 @@
+//! The stored groups of GROUP BY and DISTINCT.
+//!
+//! A change costs one read and one write of its group, whatever the group's size. For `min`, `max` and DISTINCT aggregates the
+//! group also counts each value under a key of its own. Those of `min` and `max` are in the order of the values, so the
+//! successor of a removed extreme is one short scan away.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+use catalog::TableDescriptor;
+use env::Reservation;
+use keyspace::{Key, encoding};
+use planner::optimise::incremental::{Fold, FoldKind, Grouping};
+use sqlstate::SqlResult;
+use txn::ScanSpec;
+use types::{Datum, Row, SqlType, stored};
+
+use super::bag::{Bag, ENTRY_BYTES, identity};
+use super::fold::FoldState;
+use super::state::{self, HASH_BYTES, Section, group_hash, require_consistent, take_value, with_hash};
+use crate::Context;
+
+/// The most bytes of a value in its key. Values that agree in them are told apart by a hash, and are not in order.
+const ORDERED_BYTES_MAX: usize = 256;
+
+pub(super) struct Groups<'a> {
+    ctx: &'a Context,
+    grouping: &'a Grouping,
+    key_types: Vec<SqlType>,
+    /// The prefixes of the keys of groups, and of their values.
+    groups: Vec<u8>,
+    values: Vec<u8>,
+    held: Reservation,
+}
+
+struct Group {
+    /// The number of rows with each spelling of the keys, such as `1.0` and `1.00`. The result shows the first.
+    spellings: BTreeMap<Vec<u8>, i64>,
+    folds: Vec<FoldState>,
+}
+
+/// A change of the number of times that a group has a value.
+struct ValueChange {
+    /// Positions among the changed groups, and among the aggregates.
+    group: usize,
+    fold: usize,
+    value: Datum,
+    weight: i64,
+}
+
+impl<'a> Groups<'a> {
+    pub fn new(ctx: &'a Context, view: &TableDescriptor, grouping: &'a Grouping) -> Groups<'a> {
+        let [groups, values] = [Section::Groups, Section::Values].map(|section| {
+            let mut prefix = section.prefix(view);
+            encoding::put_uint(&mut prefix, grouping.number);
+            prefix
+        });
+        let key_types = grouping.keys.iter().map(|key| key.ty()).collect();
+        Groups { ctx, grouping, key_types, groups, values, held: ctx.reservation() }
+    }
+
+    /// Applies a delta of the input, and adds that of the result to `output`.
+    pub async fn update(&mut self, input: &Bag, mut output: Option<&mut Bag>) -> SqlResult<()> {
+        let (ctx, grouping) = (self.ctx, self.grouping);
+        let mut members: BTreeMap<u128, Vec<(Vec<u8>, &Row, i64)>> = BTreeMap::new();
+        for (row, weight) in input.entries() {
+            ctx.step().await?;
+            let key = ctx.compute(&grouping.keys, row).await?;
+            let spelling = identity(&key);
+            self.held.grow(ENTRY_BYTES + spelling.len())?;
+            members.entry(group_hash(&key, &self.key_types)).or_default().push((spelling, row, *weight));
+        }
+        let keys: Vec<Key> = members.keys().map(|hash| with_hash(&self.groups, *hash)).collect();
+        let found = state::get(ctx, &keys).await?;
+        let (mut changed, mut values) = (Vec::with_capacity(keys.len()), BTreeMap::new());
+        for ((hash, rows), stored) in members.into_iter().zip(found) {
+            self.held.grow(ENTRY_BYTES * (1 + grouping.folds.len()) + stored.as_ref().map_or(0, |it| it.len()))?;
+            let mut group = self.decode(stored.as_deref())?;
+            if let Some(output) = &mut output {
+                self.add_result(&group, -1, output)?;
+            }
+            for (spelling, row, weight) in rows {
+                *group.spellings.entry(spelling).or_default() += weight;
+                self.add_row((changed.len(), hash), &mut group, row, weight, &mut values).await?;
+            }
+            group.spellings.retain(|_, count| *count != 0);
+            require_consistent(group.spellings.values().all(|count| *count > 0))?;
+            changed.push((hash, group));
+        }
+        self.update_values(&mut changed, values).await?;
+        for (key, (_, group)) in keys.into_iter().zip(changed) {
+            ctx.step().await?;
+            if let Some(output) = &mut output {
+                self.add_result(&group, 1, output)?;
+            }
+            state::put(ctx, key, group.encode())?;
+        }
+        Ok(())
+    }
+
+    /// A scan of all stored groups.
+    pub fn scan(&self) -> txn::Scan {
+        self.ctx.txn().scan(state::scan_of(self.ctx, &self.groups))
+    }
+
+    /// Adds the result row of a stored group. `None` stands for the group without rows.
+    pub fn add_stored(&self, stored: Option<&[u8]>, output: &mut Bag) -> SqlResult<()> {
+        self.add_result(&self.decode(stored)?, 1, output)
+    }
+
+    /// Passes a row to the aggregates of its group. For those that count their values, it only notes the change in `values`.
+    async fn add_row(
+        &mut self,
+        (position, hash): (usize, u128),
+        group: &mut Group,
+        row: &[Datum],
+        weight: i64,
+        values: &mut BTreeMap<Key, ValueChange>,
+    ) -> SqlResult<()> {
+        let (ctx, grouping) = (self.ctx, self.grouping);
+        ctx.step().await?;
+        for (number, fold) in grouping.folds.iter().enumerate() {
+            if let Some(filter) = &fold.filter
+                && !ctx.holds(filter, row).await?
+            {
+                continue;
+            }
+            let value = ctx.value(&fold.argument, row).await?;
+            if value.is_null() {
+                continue;
+            }
+            if fold.is_distinct || fold.kind.is_extreme() {
+                let key = value_key(self.values_of(hash, number), fold, &value);
+                self.held.grow(ENTRY_BYTES + key.len() + value.heap_bytes())?;
+                values.entry(key).or_insert(ValueChange { group: position, fold: number, value, weight: 0 }).weight +=
+                    weight;
+            } else {
+                group.folds[number].add(fold.kind, &value, weight)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores the new counts, and tells the aggregates of the values that have appeared or disappeared.
+    async fn update_values(
+        &self,
+        groups: &mut [(u128, Group)],
+        mut values: BTreeMap<Key, ValueChange>,
+    ) -> SqlResult<()> {
+        values.retain(|_, change| change.weight != 0);
+        let keys: Vec<Key> = values.keys().cloned().collect();
+        let (found, mut lost_extremes) = (state::get(self.ctx, &keys).await?, BTreeSet::new());
+        for ((key, change), stored) in values.into_iter().zip(found) {
+            self.ctx.step().await?;
+            let (fold, folded) = (&self.grouping.folds[change.fold], &mut groups[change.group].1.folds[change.fold]);
+            let (before, value) = match stored {
+                Some(stored) => self.decode_value(&stored, fold)?,
+                None => (0, change.value),
+            };
+            let count = before + change.weight;
+            require_consistent(count >= 0)?;
+            state::put(self.ctx, key, (count > 0).then(|| encode_value(count, &value)))?;
+            if fold.is_distinct {
+                if before == 0 || count == 0 {
+                    folded.add(fold.kind, &value, change.weight.signum())?;
+                }
+            } else if count > 0 {
+                keep_extreme(&mut folded.extreme, value, fold);
+            } else if types::same_group(&value, &folded.extreme, fold.argument.ty()) {
+                lost_extremes.insert((change.group, change.fold));
+            }
+        }
+        for (group, fold) in lost_extremes {
+            let (hash, group) = &mut groups[group];
+            let extreme = if group.spellings.is_empty() { Datum::Null } else { self.find_extreme(*hash, fold).await? };
+            group.folds[fold].extreme = extreme;
+        }
+        Ok(())
+    }
+
+    async fn find_extreme(&self, group: u128, number: usize) -> SqlResult<Datum> {
+        let (ctx, fold, prefix) = (self.ctx, &self.grouping.folds[number], self.values_of(group, number));
+        let spec = ScanSpec { rows_max: 1, reverse: fold.kind == FoldKind::Max, ..state::scan_of(ctx, &prefix) };
+        let mut scan = ctx.txn().scan(spec);
+        let Some(first) = scan.next_page().await?.into_iter().next() else { return Ok(Datum::Null) };
+        let (_, mut extreme) = self.decode_value(&first.value, fold)?;
+        if first.key.len() == prefix.len() + ORDERED_BYTES_MAX + HASH_BYTES {
+            let mut ties = ctx.txn().scan(state::scan_of(ctx, &first.key[..prefix.len() + ORDERED_BYTES_MAX]));
+            while !ties.has_ended() {
+                ctx.yield_if_due().await?;
+                for entry in ties.next_page().await? {
+                    keep_extreme(&mut extreme, self.decode_value(&entry.value, fold)?.1, fold);
+                }
+            }
+        }
+        Ok(extreme)
+    }
+
+    /// The prefix of the values of one aggregate in one group.
+    fn values_of(&self, group: u128, fold: usize) -> Vec<u8> {
+        let mut prefix = with_hash(&self.values, group).to_vec();
+        encoding::put_uint(&mut prefix, fold as u64);
+        prefix
+    }
+
+    fn add_result(&self, group: &Group, weight: i64, output: &mut Bag) -> SqlResult<()> {
+        let mut keys: &[u8] = match group.spellings.keys().next() {
+            Some(first) => first,
+            None if self.grouping.is_global => &[],
+            None => return Ok(()),
+        };
+        let mut row = Row::with_capacity(self.key_types.len() + group.folds.len());
+        for ty in &self.key_types {
+            row.push(take_value(self.ctx, &mut keys, *ty)?);
+        }
+        for (fold, folded) in self.grouping.folds.iter().zip(&group.folds) {
+            row.push(folded.result(fold.kind, fold.ty)?);
+        }
+        output.add(row, weight)
+    }
+
+    fn decode(&self, value: Option<&[u8]>) -> SqlResult<Group> {
+        let (folds, mut spellings) = (&self.grouping.folds, BTreeMap::new());
+        let Some(mut input) = value else {
+            return Ok(Group { spellings, folds: vec![FoldState::default(); folds.len()] });
+        };
+        for _ in 0..stored::take_count(&mut input)? {
+            spellings.insert(stored::take_body(&mut input)?.to_vec(), stored::take_int(&mut input)?);
+        }
+        let folds = folds.iter().map(|fold| FoldState::take(self.ctx, &mut input, fold)).collect::<SqlResult<_>>()?;
+        Ok(Group { spellings, folds })
+    }
+
+    fn decode_value(&self, mut input: &[u8], fold: &Fold) -> SqlResult<(i64, Datum)> {
+        Ok((stored::take_int(&mut input)?, take_value(self.ctx, &mut input, fold.argument.ty())?))
+    }
+}
+
+impl Group {
+    /// `None` for a group without rows.
+    fn encode(&self) -> Option<Vec<u8>> {
+        let mut out = Vec::new();
+        stored::put_uint(&mut out, self.spellings.len() as u64);
+        for (spelling, count) in &self.spellings {
+            stored::put_body(&mut out, spelling);
+            stored::put_int(&mut out, *count);
+        }
+        self.folds.iter().for_each(|fold| fold.put(&mut out));
+        (!self.spellings.is_empty()).then_some(out)
+    }
+}
+
+fn value_key(mut prefix: Vec<u8>, fold: &Fold, value: &Datum) -> Key {
+    let (ty, alone) = (fold.argument.ty(), std::slice::from_ref(value));
+    if fold.is_distinct {
+        return with_hash(&prefix, group_hash(alone, &[ty]));
+    }
+    let length_max = prefix.len() + ORDERED_BYTES_MAX;
+    types::keys::put_ordered(&mut prefix, value, ty);
+    prefix.truncate(length_max);
+    with_hash(&prefix, state::hash(&identity(alone)))
+}
+
+fn encode_value(count: i64, value: &Datum) -> Vec<u8> {
+    let mut out = Vec::new();
+    stored::put_int(&mut out, count);
+    stored::put(&mut out, value);
+    out
+}
+
+fn keep_extreme(extreme: &mut Datum, value: Datum, fold: &Fold) {
+    let wanted = if fold.kind == FoldKind::Min { Ordering::Less } else { Ordering::Greater };
+    if extreme.is_null() || types::compare(&value, extreme, fold.argument.ty()) == wanted {
+        *extreme = value;
+    }
+}

@@ -1,0 +1,82 @@
+//! The record of the timestamp at which a view equals its query.
+
+use bytes::Bytes;
+use catalog::TableDescriptor;
+use keyspace::{Key, Timestamp};
+use planner::optimise::incremental::Circuit;
+use sqlstate::{SqlError, SqlResult};
+use txn::{LockMode, LockSpec, LockWait, TxnClient};
+use types::stored;
+
+use super::state::{self, Section};
+use crate::Context;
+
+/// A view has none after a restore, or if its rows include changes that were not committed when it was computed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    pub at: Timestamp,
+    /// The timestamp at which the whole query last ran.
+    pub computed_at: Timestamp,
+    /// Of the circuit that has made the state.
+    fingerprint: u64,
+}
+
+impl Progress {
+    pub(super) fn new(circuit: &Circuit, at: Timestamp) -> Progress {
+        Progress { at, computed_at: at, fingerprint: fingerprint(circuit) }
+    }
+
+    /// Whether this circuit can use the view's state.
+    pub fn fits(&self, circuit: &Circuit) -> bool {
+        self.fingerprint == fingerprint(circuit)
+    }
+
+    /// The progress that belongs to the rows which the statement sees.
+    pub async fn read(ctx: &Context, view: &TableDescriptor) -> SqlResult<Option<Progress>> {
+        decode(state::get(ctx, &[key(view)]).await?.pop().flatten())
+    }
+
+    pub async fn read_at(client: &TxnClient, at: Timestamp, view: &TableDescriptor) -> SqlResult<Option<Progress>> {
+        decode(client.read_one(at, &key(view)).await?)
+    }
+
+    /// Excludes other writers of the view. Fails with 40001 if one has replaced this progress.
+    pub async fn lock(&self, ctx: &Context, view: &TableDescriptor) -> SqlResult<()> {
+        let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
+        let mut latest = ctx.txn().get_latest(ctx.snapshot().with_own_writes(), &[key(view)], Some(lock)).await?;
+        if decode(latest.pop().flatten())? == Some(*self) {
+            return Ok(());
+        }
+        Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the materialized view was refreshed concurrently"))
+    }
+
+    /// The caller holds the [lock](Progress::lock), and has applied the changes up to `at`.
+    pub fn advance(&mut self, ctx: &Context, view: &TableDescriptor, at: Timestamp) -> SqlResult<()> {
+        assert!(at > self.at, "a view only moves forward");
+        self.at = at;
+        self.store(ctx, view)
+    }
+
+    pub(super) fn store(&self, ctx: &Context, view: &TableDescriptor) -> SqlResult<()> {
+        let mut out = Vec::new();
+        for field in [self.at.0, self.computed_at.0, self.fingerprint] {
+            stored::put_uint(&mut out, field);
+        }
+        state::put(ctx, key(view), Some(out))
+    }
+}
+
+fn fingerprint(circuit: &Circuit) -> u64 {
+    state::hash(circuit.signature.as_bytes()) as u64
+}
+
+fn key(view: &TableDescriptor) -> Key {
+    Key::from(Section::Progress.prefix(view))
+}
+
+fn decode(value: Option<Bytes>) -> SqlResult<Option<Progress>> {
+    let Some(value) = value else { return Ok(None) };
+    let input = &mut &value[..];
+    let (at, computed_at) = (Timestamp(stored::take_uint(input)?), Timestamp(stored::take_uint(input)?));
+    Ok(Some(Progress { at, computed_at, fingerprint: stored::take_uint(input)? }))
+}

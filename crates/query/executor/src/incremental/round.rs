@@ -1,0 +1,70 @@
+//! One round of maintenance: passes the changes of the sources through the circuit, and into the view.
+
+use catalog::Table;
+use env::BoxFuture;
+use planner::optimise::incremental::{Step, StepKind};
+use sqlstate::SqlResult;
+
+use super::bag::Bag;
+use super::groups::Groups;
+use super::join::{self, JoinAt};
+use super::reader::Reader;
+use super::row_changes::RowChanges;
+use super::rows;
+use crate::Context;
+
+/// Updates the rows and the state of a view in the transaction of `ctx`. `readers` are at the old and the new timestamp.
+pub fn apply<'a>(
+    ctx: &'a Context,
+    view: &'a Table,
+    readers: &'a [Reader<'a>; 2],
+    changes: &'a RowChanges,
+) -> BoxFuture<'a, SqlResult<()>> {
+    Box::pin(async move {
+        let (old, new) = (readers[0].circuit, readers[1].circuit);
+        assert!(old.signature == new.signature, "both timestamps have the same operators");
+        let round = Round { ctx, view, readers, changes };
+        let delta = delta_of(&round, &old.root, &new.root).await?;
+        rows::store(ctx, view, new.key.as_deref(), &delta, false).await
+    })
+}
+
+struct Round<'a> {
+    ctx: &'a Context,
+    view: &'a Table,
+    readers: &'a [Reader<'a>; 2],
+    changes: &'a RowChanges,
+}
+
+/// `old` and `new` are one operator under the catalogs of the two timestamps, whose tables may differ in columns and indexes.
+fn delta_of<'a>(round: &'a Round<'a>, old: &'a Step, new: &'a Step) -> BoxFuture<'a, SqlResult<Bag>> {
+    Box::pin(async move {
+        let (ctx, [then, now]) = (round.ctx, round.readers);
+        let (mut inputs, mut delta) = (Vec::with_capacity(new.inputs.len()), Bag::new(ctx));
+        for (old, new) in old.inputs.iter().zip(&new.inputs) {
+            inputs.push(delta_of(round, old, new).await?);
+        }
+        let is_unchanged = inputs.iter().all(Bag::is_empty);
+        match (&old.kind, &new.kind) {
+            (StepKind::Source(old), StepKind::Source(new)) => {
+                round.changes.add_versions(&then.ctx, old, 0, &mut delta).await?;
+                round.changes.add_versions(&now.ctx, new, 1, &mut delta).await?;
+            }
+            _ if is_unchanged => {}
+            (_, StepKind::Map(mapping)) => delta = inputs[0].map(ctx, mapping).await?,
+            (_, StepKind::Union) => inputs.iter().try_for_each(|input| delta.add_all(input, 1))?,
+            (_, StepKind::Group(grouping)) => {
+                Groups::new(ctx, round.view, grouping).update(&inputs[0], Some(&mut delta)).await?;
+            }
+            (StepKind::Join(old_join), StepKind::Join(new_join)) => {
+                let joins = [
+                    JoinAt { reader: then, step: old, join: old_join },
+                    JoinAt { reader: now, step: new, join: new_join },
+                ];
+                join::add_delta(&joins, &inputs, &mut delta).await?;
+            }
+            (_, StepKind::Source(_) | StepKind::Join(_)) => unreachable!("both timestamps have the same operators"),
+        }
+        Ok(delta)
+    })
+}
