@@ -80,6 +80,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
         run(&mut editor, statement).await?;
         table::alter::restore_primary_indexes(&mut editor).await?;
         options::ttl::check_tables(&editor).await?;
+        relation::incremental::check_relations(&editor).await?;
         object::extension_member::record(&mut editor, statement)?;
         editor.check_enclosing_statements(&command_tag(statement))?;
         let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));

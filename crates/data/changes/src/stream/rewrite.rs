@@ -59,13 +59,17 @@ impl Rewrite<'_> {
 
     /// `None` if the new primary key does not identify the old rows.
     async fn match_by_new_key(&self) -> SqlResult<Option<Matching>> {
-        if self.new.table.row_id().is_some() {
+        // The row ids of an incremental view follow from its rows, and later changes refer to them.
+        if self.new.table.row_id().is_some() && self.new.table.query().is_none() {
             return Ok(None);
         }
         let (columns, mut has_keys) = (self.common_columns(), true);
         let (primary, width) = (self.new.format()?.primary(), self.new.table.row_columns().count());
         let convert = |entry: Entry| {
             let (old, mut row) = (self.old.decode(&entry.key, &entry.value)?, vec![Datum::Null; width]);
+            if self.new.table.query().is_some() {
+                return self.new.encode(&old);
+            }
             columns.iter().for_each(|it| row[it[NEW]] = self.convert(OLD, *it, &old).unwrap_or_default());
             has_keys &= !primary.has_distinct_null(&row);
             if has_keys { self.new.encode(&row) } else { Ok(Entry::default()) }

@@ -61,11 +61,21 @@ pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
             }
             continue;
         }
-        if !placement::check(name, &value)? && !ttl::check(name, &value)? {
+        if name == "refresh" {
+            check_refresh(&value)?;
+        } else if !placement::check(name, &value)? && !ttl::check(name, &value)? {
             let checked = check_value(name, &value, table_parameter(name));
             checked.map_err(|error| index::hint_for_table(error, name))?;
         }
         options.push((name.to_owned(), value));
     }
     Ok(options)
+}
+
+fn check_refresh(value: &str) -> SqlResult<()> {
+    if value.eq_ignore_ascii_case("incremental") || value.eq_ignore_ascii_case("manual") {
+        return Ok(());
+    }
+    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for enum option \"refresh\": {value}"))
+        .with_detail("Valid values are \"incremental\" and \"manual\"."))
 }

@@ -5,6 +5,7 @@ pub mod checks;
 pub mod columns;
 pub mod foreign_keys;
 pub mod generated;
+pub mod incremental;
 pub mod index;
 pub mod inheritance;
 pub mod not_null;

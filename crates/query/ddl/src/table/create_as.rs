@@ -7,7 +7,7 @@ use syntax::ast::{CreateTableAs, Name};
 
 use crate::editor::lookup::Destination;
 use crate::relation::columns::ColumnType;
-use crate::relation::{columns, rewrite};
+use crate::relation::{columns, incremental, rewrite};
 use crate::{Editor, table};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<()> {
@@ -45,7 +45,10 @@ pub async fn create_from(
         }
         // The query's functions must find the new relation, and the temporary schema if that is new too.
         editor.publish()?;
-        editor.selected = Some(rewrite::load_query(editor, &table, query).await?);
+        editor.selected = Some(match table.is_maintained() {
+            true => incremental::load(editor, &table, query.tables).await?,
+            false => rewrite::load_query(editor, &table, query).await?,
+        });
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use planner::bind;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, ObjectName};
 
-use crate::relation::rewrite;
+use crate::relation::{incremental, rewrite};
 use crate::table::create_as;
 use crate::{Editor, view};
 
@@ -56,6 +56,7 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
     editor.replace_storage(&mut view).await?;
     let view = editor.save_table(view);
     match query {
+        Some(query) if view.is_incremental() => incremental::load(editor, &view, query.tables).await.map(drop),
         Some(query) => rewrite::load_query(editor, &view, query).await.map(drop),
         None => Ok(()),
     }
@@ -79,7 +80,9 @@ fn check_concurrent_refresh(
             "CONCURRENTLY and WITH NO DATA options cannot be used together",
         ));
     }
-    if !view.named_indexes().any(|index| index.unique && index.is_plain() && index.state != IndexState::WriteOnly) {
+    if !view.is_incremental()
+        && !view.named_indexes().any(|index| index.unique && index.is_plain() && index.state != IndexState::WriteOnly)
+    {
         let name = editor.catalog.qualified_name(view.schema, &view.name);
         return Err(SqlError::new(
             sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,

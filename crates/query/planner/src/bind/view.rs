@@ -48,6 +48,14 @@ pub fn bind_stored_query(query: &Arc<StoredQuery>, environment: Environment<'_>)
     super::bind(&parse_one(&query.text)?, environment).map_err(|error| error.at(None))
 }
 
+/// Like [`bind_stored_query`], for a plan that is only examined. As that of [`bind_view`], it must not be run.
+pub fn bind_stored_definition(query: &Arc<StoredQuery>, environment: Environment<'_>) -> SqlResult<Bound> {
+    let (statement, environment) = (parse_one(&query.text)?, Environment { source: &query.text, ..environment });
+    let mut binder = Binder { is_definition: true, ..Binder::new(environment.with_bindings(query)) };
+    let plan = binder.run(|binder| binder.statement(&statement)).map_err(|error| error.at(None))?;
+    binder.finish(plan)
+}
+
 fn parse_one(text: &str) -> SqlResult<Statement> {
     match <[_; 1]>::try_from(syntax::parse(text)?) {
         Ok([parsed]) => Ok(parsed.statement),

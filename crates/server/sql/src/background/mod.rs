@@ -4,6 +4,7 @@ mod index_upgrade;
 mod session;
 mod subscription;
 mod ttl;
+mod views;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 
 use self::index_upgrade::IndexUpgrades;
 use self::ttl::TtlJobs;
+use self::views::ViewJobs;
 use crate::services::Server;
 use crate::services::job::JobsConfig;
 use crate::services::job_service::JobService;
@@ -25,6 +27,8 @@ impl Server {
         let kinds =
             backup::job_kinds(&service.backup).into_iter().chain([(ttl::KIND, ttl.clone() as Arc<dyn JobKind>)]);
         let kinds = kinds.chain(subscription::start(self, service, stopping.clone()));
+        let views = Arc::new(ViewJobs { server: self.clone(), service: service.clone() });
+        let kinds = kinds.chain([(jobs::INCREMENTAL_VIEW, views.clone() as Arc<dyn JobKind>)]);
         let feeds: Arc<dyn JobKind> = Arc::new(FeedJobs(service.changes.clone()));
         let kinds = kinds.chain([(feed::JOB_KIND, feeds)]);
         let upgrades = Arc::new(IndexUpgrades { server: self.clone(), jobs: service.jobs.clone() });
@@ -32,6 +36,7 @@ impl Server {
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));
+        self.spawn_until("incremental views", stopping.clone(), async move { views.maintain().await });
         self.spawn_until("stale protections", stopping.clone(), self.clone().keep_releasing_stale_protections());
         self.spawn_until("index upgrades", stopping.clone(), async move { upgrades.maintain().await });
         self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });

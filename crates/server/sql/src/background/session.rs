@@ -69,6 +69,11 @@ impl JobSession {
         self.0.simple(statement, &mut client).await.map(|()| client.outcome)
     }
 
+    /// For work that is not a statement.
+    pub fn inner(&self) -> &Session {
+        &self.0
+    }
+
     /// Rolls back an open transaction.
     pub async fn close(self) {
         self.0.close().await;

@@ -85,6 +85,9 @@ async fn check_tables(cx: &StatementContext, names: &[ObjectName]) -> SqlResult<
         open.used.record(table, TableUse::Read);
         let _as_owner = cx.restrict_to(table.owner);
         cx.guard(verify::check_table(&ctx, table)).await?;
+        if table.is_maintained() {
+            cx.guard(Box::pin(super::incremental_view::check(cx, &ctx, table))).await?;
+        }
     }
     Ok(())
 }

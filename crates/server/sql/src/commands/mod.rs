@@ -12,6 +12,7 @@ mod event_triggers;
 mod explain;
 mod extension;
 mod fields;
+mod incremental_view;
 mod job;
 mod lock_table;
 mod maintenance;
@@ -36,6 +37,7 @@ use syntax::ast::{Ddl, JobStatement, ObjectKind, Statement, Utility};
 use types::{Datum, Row, SqlType};
 
 pub use self::event_triggers::fire_login_triggers;
+pub use self::incremental_view::recompute_view;
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;
 use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
@@ -96,6 +98,11 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
         for name in &drop.names {
             two_phase::check_database_is_unused(cx, &name.name.text).await?;
         }
+    }
+    if let Ddl::RefreshMaterializedView { name, with_data: true, .. } = statement
+        && Box::pin(incremental_view::catch_up(cx, name)).await?
+    {
+        return Ok(Execution::done(ddl::command_tag(statement)));
     }
     let tag = match statement {
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,

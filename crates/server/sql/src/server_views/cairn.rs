@@ -17,6 +17,7 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
         "transactions" => locks::transactions(cx, equal).await?,
         "locks" => locks::locks(cx, equal).await?,
         "sessions" => sessions::sessions(cx, equal).await?,
+        "incremental_views" => super::incremental::rows(cx, equal).await?,
         "statements" => statements::statements(cx, equal).await,
         "statement_plans" => statements::plans(cx, equal).await,
         "fast_paths" => stat::fast_paths(cx, equal),

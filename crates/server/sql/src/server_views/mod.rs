@@ -4,6 +4,7 @@
 mod cairn;
 mod context;
 mod extensions;
+mod incremental;
 mod locks;
 mod monitoring;
 mod prepared_xacts;

@@ -78,6 +78,11 @@ impl Server {
         Some(&self.views().jobs.get()?.jobs)
     }
 
+    /// The catalog at a past timestamp.
+    pub(crate) async fn catalog_as_of(&self, at: keyspace::Timestamp) -> SqlResult<Arc<catalog::Catalog>> {
+        self.job_service().await?.changes.catalog_at(at).await
+    }
+
     /// Where `file:` URLs lead, once the jobs have started.
     pub fn external_dir(&self) -> Option<&ExternalDir> {
         self.views().jobs.get()?.backup.external_dir.as_ref()

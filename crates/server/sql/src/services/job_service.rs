@@ -11,7 +11,7 @@ pub struct JobService {
     pub(crate) jobs: Jobs,
     pub(crate) backup: Arc<backup::Service>,
     pub(crate) changes: Arc<changes::Service>,
-    pub(super) protections: Arc<dyn ProtectedTimestamps>,
+    pub(crate) protections: Arc<dyn ProtectedTimestamps>,
 }
 
 impl JobService {

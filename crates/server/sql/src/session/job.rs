@@ -2,17 +2,35 @@
 
 use std::sync::Arc;
 
-use catalog::Catalog;
+use catalog::{Catalog, Table, TableUse, TableUses};
 use sqlstate::SqlResult;
 use txn::Transaction;
 
 use super::Session;
-use crate::statement::{Placement, snapshot};
+use crate::statement::{Placement, locks, snapshot};
 
 impl Session {
     /// Makes the triggers and stored expressions of a table run as its owner.
     pub(crate) fn run_code_as_owners(&self) {
         self.context.run_code_as_owners();
+    }
+
+    /// Begins a step of the open block, in which the caller runs the executor itself.
+    pub(crate) async fn executor(&self) -> SqlResult<executor::Context> {
+        let cx = self.statement_context(Placement::default());
+        Ok(snapshot::begin_statement(&cx).await?.executor(&cx))
+    }
+
+    /// Takes a writer's lock on a table, and makes the commit depend on its definition.
+    pub(crate) async fn lock_for_writing(&self, catalog: &Arc<Catalog>, table: &Table) -> SqlResult<()> {
+        let mut tables = TableUses::default();
+        tables.add(table, TableUse::Write);
+        locks::lock_for_query(&self.statement_context(Placement::default()), catalog, &tables).await
+    }
+
+    /// Computes an incremental view again, in the open block.
+    pub(crate) async fn recompute_view(&self, catalog: &Catalog, view: &Table) -> SqlResult<()> {
+        crate::commands::recompute_view(&self.statement_context(Placement::default()), catalog, view).await
     }
 
     /// Begins a step of the open block, in which the caller reads and writes keys itself.

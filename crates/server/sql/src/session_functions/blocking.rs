@@ -28,6 +28,7 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
         "setval_oid" | "setval3_oid" => Box::pin(setval(session, ctx, args)),
         "pg_sequence_last_value" => Box::pin(last_value(session, args)),
         "pg_sleep" | SLEEP_FOR | SLEEP_UNTIL => Box::pin(sleep(session, &args[0])),
+        "materialized_view_timestamp" => Box::pin(view_timestamp(ctx, Oid(oid(&args[0])))),
         "pg_export_snapshot" => Box::pin(async move { export_snapshot(session, ctx) }),
         "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" => Box::pin(blockers(session, args)),
         "pg_available_extensions" => Box::pin(async move { session.server.available_extensions().await.map(records) }),
@@ -71,6 +72,15 @@ async fn setval(session: &Functions, ctx: &Context, args: &[Datum]) -> SqlResult
 async fn last_value(session: &Functions, args: &[Datum]) -> SqlResult<Datum> {
     let state = session.sequence_state(Oid(oid(&args[0]))).await?;
     Ok(if state.is_called { Datum::Int8(state.last_value) } else { Datum::Null })
+}
+
+/// The timestamp that belongs to the rows which the statement sees. NULL for any relation but an incremental view.
+async fn view_timestamp(ctx: &Context, relation: Oid) -> SqlResult<Datum> {
+    let Some(view) = ctx.shared.catalog.table(relation).filter(|view| view.is_maintained()) else {
+        return Ok(Datum::Null);
+    };
+    let progress = executor::incremental::Progress::read(ctx, view).await?;
+    Ok(progress.map_or(Datum::Null, |progress| Datum::Int8(progress.at.0.cast_signed())))
 }
 
 async fn sleep(session: &Functions, time: &Datum) -> SqlResult<Datum> {

@@ -107,9 +107,10 @@ struct Binding<'a> {
 impl Binding<'_> {
     fn table(&self, written: &ChangefeedSource, prefix: &str) -> SqlResult<FeedTable> {
         let table = self.table;
-        if !table.is_publishable() {
+        if !table.is_publishable() && !table.is_incremental() {
             let message = format!("cannot create a change feed for relation \"{}\"", table.name);
-            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message).with_detail("It is not a permanent table."));
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message)
+                .with_detail("It is neither a permanent table nor an incremental materialized view."));
         }
         let topic = format!("{prefix}.{}.{}", self.catalog.schema_name(table.schema), table.name);
         // Kafka allows no other characters.

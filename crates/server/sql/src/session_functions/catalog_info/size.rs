@@ -161,6 +161,10 @@ fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
         let index = IndexId::LARGE_VALUES;
         extents.push(Extent { storage, index, counted: Counted::Both, rows_of: None, holds_rows: false });
     }
+    if parts != Parts::Indexes && table.is_incremental() {
+        let index = IndexId::VIEW_STATE;
+        extents.push(Extent { storage, index, counted: Counted::Both, rows_of: None, holds_rows: false });
+    }
     extents
 }
 

@@ -1,0 +1,52 @@
+//! The parameter `refresh` of a materialized view, and the computation of a view for which it is `incremental`.
+
+use catalog::cluster_version::V8;
+use catalog::{RelationKind, Table, TableUse, TableUses};
+use keyspace::table_span;
+use planner::optimise::incremental::Circuit;
+use sqlstate::{SqlError, SqlResult};
+
+use crate::Editor;
+use crate::relation::rewrite;
+
+/// Validates the parameter in the relations that the transaction has changed, and the query of a view that has just got it.
+pub async fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
+    let relations = editor.catalog.changed_relations().chain(editor.catalog.temporary_relations());
+    let views: Vec<&Table> =
+        relations.filter(|table| table.options.iter().any(|(name, _)| name == "refresh")).collect();
+    for view in views {
+        let RelationKind::MaterializedView { query, .. } = &view.kind else {
+            let message = "parameter \"refresh\" applies only to materialized views";
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        };
+        if view.is_incremental() && !editor.cx.catalog.table(view.oid).is_some_and(|old| old.is_incremental()) {
+            editor.require_version(V8, "an incremental materialized view").await?;
+            // A restore defines a view before its sources are populated and its owner has privileges.
+            let bound = planner::bind::bind_stored_definition(query, editor.environment())?;
+            let cancellation = || editor.cx.host.check_cancellation();
+            Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
+        }
+    }
+    Ok(())
+}
+
+/// Fills the new storage of a view that is saved already. `tables` are those that its query names. Returns the row count.
+pub async fn load(editor: &mut Editor<'_>, view: &Table, mut tables: TableUses) -> SqlResult<u64> {
+    let (host, txn) = (editor.cx.host, editor.cx.txn);
+    // The statement has not written its own changes yet.
+    let is_schema_committed = !txn.changes_catalog();
+    let circuit = Circuit::of(&editor.catalog, view, &|| host.check_cancellation())?;
+    for source in &circuit.sources {
+        tables.add(source, TableUse::Read);
+        // This loads them for the executor.
+        host.statistics(source).await?;
+    }
+    host.lock_for_query(&tables).await?;
+    let reads = txn.snapshot_reads();
+    editor.flush().await?;
+    let ctx = host.executor_context(&editor.snapshot())?;
+    let built = executor::incremental::build(&ctx, view, &circuit, is_schema_committed).await;
+    let rows = built.map_err(|error| rewrite::as_build_error(error, view))?;
+    reads.copied_to(table_span(view.storage().expect("a materialized view has storage")), false);
+    Ok(rows)
+}

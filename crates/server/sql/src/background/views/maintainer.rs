@@ -1,0 +1,191 @@
+//! Runs the rounds of one view, each a transaction in a session of the view's owner.
+//!
+//! Running the whole query is always right, so it is the response to everything that a round cannot do: a source with new
+//! storage, a changed definition, lost history, a change too large for memory, or any other error.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catalog::{Catalog, Table};
+use env::BoxFuture;
+use executor::Context;
+use executor::incremental::{self, Progress, RowChanges, ViewPlan};
+use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
+use txn::CatalogTimestamp;
+use types::Oid;
+
+use crate::background::session::JobSession;
+use crate::services::Server;
+
+const SETTINGS: &str = "SET statement_timeout = 0; SET transaction_timeout = 0; SET lock_timeout = '2s'; \
+    SET default_transaction_read_only = off";
+
+/// An interval whose changes exceed the memory is divided down to this length.
+const INTERVAL_MS_MIN: u64 = 250;
+
+pub(super) struct Maintainer {
+    server: Arc<Server>,
+    view: Oid,
+    /// With its role and its database. It is in no transaction.
+    session: Option<(JobSession, [Oid; 2])>,
+    plan: Option<Arc<ViewPlan>>,
+    /// The most history that the next round takes on.
+    interval_ms: u64,
+}
+
+pub(super) enum Round {
+    /// The view may still be before the wanted timestamp.
+    Done {
+        progress: Progress,
+        had_changes: bool,
+    },
+    Recomputed,
+    /// The view was dropped or emptied, or is no longer incremental.
+    Obsolete,
+}
+
+impl Maintainer {
+    pub fn new(server: &Arc<Server>, view: Oid) -> Maintainer {
+        Maintainer { server: server.clone(), view, session: None, plan: None, interval_ms: u64::MAX }
+    }
+
+    /// The relations that the last round has read.
+    pub fn sources(&self) -> &[Table] {
+        self.plan.as_ref().map_or(&[][..], |plan| &plan.circuit.sources[..])
+    }
+
+    /// Moves the view towards `until`. If no source has changed and it is less than `idle_lag` behind, nothing is written.
+    pub fn advance(&mut self, until: CatalogTimestamp, idle_lag: Duration) -> BoxFuture<'_, SqlResult<Round>> {
+        Box::pin(async move {
+            let catalog = self.server.catalogs.latest(None).await?;
+            let Some(view) = self.find(&catalog) else { return Ok(Round::Obsolete) };
+            let login = [view.owner, view.database];
+            let mut session = match self.session.take() {
+                Some((session, known)) if known == login => session,
+                _ => {
+                    self.plan = None;
+                    let mut session = JobSession::of_owner(&self.server, &catalog, &view).await?;
+                    session.run(SETTINGS).await?;
+                    session
+                }
+            };
+            let outcome = self.advance_in(&mut session, until, idle_lag).await;
+            match outcome {
+                Ok(_) => self.session = Some((session, login)),
+                Err(_) => session.close().await,
+            }
+            outcome
+        })
+    }
+
+    fn find(&self, catalog: &Catalog) -> Option<Table> {
+        catalog.table(self.view).filter(|view| view.is_maintained()).cloned()
+    }
+
+    async fn advance_in(
+        &mut self,
+        session: &mut JobSession,
+        until: CatalogTimestamp,
+        idle_lag: Duration,
+    ) -> SqlResult<Round> {
+        let reason = loop {
+            session.run("BEGIN").await?;
+            let error = match Box::pin(self.apply_changes(session, until, idle_lag)).await {
+                Ok(round) => return session.run("COMMIT").await.map(|_| round),
+                Err(error) if is_temporary(&error) => return Err(error),
+                Err(error) => error,
+            };
+            session.run("ROLLBACK").await?;
+            if error.state() != sqlstate::OUT_OF_MEMORY || self.interval_ms <= INTERVAL_MS_MIN {
+                break error;
+            }
+            self.interval_ms /= 4;
+        };
+        self.interval_ms = u64::MAX;
+        let catalog = self.server.catalogs.latest(None).await?;
+        let Some(view) = self.find(&catalog) else { return Ok(Round::Obsolete) };
+        session.run("BEGIN").await?;
+        session.inner().recompute_view(&catalog, &view).await?;
+        session.run("COMMIT").await?;
+        tracing::info!(view = view.name, %reason, "computed an incremental view from its whole query");
+        Ok(Round::Recomputed)
+    }
+
+    async fn apply_changes(
+        &mut self,
+        session: &JobSession,
+        until: CatalogTimestamp,
+        idle_lag: Duration,
+    ) -> SqlResult<Round> {
+        let (ctx, server) = (session.inner().executor().await?, self.server.clone());
+        let Some(view) = self.find(&ctx.shared.catalog) else { return Ok(Round::Obsolete) };
+        let mut progress = Progress::read(&ctx, &view).await?.ok_or_else(|| outdated("the view has no timestamp"))?;
+        if progress.at >= until.at {
+            return Ok(Round::Done { progress, had_changes: false });
+        }
+        let (after, client) = (progress.at, &server.config.txn);
+        let lag_ms = until.at.unix_ms() - after.unix_ms();
+        let at =
+            if lag_ms > self.interval_ms { Timestamp::new(after.unix_ms() + self.interval_ms, 0) } else { until.at };
+        let limit_ms = self.interval_ms;
+        let old = self.plan_at(&ctx, &view, after, until).await?;
+        let new = self.plan_at(&ctx, &view, at, until).await?;
+        if !progress.fits(&old.circuit) || !progress.fits(&new.circuit) {
+            return Err(outdated("a source has new storage or another definition"));
+        }
+        // If memory runs out, the caller divides the length that was tried.
+        self.interval_ms = limit_ms.min(lag_ms.max(INTERVAL_MS_MIN));
+        let changes = RowChanges::read(&ctx, client, &view, &new.circuit, (after, at)).await?;
+        let had_changes = !changes.is_empty();
+        if had_changes || Duration::from_millis(lag_ms) >= idle_lag {
+            session.inner().lock_for_writing(&ctx.shared.catalog, &view).await?;
+            progress.lock(&ctx, &view).await?;
+            if had_changes {
+                let readers = [old.reader_at(&ctx, client, after).await?, new.reader_at(&ctx, client, at).await?];
+                incremental::apply(&ctx, &view, &readers, &changes).await?;
+            }
+            progress.advance(&ctx, &view, at)?;
+        }
+        self.interval_ms = limit_ms.saturating_mul(2);
+        Ok(Round::Done { progress, had_changes })
+    }
+
+    /// The plan under the catalog of `at`, which is not after `until`.
+    async fn plan_at(
+        &mut self,
+        ctx: &Context,
+        view: &Table,
+        at: Timestamp,
+        until: CatalogTimestamp,
+    ) -> SqlResult<Arc<ViewPlan>> {
+        let catalog = match until.unsettled || until.catalog > at {
+            true => self.server.catalog_as_of(at).await?,
+            false => self.server.catalogs.at(until, None).await?,
+        };
+        if let Some(plan) = self.plan.as_ref().filter(|plan| plan.catalog.base() == catalog.base()) {
+            return Ok(plan.clone());
+        }
+        let plan = Arc::new(ViewPlan::new(ctx, catalog, view)?);
+        self.plan = Some(plan.clone());
+        self.load_statistics().await?;
+        Ok(plan)
+    }
+
+    /// Makes the statistics of the sources known to this node, which may run no other query on them.
+    pub async fn load_statistics(&self) -> SqlResult<()> {
+        for source in self.sources() {
+            self.server.stored_statistics(source).await?;
+        }
+        Ok(())
+    }
+}
+
+/// True if the same round may succeed later.
+pub(super) fn is_temporary(error: &SqlError) -> bool {
+    jobs::is_transient(error) || matches!(error.state(), sqlstate::LOCK_NOT_AVAILABLE | sqlstate::QUERY_CANCELED)
+}
+
+fn outdated(reason: &str) -> SqlError {
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, reason)
+}

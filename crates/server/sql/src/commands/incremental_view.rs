@@ -1,0 +1,69 @@
+//! REFRESH and CHECK TABLE for an incremental materialized view.
+
+use catalog::{Catalog, Table};
+use executor::Context;
+use executor::incremental::{self, Progress, ViewPlan};
+use sqlstate::SqlResult;
+use syntax::ast::{Ddl, Name, ObjectName};
+
+use super::schema_change::{self, Change};
+use crate::statement::{StatementContext, snapshot, transaction};
+
+/// Lets the view catch up with all that has committed. Returns false if the statement has to run the query instead: the
+/// view is not incremental, or the transaction would miss its own writes or not see the result.
+pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<bool> {
+    let is_writer = cx.session().open().map(|open| open.txn.is_writer());
+    if cx.is_nested() || is_writer == Some(true) {
+        return Ok(false);
+    }
+    let catalog = cx.latest_catalog().await?;
+    let found = cx.find_table(&catalog, name).ok();
+    let Some(view) = found.filter(|view| view.is_maintained() && cx.principal(&catalog).may_maintain(view)) else {
+        return Ok(false);
+    };
+    transaction::ensure_block(cx.session());
+    transaction::require_read_write(cx, "REFRESH MATERIALIZED VIEW")?;
+    while let Err(error) = cx.guard(cx.server().catch_up_view(&catalog, &view)).await {
+        if error.state() != sqlstate::LOCK_NOT_AVAILABLE || cx.state().active().lock_timeout.is_some() {
+            return Err(error);
+        }
+        // The work is done in other transactions, so a deadlock with this one would go unnoticed.
+        if is_writer.is_some() {
+            return Ok(false);
+        }
+    }
+    let done = cx.guard(cx.server().config.txn.timestamp()).await?;
+    let txn = snapshot::begin_statement(cx).await?.open.txn;
+    Ok(txn.timestamp().at >= done.at || cx.guard(txn.try_advance()).await?)
+}
+
+/// Runs the view's query into new storage, in the open block. It fires no event triggers.
+pub async fn recompute_view(cx: &StatementContext, catalog: &Catalog, view: &Table) -> SqlResult<()> {
+    let schema = Some(Name::new(catalog.schema_name(view.schema), 0));
+    let name = ObjectName { database: None, schema, name: Name::new(view.name.as_str(), 0) };
+    // CONCURRENTLY fails if the view has been emptied meanwhile.
+    let statement = Ddl::RefreshMaterializedView { name, concurrently: true, with_data: true };
+    Box::pin(schema_change::run(cx, Change::Statement(&statement), None, None)).await.map(drop)
+}
+
+/// Compares the view with its query, if that has one certain result at a timestamp which can still be read.
+pub async fn check(cx: &StatementContext, ctx: &Context, view: &Table) -> SqlResult<()> {
+    let compare = async {
+        let Some(progress) = Progress::read(ctx, view).await? else { return Ok(()) };
+        let plan = ViewPlan::new(ctx, cx.server().catalog_as_of(progress.at).await?, view)?;
+        if plan.circuit.is_approximate {
+            return Ok(());
+        }
+        let reader = plan.reader_at(ctx, &cx.server().config.txn, progress.at).await?;
+        incremental::check(ctx, view, &reader).await
+    };
+    let outcome: SqlResult<()> = compare.await;
+    match outcome {
+        Err(error) if matches!(error.state(), sqlstate::SNAPSHOT_TOO_OLD | sqlstate::INSUFFICIENT_PRIVILEGE) => {
+            let error = error.with_detail(format!("\"{}\" was not compared with its query.", view.name));
+            cx.notice(sqlstate::Notice { severity: "WARNING", error });
+            Ok(())
+        }
+        outcome => outcome,
+    }
+}
