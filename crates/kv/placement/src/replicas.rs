@@ -449,7 +449,9 @@ impl NodeModel<'_> {
             return None;
         }
         let live = ruled.may_hold.iter().filter(|node| self.is_in_use(**node)).count();
-        let matching = match constraints.is_empty() {
+        // Substitutes from outside the primary region do not match it.
+        let has_substitutes = ruled.is_primary && ruled.may_hold != ruled.may_lead;
+        let matching = match constraints.is_empty() || has_substitutes {
             true => String::new(),
             false => format!(" match{} {constraints}", if live == 1 { "es" } else { "" }),
         };
@@ -539,9 +541,9 @@ impl NodeModel<'_> {
         }
     }
 
-    /// The target count of voters. It is odd, and above three only if enough nodes are eligible.
+    /// The range's [`target_voters`].
     fn wanted(&self, entry: &Entry) -> usize {
-        self.asked(entry).min(REPLICAS.max(self.eligible_nodes(entry).saturating_sub(1) | 1))
+        target_voters(self.asked(entry), self.eligible_nodes(entry))
     }
 
     /// The count of nodes, live or not, that are staying and may hold the range.
@@ -555,6 +557,11 @@ impl NodeModel<'_> {
         let wanted = if stays_alone { 1 } else { self.wanted(entry) };
         wanted.saturating_sub(voters.iter().filter(|voter| !entry.damaged.contains(&voter.replica)).count())
     }
+}
+
+/// The target count of voters. It is odd, and above three only if enough nodes are eligible.
+fn target_voters(asked: usize, eligible_nodes: usize) -> usize {
+    asked.min(REPLICAS.max(eligible_nodes.saturating_sub(1) | 1))
 }
 
 /// True for the system range, whose leader serves the whole cluster and is moved last.

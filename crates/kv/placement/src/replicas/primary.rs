@@ -12,7 +12,7 @@ use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use super::node_model::{NodeModel, has_replica};
 use super::topology::Topology;
-use super::{Action, Decision, REPLICAS, Situation, Step};
+use super::{Action, Decision, REPLICAS, Situation, Step, target_voters};
 use crate::directory::Entry;
 
 /// The rules of a range under a primary region. `None` if its table has chosen its own nodes.
@@ -33,7 +33,8 @@ pub(super) fn substitutes(situation: &Situation<'_>, rules: &PlacementRules, reg
     let staying = situation.nodes.iter().filter(|info| !situation.must_drain(info)).map(|info| info.node);
     let (inside, mut outside): (Vec<NodeId>, Vec<NodeId>) = staying.partition(|node| region.contains(node));
     outside.sort_unstable();
-    outside.truncate(rules.replicas.map_or(REPLICAS, |replicas| replicas as usize).saturating_sub(inside.len()));
+    let asked = rules.replicas.map_or(REPLICAS, |replicas| replicas as usize);
+    outside.truncate(target_voters(asked, inside.len() + outside.len()).saturating_sub(inside.len()));
     outside
 }
 

@@ -64,3 +64,17 @@ fn a_table_with_constraints_has_no_copy_elsewhere() {
     cluster.settle();
     assert_eq!([cluster.tier(2, "region"), cluster.tier(3, "region")], [["eu"; 3], ["us"; 3]]);
 }
+
+#[test]
+fn a_node_elsewhere_votes_only_if_that_adds_voters() {
+    let mut cluster = two_regions();
+    cluster.settle();
+    cluster.silence(2, REPAIR);
+    cluster.silence(3, REPAIR);
+    cluster.govern(2, Some(5), "", "");
+    cluster.settle();
+    assert_eq!(nodes_of(&cluster.ranges[1], ReplicaRole::Voter), [4, 5, 6]);
+    cluster.grow_at("region=us", 1);
+    cluster.settle();
+    assert_eq!(nodes_of(&cluster.ranges[1], ReplicaRole::Voter), [1, 4, 5, 6, 7]);
+}
