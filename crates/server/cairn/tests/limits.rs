@@ -175,7 +175,11 @@ fn more_endless_calls_than_workers_leave_the_node_available() {
     check(other, "", "INSERT INTO t VALUES (1)");
     check(other, "", &format!("SELECT pg_cancel_backend(pid) {running}"));
     busy.iter_mut().for_each(|wire| assert_eq!(wire.until_ready().state(), "57014"));
-    // The range evaluates this filter, and knows nothing of the session.
+    // The range evaluates this filter, and knows nothing of the session. The stored value is small enough to be in its row.
+    check(other, "", "CREATE TABLE letters AS SELECT 'a' v");
+    let at_the_range = "v || repeat('a', 2000000) LIKE '%' || repeat('a_', 500000) || 'b%'";
+    check(other, "57014", &format!("SET statement_timeout = 200; SELECT 1 FROM letters WHERE {at_the_range}"));
+    // For a large value, the gateway evaluates it in the range's place.
     check(other, "", "CREATE TABLE texts AS SELECT repeat('a', 2000000) v");
     check(
         other,
