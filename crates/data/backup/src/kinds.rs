@@ -13,6 +13,7 @@ use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::archive::{Access, Archive, RestorePoint};
+use crate::detach::{DETACH, DetachJob};
 use crate::driver::Driver;
 use crate::options::BackupOptions;
 use crate::protocol::{self, Cluster, Pack, Request, Written};
@@ -65,10 +66,11 @@ impl RestoreDetails {
     }
 }
 
-pub fn job_kinds(service: &Arc<Service>) -> [(&'static str, Arc<dyn JobKind>); 3] {
+pub fn job_kinds(service: &Arc<Service>) -> [(&'static str, Arc<dyn JobKind>); 4] {
     [
         (BACKUP, Arc::new(BackupJob(service.clone()))),
         (RESTORE, Arc::new(RestoreJob(service.clone()))),
+        (DETACH, Arc::new(DetachJob(service.clone()))),
         (SCHEDULE, Arc::new(ScheduleJob(service.clone()))),
     ]
 }

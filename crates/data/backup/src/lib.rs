@@ -1,4 +1,4 @@
-//! Backup and restore.
+//! Backup and restore, and the copies and branches of databases.
 //!
 //! A *driver* moves files between an [`Archive`] and a cluster. It runs as a job on a node if the archive is a URL, and
 //! in the command line if it is a folder on the client's machine. Either way it reaches the cluster only through the
@@ -13,6 +13,7 @@
 
 mod archive;
 mod block;
+mod detach;
 pub mod driver;
 mod kinds;
 mod options;
@@ -23,8 +24,9 @@ mod service;
 mod time;
 
 pub use archive::{Access, Archive, BackupSummary, RestorePoint};
+pub use detach::DETACH;
 pub use kinds::{BackupDetails, RestoreDetails, job_kinds};
 pub use options::BackupOptions;
 pub use selection::scope::Scope;
-pub use service::{Caller, Peers, RangeInfo, Service, copy_database};
+pub use service::{Branch, Caller, Peers, RangeInfo, Service, Template, copy_database};
 pub use time::format_timestamp;

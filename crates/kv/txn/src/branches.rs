@@ -107,13 +107,8 @@ impl TxnClient {
     }
 
     /// Copies a page of the rows that `span` inherits below its own versions, which no reader or writer notices. The link was
-    /// attached at `linked_at`, and its storage in use. Returns the bytes copied and the rest of the span.
-    pub fn copy_inherited(
-        &self,
-        link: Link,
-        linked_at: Timestamp,
-        span: Span,
-    ) -> BoxFuture<'_, TxnResult<(u64, Span)>> {
+    /// attached at `linked_at`, and its storage in use. Returns the rest of the span.
+    pub fn copy_inherited(&self, link: Link, linked_at: Timestamp, span: Span) -> BoxFuture<'_, TxnResult<Span>> {
         Box::pin(async move {
             let (rows, rest) = self.shared.router.inherited_page(link, linked_at, span).await?;
             let mut run = BlockBuilder::with_capacity(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
@@ -122,11 +117,10 @@ impl TxnClient {
                     PackedWrite { value: Some(&row.value[..]), ..PackedWrite::default() }.encode(out)
                 });
             }
-            let bytes = run.bytes() as u64;
             if let Some(run) = run.finish() {
                 self.ingest_run(linked_at, run, true).await?;
             }
-            Ok((bytes, rest))
+            Ok(rest)
         })
     }
 

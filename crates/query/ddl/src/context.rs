@@ -19,6 +19,16 @@ use types::{Datum, Oid, Row, SqlType};
 
 use crate::IdPool;
 
+/// What CREATE DATABASE asks of its host.
+#[derive(Clone, Copy)]
+pub struct DatabaseCopy<'a> {
+    pub template: &'a catalog::DatabaseDescriptor,
+    pub system_time: Option<&'a syntax::ast::SourceExpr>,
+    pub name: &'a str,
+    /// The new database may share the rows of the template.
+    pub may_branch: bool,
+}
+
 /// The transaction and session state in which a DDL statement runs.
 pub struct DdlContext<'a> {
     pub txn: &'a Transaction,
@@ -63,12 +73,11 @@ pub trait DdlHost: Send + Sync {
         changed: Vec<ColumnId>,
     ) -> BoxFuture<'a, SqlResult<()>>;
 
-    /// Copies the data of a database in the transaction, and returns its descriptors under new OIDs and storage ids.
+    /// Copies or links the data of a database in the transaction, and returns its descriptors under new OIDs and storage ids.
     fn copy_database<'a>(
         &'a self,
         catalog: &'a Catalog,
-        template: &'a catalog::DatabaseDescriptor,
-        name: &'a str,
+        copy: DatabaseCopy<'a>,
     ) -> BoxFuture<'a, SqlResult<Vec<catalog::Descriptor>>>;
 
     /// The statement's execution context, reading from another catalog.

@@ -12,7 +12,7 @@ use types::Oid;
 
 use crate::editor::roles;
 use crate::removal::remove;
-use crate::{Editor, options, settings};
+use crate::{DatabaseCopy, Editor, options, settings};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
@@ -60,7 +60,14 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     if let Some(template) = template {
         database.collate = if collate.is_some() { database.collate } else { template.collate.clone() };
         database.ctype = if ctype.is_some() { database.ctype } else { template.ctype.clone() };
-        return Box::pin(copy(editor, &template, database)).await;
+        // Both of PostgreSQL's strategies name a way to copy.
+        let has_strategy = create.options.iter().any(|(option, value)| option == "strategy" && value.is_some());
+        let (may_branch, system_time) = (!has_strategy && !is_standard(&template.name), create.system_time.as_ref());
+        let wanted = DatabaseCopy { template: &template, system_time, name: &create.name.text, may_branch };
+        return Box::pin(copy(editor, wanted, database)).await;
+    }
+    if create.system_time.is_some() {
+        return Err(SqlError::not_supported("AS OF SYSTEM TIME for a template of an earlier release"));
     }
     database.oid = editor.oid().await?;
     let public = public_schema(editor.oid().await?, &database);
@@ -72,8 +79,8 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
 }
 
 /// As in PostgreSQL, the template's settings, its own ACL and comment, and its subscriptions are not copied.
-async fn copy(editor: &mut Editor<'_>, template: &DatabaseDescriptor, mut new: DatabaseDescriptor) -> SqlResult<()> {
-    let mut members = editor.cx.host.copy_database(editor.cx.catalog, template, &new.name).await?;
+async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: DatabaseDescriptor) -> SqlResult<()> {
+    let mut members = editor.cx.host.copy_database(editor.cx.catalog, wanted).await?;
     let mut left_out = BTreeSet::new();
     for member in &members {
         if let Descriptor::Database(copy) = member {
@@ -234,7 +241,7 @@ fn check_tablespace(name: &str) -> SqlResult<()> {
 /// `None` if the new database begins with just a new schema `public`. An old cluster may lack the standard templates, or have
 /// them from before privileges were enforced.
 fn find_template(editor: &Editor<'_>, name: &str) -> SqlResult<Option<Arc<DatabaseDescriptor>>> {
-    let (catalog, is_standard) = (&editor.catalog, matches!(name, "template0" | "template1"));
+    let (catalog, is_standard) = (&editor.catalog, is_standard(name));
     let Some(template) = catalog.database(name) else {
         let message = format!("template database \"{name}\" does not exist");
         return if is_standard { Ok(None) } else { Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message)) };
@@ -243,6 +250,10 @@ fn find_template(editor: &Editor<'_>, name: &str) -> SqlResult<Option<Arc<Databa
         && catalog.schema(template.oid, "public").is_some_and(|public| public.acl.is_legacy)
         && contents(catalog, template.oid).is_empty();
     Ok((!is_outdated).then(|| template.clone()))
+}
+
+fn is_standard(template: &str) -> bool {
+    matches!(template, "template0" | "template1")
 }
 
 fn check_encoding(encoding: &str) -> SqlResult<()> {

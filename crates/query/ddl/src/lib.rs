@@ -59,7 +59,8 @@ use syntax::ast::{CreateSchema, Ddl, ObjectKind};
 pub use self::access::authorize_before_locking;
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
 pub use self::context::{
-    AfterCommit, DdlContext, DdlHost, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject, Subscriber,
+    AfterCommit, DatabaseCopy, DdlContext, DdlHost, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
+    Subscriber,
 };
 use self::editor::Editor;
 pub use self::event_trigger::event_tag;

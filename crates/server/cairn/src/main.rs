@@ -5,6 +5,7 @@
 
 mod allocator;
 mod backups;
+mod branch;
 mod cert;
 mod connect;
 mod debug;
@@ -64,6 +65,7 @@ enum Verb {
     Cert(cert::Arguments),
     Backup(backups::Arguments),
     Restore(backups::RestoreArguments),
+    Branch(branch::Arguments),
     Job(job::Arguments),
     Import(transfer::ImportArguments),
     Export(transfer::ExportArguments),
@@ -107,6 +109,7 @@ fn main() {
         Verb::Cert(arguments) => cert::run(arguments),
         Verb::Backup(arguments) => backups::run(arguments),
         Verb::Restore(arguments) => backups::restore(arguments),
+        Verb::Branch(arguments) => branch::run(arguments),
         Verb::Job(arguments) => job::run(arguments),
         Verb::Import(arguments) => transfer::import(arguments),
         Verb::Export(arguments) => transfer::export(arguments),

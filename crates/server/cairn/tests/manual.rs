@@ -22,6 +22,22 @@ fn the_sql_of_the_pages_runs() {
 }
 
 #[test]
+fn branches_are_created_detached_and_backed_up() {
+    let operator = Operator::new();
+    operator.prints(&commands_of(include_str!("../../../../docs/guide/branches.md")), "count\n10\n");
+    assert!(operator.shell("cairn branch rm staging").is_err(), "it is not a branch any more");
+    // The second backup is an increment, and the branch is newer than the first.
+    let restore = r#"cairn sql -c "BACKUP TO 'file:all'"
+        cairn branch create late
+        cairn sql -d late -c "DELETE FROM orders WHERE id > 70"
+        cairn sql -c "BACKUP TO 'file:all'"
+        cairn sql -c "RESTORE DATABASE late AS restored FROM 'file:all'"
+        cairn sql -d restored --format csv -c "SELECT count(*) FROM orders""#;
+    operator.prints(restore, "count\n70\n");
+    operator.prints("cairn branch ls --format json", "\"shared_tables\": 1");
+}
+
+#[test]
 fn the_quick_start_survives_a_lost_node() {
     let mut script = commands_of(include_str!("../../../../docs/guide/quick-start.md"));
     let [sql, rpc, http] = [(); 3].map(|()| free_address());

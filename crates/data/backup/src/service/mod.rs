@@ -1,5 +1,6 @@
 //! The cluster's side of the [protocol](crate::protocol). It keeps no state between requests, except in the job's row.
 
+mod branch;
 mod catalog_history;
 mod load;
 mod origin;
@@ -11,7 +12,8 @@ mod settings;
 mod statistics;
 mod template;
 
-pub use self::template::copy_database;
+pub use self::branch::Branch;
+pub use self::template::{Template, copy_database};
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,62 +1,90 @@
-//! The copy that CREATE DATABASE makes of its template. It is a restore whose source is the transaction's snapshot.
+//! The copy that CREATE DATABASE makes of its template. It is a restore whose source is a snapshot. A branch links its
+//! tables to that snapshot instead of copying their rows.
 
 use catalog::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_OID, RelationKind};
 use catalog_store::rows::ahead_rows;
 use catalog_store::sequence::{current_state, value_key};
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use keyspace::cluster_version::V3;
 use keyspace::{IndexId, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
 use sqlstate::SqlResult;
-use txn::{IdKind, ScanSpec, Transaction, TxnClient};
+use txn::{IdKind, Links, ScanSpec, Transaction, TxnClient};
 
 use super::catalog_history::Source;
 use super::publish::allocate_oids;
-use super::statistics;
+use super::{Service, branch, statistics};
 use crate::protocol::{Position, RestorePlan};
 use crate::relocation::{move_storage, relocate, relocations};
 use crate::selection::scope::Scope;
 use crate::selection::{Restored, select};
 
+/// A database as one transaction sees it.
+#[derive(Clone, Copy)]
+pub struct Template<'a> {
+    pub reader: &'a Transaction,
+    pub catalog: &'a Catalog,
+    pub database: &'a DatabaseDescriptor,
+}
+
 /// Buffers the rows, the large objects and the statistics of a copy called `name`, and returns its descriptors.
 ///
-/// The copy shows the template at the transaction's read timestamp. Its reads are not validated at commit, so the template's
+/// With `branches` it may become a branch. Its reads are not validated at commit, so the template's
 /// writers neither wait for it nor abort it.
 pub fn copy_database<'a>(
     client: &'a TxnClient,
     txn: &'a Transaction,
     catalog: &'a Catalog,
-    template: &'a DatabaseDescriptor,
+    template: Template<'a>,
     name: &'a str,
+    branches: Option<&'a Service>,
 ) -> BoxFuture<'a, SqlResult<Vec<Descriptor>>> {
     Box::pin(async move {
         let _untracked = txn.untracked(&[Span::all()]);
+        let Template { reader, catalog: source, database: template } = template;
         let scope = Scope::database(&template.name, Some(name))?;
-        let oid_count = select(catalog, catalog, &scope, FIRST_USER_OID)?.oid_count;
-        let mut copy = select(catalog, catalog, &scope, allocate_oids(client, oid_count).await?)?;
+        let oid_count = select(source, catalog, &scope, FIRST_USER_OID)?.oid_count;
+        let mut copy = select(source, catalog, &scope, allocate_oids(client, oid_count).await?)?;
         copy.roles.clear();
+        let links = if branches.is_some() { client.links().await? } else { Links::default() };
+        let branches = branches.filter(|_| branch::may_branch(&links, template));
         let first =
-            ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot(), table_span(template.large_object_storage())) };
-        let has_large_objects = !txn.scan(first).next_page().await?.is_empty();
+            ScanSpec { rows_max: 1, ..ScanSpec::new(reader.snapshot(), table_span(template.large_object_storage())) };
+        let has_large_objects = branches.is_some() || !reader.scan(first).next_page().await?.is_empty();
         let first_storage = match relocations(&copy, has_large_objects, 0).len() {
             0 => 0,
             count => client.oracle().allocate_ids(IdKind::Storage, count as u32).await?,
         };
         let relocations = relocations(&copy, has_large_objects, first_storage);
-        let plan = RestorePlan { relocations, types: copy.types.clone(), position: Position::default() };
-        copy_storage(client, txn, &copy, &plan).await?;
-        copy_statistics(txn, catalog, &copy, &plan).await?;
+        let mut plan = RestorePlan { relocations, types: copy.types.clone(), position: Position::default() };
+        if let Some(service) = branches {
+            service.link_storage(txn, reader, &links, template.oid, &copy, &mut plan).await?;
+            txn.fast_paths().count(FastPath::Branch);
+        }
+        copy_storage(client, txn, reader, &copy, &plan).await?;
+        copy_statistics(txn, reader, source, &copy, &plan).await?;
         move_storage(&mut copy.descriptors, &plan.relocations);
         Ok(copy.descriptors)
     })
 }
 
-async fn copy_storage(client: &TxnClient, txn: &Transaction, copy: &Restored, plan: &RestorePlan) -> SqlResult<()> {
+async fn copy_storage(
+    client: &TxnClient,
+    txn: &Transaction,
+    reader: &Transaction,
+    copy: &Restored,
+    plan: &RestorePlan,
+) -> SqlResult<()> {
     let relations = copy.stored_relations();
     for relocation in &plan.relocations {
         let (old, new) = (TableId(relocation.old_storage), TableId(relocation.new_storage));
+        if new.may_have_base() {
+            continue;
+        }
         let kind = relations.get(&old).map(|relation| &relation.kind);
-        if let Some(RelationKind::Sequence(sequence)) = kind {
+        if let Some(RelationKind::Sequence(sequence)) = kind
+            && !reader.is_historic()
+        {
             // The stored state may be ahead of the values that were allocated.
             let state = current_state(sequence, client, txn.cluster_version() >= V3).await?;
             txn.put(value_key(new), Some(state.encode()), false)?;
@@ -65,7 +93,8 @@ async fn copy_storage(client: &TxnClient, txn: &Transaction, copy: &Restored, pl
         txn.own(table_span(new), Some(ahead_rows(new, None)));
         for index in &relocation.indexes {
             // No other index has entries if the first has none.
-            if !copy_span(txn, index_span(old, IndexId(*index)), plan).await? && *index == relocation.indexes[0] {
+            if !copy_span(txn, reader, index_span(old, IndexId(*index)), plan).await? && *index == relocation.indexes[0]
+            {
                 break;
             }
         }
@@ -74,8 +103,8 @@ async fn copy_storage(client: &TxnClient, txn: &Transaction, copy: &Restored, pl
 }
 
 /// Returns whether the span has rows.
-async fn copy_span(txn: &Transaction, span: Span, plan: &RestorePlan) -> SqlResult<bool> {
-    let (mut scan, mut has_rows) = (txn.scan(ScanSpec::new(txn.snapshot(), span)), false);
+async fn copy_span(txn: &Transaction, reader: &Transaction, span: Span, plan: &RestorePlan) -> SqlResult<bool> {
+    let (mut scan, mut has_rows) = (reader.scan(ScanSpec::new(reader.snapshot(), span)), false);
     while !scan.has_ended() {
         for row in scan.next_page().await? {
             let (key, value) = relocate(&row.key, Some(&row.value), plan)?.expect("the span is part of the plan");
@@ -87,10 +116,16 @@ async fn copy_span(txn: &Transaction, span: Span, plan: &RestorePlan) -> SqlResu
     Ok(has_rows)
 }
 
-async fn copy_statistics(txn: &Transaction, catalog: &Catalog, copy: &Restored, plan: &RestorePlan) -> SqlResult<()> {
+async fn copy_statistics(
+    txn: &Transaction,
+    reader: &Transaction,
+    catalog: &Catalog,
+    copy: &Restored,
+    plan: &RestorePlan,
+) -> SqlResult<()> {
     let tables: Vec<TableId> = copy.stored_relations().into_keys().collect();
     let keys: Vec<_> = tables.iter().copied().map(key_of).collect();
-    let found = txn.get(txn.snapshot(), &keys, None).await?;
+    let found = reader.get(reader.snapshot(), &keys, None).await?;
     let stored = tables.into_iter().zip(found).filter_map(|(storage, value)| Some((storage, value?))).collect();
     let source = Source { catalog: catalog.clone(), settings: Vec::new(), statistics: stored };
     // A table that is left out is analysed when it is first used.

@@ -19,7 +19,7 @@ const PRIVATE: [&str; 11] = [
 ];
 
 /// The relations of `cairn` that every role may read. The others show keys and statements of all roles.
-const PUBLIC_IN_CAIRN: [&str; 3] = ["fast_paths", "nodes", "settings"];
+const PUBLIC_IN_CAIRN: [&str; 4] = ["branches", "fast_paths", "nodes", "settings"];
 
 /// The OIDs of `lo_import` and `lo_export`, which use the server's files.
 pub const FILE_FUNCTIONS: [u32; 3] = [764, 765, 767];

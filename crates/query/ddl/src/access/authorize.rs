@@ -395,8 +395,12 @@ impl Check<'_, '_> {
         if let Some(owner) = option("owner").and_then(|name| catalog.role(&name)) {
             editor.require_member(owner.oid)?;
         }
+        // The past of a template may have rows and privileges that its owner has since removed.
+        let is_past = create.system_time.is_some();
         match catalog.database(option("template").as_deref().unwrap_or("template1")) {
-            Some(template) if !template.is_template && !editor.principal().has_privileges_of(template.owner) => {
+            Some(template)
+                if (is_past || !template.is_template) && !editor.principal().has_privileges_of(template.owner) =>
+            {
                 Err(SqlError::permission_denied(format!("permission denied to copy database \"{}\"", template.name)))
             }
             _ => Ok(()),

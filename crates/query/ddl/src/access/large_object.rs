@@ -110,7 +110,7 @@ pub(super) async fn drop_with_databases(editor: &mut Editor<'_>, drop: &DropObje
     for name in &drop.names {
         let Some(database) = editor.cx.catalog.database(name.name.as_str()).cloned() else { continue };
         let mut scan = editor.cx.txn.scan(ScanSpec { rows_max: 1, ..latest_metadata(editor, database.oid)? });
-        if !scan.next_page().await?.is_empty() {
+        if database.large_object_storage().may_have_base() || !scan.next_page().await?.is_empty() {
             editor.drop_storage(database.large_object_storage());
         }
     }

@@ -98,6 +98,8 @@ pub struct CreateDatabase {
     pub name: Name,
     /// `TEMPLATE`, `ENCODING`, `LC_COLLATE`, `OWNER`, … lower case.
     pub options: Vec<(String, SettingValueOrDefault)>,
+    /// `AS OF SYSTEM TIME …`: when the template is read.
+    pub system_time: Option<SourceExpr>,
 }
 
 /// `None` is DEFAULT.

@@ -1,6 +1,7 @@
 //! Statements that have no plan: transaction control, settings, cursors, COPY, EXPLAIN, maintenance, and the driver of DDL.
 
 mod alter_system;
+mod branch;
 mod call;
 mod cluster;
 mod constraints;

@@ -22,7 +22,7 @@ use txn::{Isolation, Transaction};
 use types::{Datum, EvalContext, Oid, Row, SqlType, Volatility};
 
 use super::event_triggers::Events;
-use super::{constraints, placement_warning, schema_locks, variable};
+use super::{branch, constraints, placement_warning, schema_locks, variable};
 use crate::statement::locks::lock_for_query;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
@@ -339,10 +339,9 @@ impl DdlHost for Host<'_> {
     fn copy_database<'a>(
         &'a self,
         catalog: &'a Catalog,
-        template: &'a catalog::DatabaseDescriptor,
-        name: &'a str,
+        copy: ddl::DatabaseCopy<'a>,
     ) -> BoxFuture<'a, SqlResult<Vec<catalog::Descriptor>>> {
-        backup::copy_database(&self.cx.server().config.txn, self.ctx.txn(), catalog, template, name)
+        Box::pin(branch::copy_database(self.cx, self.ctx.txn(), catalog, copy))
     }
 
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<Context> {

@@ -4,13 +4,14 @@ use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
 use types::{Datum, Row};
 
-use super::{ViewContext, locks, sessions, stat, statements};
+use super::{ViewContext, branches, locks, sessions, stat, statements};
 use crate::monitor::KeyNames;
 use crate::services::EPOCH_MS;
 
 pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
     Ok(Some(match equal.relation.table.name.as_str() {
         "nodes" => nodes(cx, equal).await?,
+        "branches" => branches::rows(cx, equal).await?,
         "ranges" => ranges(cx, equal).await?,
         "jobs" => jobs(cx, equal).await?,
         "placement_log" => placement_log(cx, equal).await?,

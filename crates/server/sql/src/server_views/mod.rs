@@ -1,6 +1,7 @@
 //! The system views that show the state of the server rather than the catalog: sessions, locks, statistics, replication
 //! and the schema `cairn`. The crate `system_views` reaches them through [`ViewHost`].
 
+mod branches;
 mod cairn;
 mod context;
 mod extensions;

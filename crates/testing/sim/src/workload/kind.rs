@@ -7,6 +7,7 @@ use checker::load::{Comments, Forks, Numbers, Parts, Registers, Sets, Skews, Ups
 
 use super::append::Append;
 use super::backups::Backups;
+use super::branches;
 use super::bulk;
 use super::causal::Causal;
 use super::families::Families;
@@ -57,6 +58,7 @@ pub enum Kind {
     Slot,
     Regions,
     Prepared,
+    Branches,
 }
 
 impl Kind {
@@ -74,6 +76,7 @@ impl Kind {
         (Kind::Slot, 0.15),
         (Kind::Regions, 0.3),
         (Kind::Prepared, 0.3),
+        (Kind::Branches, 0.15),
     ];
 
     /// Workloads that record a history.
@@ -109,6 +112,7 @@ impl Kind {
             Kind::Backups => "backups",
             Kind::Reports => "reports",
             Kind::Bulk => "bulk",
+            Kind::Branches => "branches",
             Kind::Feed => "feed",
             Kind::Migrations => "migrations",
             Kind::Slot => "slot",
@@ -164,6 +168,7 @@ impl Kind {
             Kind::Backups => Backups::boxed(world),
             Kind::Reports => Reports::boxed(world),
             Kind::Bulk => Scripted::boxed(world, &bulk::BULK),
+            Kind::Branches => Scripted::boxed(world, &branches::BRANCHES),
             Kind::Feed => Feed::boxed(world),
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
             Kind::Slot => Slot::boxed(world),

@@ -19,6 +19,7 @@ mod sql_client;
 
 mod append;
 mod backups;
+mod branches;
 mod bulk;
 mod causal;
 mod families;

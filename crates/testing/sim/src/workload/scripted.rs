@@ -51,10 +51,22 @@ impl Scripted {
         Box::new(Scripted { world: world.clone(), script, state: Arc::default() })
     }
 
-    /// Returns true if the statement succeeded. Conflicts and unavailability are expected; internal errors are not.
+    /// Each `\c DATABASE` in the text begins a new session. Returns true if the last one succeeded.
     async fn run(self, server: Arc<Server>, text: String) -> bool {
-        let Ok(mut client) = SqlClient::connect(&server).await else { return false };
-        let result = client.run(&text).await;
+        let (mut database, mut rest) = ("cairn", text.as_str());
+        while let Some((statement, after)) = rest.split_once(r"\c ") {
+            if !statement.trim().is_empty() {
+                self.run_in(&server, database, statement).await;
+            }
+            (database, rest) = after.split_once(char::is_whitespace).expect("a statement follows");
+        }
+        self.run_in(&server, database, rest).await
+    }
+
+    /// Returns true if the statement succeeded. Conflicts and unavailability are expected; internal errors are not.
+    async fn run_in(&self, server: &Arc<Server>, database: &str, text: &str) -> bool {
+        let Ok(mut client) = SqlClient::connect_to(server, database).await else { return false };
+        let result = client.run(text).await;
         client.session.close().await;
         match &result {
             Ok(()) => self.state.lock().acknowledged += 1,

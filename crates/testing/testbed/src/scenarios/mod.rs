@@ -2,6 +2,7 @@
 
 mod bed;
 mod bench;
+mod branch;
 mod contention;
 mod damage;
 mod footprint;
@@ -55,6 +56,7 @@ pub enum Scenario {
         mib: u64,
     },
     Ranges(footprint::RangesArguments),
+    Branch(branch::Arguments),
     Idle(footprint::IdleArguments),
     /// Measure the memory of an idle connection
     Connections {
@@ -113,6 +115,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Grow => scaling::grow(&bed),
         Scenario::Load { mib } => scaling::load(&bed, mib),
         Scenario::Ranges(arguments) => footprint::ranges(&bed, &arguments),
+        Scenario::Branch(arguments) => branch::run(&bed, &arguments),
         Scenario::Idle(arguments) => footprint::idle(&bed, &arguments),
         Scenario::Connections { count } => footprint::connections(&bed, count),
         Scenario::Pgbench(arguments) => transactions::pgbench(&bed, &arguments),

@@ -11,12 +11,15 @@ impl Parser<'_> {
         self.expect_kw(Kw::Database)?;
         let name = self.name()?;
         self.take_kw(Kw::With);
-        Ok(Ddl::CreateDatabase(CreateDatabase { name, options: self.database_options()? }))
+        let mut options = self.database_options()?;
+        let system_time = self.system_time()?;
+        options.extend(self.database_options()?);
+        Ok(Ddl::CreateDatabase(CreateDatabase { name, options, system_time }))
     }
 
     fn database_options(&mut self) -> SyntaxResult<Vec<(String, SettingValueOrDefault)>> {
         let mut options = Vec::new();
-        while self.could_be_label() {
+        while self.could_be_label() && !self.begins_system_time() {
             let mut name = self.label()?.text;
             if name == "connection" {
                 self.expect_kw(Kw::Limit)?;

@@ -1,0 +1,170 @@
+//! A branch behaves like a copy of its template, stores only its changes, and keeps only one snapshot of its parent.
+
+use std::time::Duration;
+
+use env::Knobs;
+use keyspace::{FIRST_USER_TABLE, Key, RangeId, Span, table_span};
+use node::Cluster;
+use tokio_postgres::Client;
+
+use crate::piped_client::single_node;
+use crate::sql_client::{connect, connect_to, run};
+
+const CONTENT: &str = "
+    CREATE TYPE size AS ENUM ('small', 'large');
+    CREATE TABLE item (id serial PRIMARY KEY, code int UNIQUE, n int DEFAULT 0, sizes size[] DEFAULT '{small}');
+    CREATE TABLE part (id int PRIMARY KEY, item int REFERENCES item ON DELETE CASCADE);
+    CREATE TABLE plain (id int PRIMARY KEY);
+    INSERT INTO item (code) SELECT generate_series(1, 300);
+    INSERT INTO part SELECT id, id FROM generate_series(1, 20) id;
+    INSERT INTO plain VALUES (1), (2), (150);
+    UPDATE item SET sizes = array_fill('large'::size, '{2000}') WHERE id = 77;
+    SELECT lo_from_bytea(700, 'manual')";
+
+const READS: [&str; 7] = [
+    "SELECT count(*), sum(id * n), min(id) FROM item WHERE n >= 0",
+    "SELECT md5(string_agg(item::text, '' ORDER BY id)), count(*) FILTER (WHERE sizes = '{small}') FROM item",
+    "SELECT id, n FROM item WHERE id < 160 ORDER BY id DESC LIMIT 25",
+    "SELECT id, to_json(sizes[1]) FROM item WHERE code IN (1, 7, 8, 77, 301) ORDER BY id",
+    "SELECT (SELECT id FROM item WHERE id > part.id * 9 ORDER BY id LIMIT 1) FROM part ORDER BY part.id",
+    "SELECT n FROM item WHERE id = 9",
+    "SELECT lo_get(700), sum(id) FROM plain",
+];
+
+/// Some of them violate a constraint.
+const WRITES: [&str; 15] = [
+    "INSERT INTO plain VALUES (1)",
+    "INSERT INTO plain SELECT generate_series(100, 200)",
+    "DELETE FROM plain WHERE id = 2",
+    "INSERT INTO plain VALUES (2)",
+    "INSERT INTO item VALUES (1000, 250)",
+    "INSERT INTO item VALUES (1000, 250) ON CONFLICT (code) DO UPDATE SET n = item.n + 1 RETURNING id, n",
+    "INSERT INTO item (code) SELECT max(code) + 1 FROM item RETURNING code",
+    "INSERT INTO part SELECT max(id) + 1, 299 FROM part",
+    "UPDATE item SET n = n + 1 WHERE id = 9",
+    "UPDATE item SET n = n + 1, sizes = '{large}' WHERE id % 13 = (SELECT min(id) FROM item)",
+    "DELETE FROM item WHERE id % 7 = 0 AND id <> 77",
+    "DELETE FROM item WHERE id IN (SELECT id FROM item ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED)",
+    "UPDATE item SET n = n + 5 WHERE id = 200; SELECT sum(n) FROM item",
+    "SELECT lo_put(700, length(lo_get(700)), '!')",
+    "CREATE INDEX ON item (n)",
+];
+
+const COLLECT: &str = "CALL cairn.collect_garbage()";
+
+async fn execute(client: &Client, statements: &[&str]) {
+    for statement in statements {
+        client.batch_execute(statement).await.expect(statement);
+    }
+}
+
+async fn assert_same(branch: &Client, copy: &Client, fast_paths: &str, statements: &[&str]) {
+    execute(branch, &[&format!("SET cairn.fast_paths = {fast_paths}")]).await;
+    for statement in statements {
+        let expected = run(copy, statement).await;
+        assert!(expected.len() != 5 || !expected.starts_with("42"), "{statement}: {expected}");
+        assert_eq!(run(branch, statement).await, expected, "{fast_paths}: {statement}");
+    }
+}
+
+async fn assert_same_rows(branch: &Client, copy: &Client) {
+    for fast_paths in ["on", "off", "eager"] {
+        assert_same(branch, copy, fast_paths, &READS).await;
+    }
+    execute(branch, &["CHECK TABLE"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_branch_of_a_chain_equals_a_copy() {
+    let cluster = single_node(Knobs { scan_page_rows: 64, ..Knobs::default() }).await;
+    let root = connect(cluster.node(0)).await;
+    let copy = "CREATE DATABASE copied TEMPLATE cairn STRATEGY file_copy";
+    execute(&root, &[CONTENT, "ALTER TABLE item SPLIT AT VALUES (150)", copy]).await;
+    let copy = connect_to(cluster.node(0), "copied").await;
+    let mut last = connect(cluster.node(0)).await;
+    for (parent, name, fast_paths) in [("cairn", "a", "on"), ("a", "b", "eager"), ("b", "c", "off")] {
+        execute(&root, &[&format!("CREATE DATABASE {name} TEMPLATE {parent}")]).await;
+        execute(&last, &["UPDATE item SET n = -1", "DELETE FROM item WHERE id % 2 = 1", "TRUNCATE plain"]).await;
+        last = connect_to(cluster.node(0), name).await;
+        execute(&last, &["ALTER TABLE item SPLIT AT VALUES (100)"]).await;
+        assert_same(&last, &copy, fast_paths, &WRITES).await;
+        assert_same_rows(&last, &copy).await;
+    }
+    assert_ne!(run(&last, "SELECT uses FROM cairn.fast_paths WHERE name = 'base scan'").await, "0");
+    let listed = "SELECT name, parent, shared_tables FROM cairn.branches ORDER BY name";
+    assert_eq!(run(&root, listed).await, "a cairn 2 b a 2 c b 3");
+    for step in ["CALL cairn.detach_branch('b')", "DROP DATABASE a WITH (FORCE)", "CALL cairn.detach_branch('c')"] {
+        execute(&root, &[step, COLLECT]).await;
+        assert_same_rows(&last, &copy).await;
+    }
+    assert_eq!(run(&root, listed).await, "0 rows");
+}
+
+async fn with_ten_rows() -> (Cluster, Client) {
+    let cluster = single_node(Knobs::default()).await;
+    let root = connect(cluster.node(0)).await;
+    execute(&root, &["CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 10), 1"])
+        .await;
+    (cluster, root)
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_changes_and_one_snapshot_are_stored() {
+    let (cluster, root) = with_ten_rows().await;
+    let versions = || cluster.node(0).store().status(RangeId(2)).unwrap().keys;
+    let update = "UPDATE t SET n = n + 1";
+    execute(&root, &[update, "CREATE DATABASE b TEMPLATE cairn", update, update, COLLECT]).await;
+    assert_eq!(versions(), 10 + 10);
+    let branch = connect_to(cluster.node(0), "b").await;
+    execute(&branch, &["DELETE FROM t WHERE id = 1"]).await;
+    execute(&root, &["DROP TABLE t", COLLECT]).await;
+    assert_eq!((versions(), &*run(&branch, "SELECT sum(n) FROM t").await), (10 + 10 + 1, "18"));
+    execute(&root, &["CALL cairn.detach_branch('b')", COLLECT]).await;
+    assert_eq!((versions(), &*run(&branch, "SELECT sum(n) FROM t").await), (9, "18"));
+    execute(&root, &["CREATE DATABASE c TEMPLATE b", "DROP DATABASE b WITH (FORCE)", "DROP DATABASE c", COLLECT]).await;
+    let (client, tables) = (cluster.node(0).txn(), Span::new(table_span(FIRST_USER_TABLE).start, Key::MAX));
+    assert_eq!(client.stored_bytes(vec![tables]).await.unwrap(), 0);
+    assert!(client.links().await.unwrap().by_storage.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_has_what_was_committed_at_its_time() {
+    let (cluster, root) = with_ten_rows().await;
+    let (writer, at) = (connect(cluster.node(0)).await, cluster.node(0).txn().timestamp().await.unwrap().at.0);
+    execute(&writer, &["BEGIN; UPDATE t SET n = 100 WHERE id = 5"]).await;
+    execute(&root, &["CREATE DATABASE beside TEMPLATE cairn"]).await;
+    execute(&writer, &["COMMIT", "DROP TABLE t"]).await;
+    let create = |name: &str| format!("CREATE DATABASE {name} TEMPLATE cairn AS OF SYSTEM TIME {at}");
+    execute(&root, &[&create("past"), "SET cairn.fast_paths = off", &create("copied"), "RESET ALL", COLLECT]).await;
+    for name in ["beside", "past", "copied"] {
+        assert_eq!(run(&connect_to(cluster.node(0), name).await, "SELECT sum(n) FROM t").await, "10", "{name}");
+    }
+    assert_eq!(run(&root, &create("late")).await, "72000");
+    assert_eq!(run(&root, "CALL cairn.detach_branch('copied')").await, "42809");
+    execute(&root, &["CREATE ROLE clerk CREATEDB; ALTER DATABASE cairn IS_TEMPLATE true; SET ROLE clerk"]).await;
+    for refused in ["CALL cairn.detach_branch('past')", &create("own")] {
+        assert_eq!(run(&root, refused).await, "42501");
+    }
+    assert_eq!(run(&root, "TABLE cairn.branches").await, "0 rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn inherited_rows_are_locked_and_streamed_like_stored_ones() {
+    let (cluster, root) = with_ten_rows().await;
+    execute(&root, &["ALTER TABLE t REPLICA IDENTITY FULL", "CREATE DATABASE b TEMPLATE cairn"]).await;
+    let (holder, other) = (connect_to(cluster.node(0), "b").await, connect_to(cluster.node(0), "b").await);
+    execute(&other, &["SELECT pg_create_logical_replication_slot('s', 'test_decoding')"]).await;
+    execute(&holder, &["BEGIN; UPDATE t SET n = 2 WHERE id = 1"]).await;
+    let lock = "SELECT n FROM t WHERE id = 1 FOR UPDATE NOWAIT";
+    assert_eq!([run(&root, lock).await, run(&other, lock).await], ["1", "55P03"]);
+    assert_eq!(run(&other, "SELECT id FROM t ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED").await, "2 3");
+    execute(&holder, &["COMMIT", "DELETE FROM t WHERE id = 2", "INSERT INTO t VALUES (2, 3)"]).await;
+    let changes = "SELECT substr(data, 17) FROM pg_logical_slot_peek_changes('s', NULL, NULL) WHERE data LIKE 'table%'";
+    let expected = "UPDATE: old-key: id[integer]:1 n[integer]:1 new-tuple: id[integer]:1 n[integer]:2 \
+        DELETE: id[integer]:2 n[integer]:1 INSERT: id[integer]:2 n[integer]:3";
+    assert_eq!(run(&other, changes).await, expected);
+    execute(&root, &["CALL cairn.detach_branch('b')"]).await;
+    // The cached link expires.
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    assert_eq!(run(&other, changes).await, expected);
+}

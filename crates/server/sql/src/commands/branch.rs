@@ -1,0 +1,65 @@
+//! Where CREATE DATABASE reads its template, and `CALL cairn.detach_branch`.
+
+use backup::Template;
+use catalog::{Catalog, Descriptor};
+use ddl::DatabaseCopy;
+use keyspace::cluster_version::V8;
+use sqlstate::{SqlError, SqlResult};
+use syntax::ast::Call;
+use txn::{Transaction, TxnOptions};
+use types::{Datum, SqlType};
+
+use super::prepare;
+use crate::statement::{Command, Execution, StatementContext, history, snapshot, transaction};
+
+/// See [`ddl::DdlHost::copy_database`].
+pub async fn copy_database(
+    cx: &StatementContext,
+    txn: &Transaction,
+    catalog: &Catalog,
+    copy: DatabaseCopy<'_>,
+) -> SqlResult<Vec<Descriptor>> {
+    let (server, client) = (cx.server(), &cx.server().config.txn);
+    // The first call brings the version that the transaction's requests go by up to date.
+    let may_branch = copy.may_branch
+        && txn.fast_paths().are_enabled()
+        && server.is_version_active(V8).await
+        && txn.cluster_version() >= V8;
+    let branches = server.views().jobs.get().filter(|_| may_branch).map(|service| &*service.backup);
+    let Some(at) = history::timestamp_of(cx, copy.system_time).await? else {
+        let template = Template { reader: txn, catalog, database: copy.template };
+        return backup::copy_database(client, txn, catalog, template, copy.name, branches).await;
+    };
+    let reader = client.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() }).await?;
+    let then = server.catalogs.at(reader.timestamp(), None).await?;
+    let Some(database) = then.database_by_oid(copy.template.oid) else {
+        let message = format!("template database \"{}\" did not exist at that time", copy.template.name);
+        return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
+    };
+    let template = Template { reader: &reader, catalog: &then, database };
+    backup::copy_database(client, txn, catalog, template, copy.name, branches).await
+}
+
+/// Waits for the job. That goes on if the statement is cancelled.
+pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) -> SqlResult<Execution> {
+    transaction::forbid_block(cx, "CALL cairn.detach_branch")?;
+    let snapshot = snapshot::begin_statement(cx).await?;
+    let values = prepare::evaluate(cx, &snapshot, &call.args, &[SqlType::TEXT], command).await?;
+    let [Datum::Text(name)] = &values[..] else {
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "the name of the branch must not be null"));
+    };
+    let name: &str = name;
+    let Some(database) = snapshot.catalog.database(name) else {
+        return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")));
+    };
+    if !cx.principal(&snapshot.catalog).has_privileges_of(database.owner) {
+        return Err(SqlError::permission_denied(format!("must be owner of database {name}")));
+    }
+    let user = cx.state().role().name.to_string();
+    let service = cx.server().job_service().await?;
+    let job = cx.guard(service.backup.detach(database, user)).await?;
+    match cx.guard(service.jobs.wait(job.id)).await?.failure() {
+        Some(error) => Err(error),
+        None => Ok(Execution::done("CALL")),
+    }
+}
