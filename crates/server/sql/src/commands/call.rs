@@ -18,7 +18,7 @@ pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str, 
     if let Some(language) = Securable::trusted_language(language.map_or("plpgsql", Name::as_str)) {
         cx.principal(&catalog).require(&language, Privileges::USAGE)?;
     }
-    routines::run_do_block(cx, language, body, source).await?;
+    cx.guard_procedure(Box::pin(routines::run_do_block(cx, language, body, source))).await?;
     Ok(Execution::done("DO"))
 }
 
@@ -37,7 +37,7 @@ pub async fn call(cx: &StatementContext, statement: &Call, command: Command<'_>)
         (bound, args)
     };
     let types: Vec<SqlType> = bound.args.iter().map(Expr::argument_type).collect();
-    let outputs = routines::run_call(cx, bound.oid, args, &types).await?;
+    let outputs = cx.guard_procedure(Box::pin(routines::run_call(cx, bound.oid, args, &types))).await?;
     Ok(match fields(&bound) {
         Some(fields) => Execution::with_rows("CALL", fields, outputs.into_iter().collect()),
         None => Execution::done("CALL"),

@@ -1,6 +1,7 @@
 //! Abandons a statement's work when the statement is cancelled, times out, or is the victim of an advisory lock deadlock.
 
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use env::BoxFuture;
@@ -18,9 +19,30 @@ pub struct Guarded<'a, F> {
     interruption: Option<BoxFuture<'a, SqlError>>,
 }
 
+/// Set while a procedure of the session commits or rolls back, which must not be abandoned (protocol.md, rule 3).
+#[derive(Default)]
+pub(super) struct EndingTransaction(AtomicBool);
+
+impl EndingTransaction {
+    pub fn set(&self, is_ending: bool) {
+        self.0.store(is_ending, Ordering::Relaxed);
+    }
+}
+
 impl StatementContext {
     pub fn guard<T, E: Into<SqlError>, F: Future<Output = Result<T, E>>>(&self, work: F) -> Guarded<'_, F> {
         Guarded { cx: self, work, interruption: None }
+    }
+
+    /// [`StatementContext::guard`] for the body of a procedure or DO block. An interruption waits for its COMMIT or ROLLBACK.
+    pub async fn guard_procedure<T>(&self, mut body: BoxFuture<'_, SqlResult<T>>) -> SqlResult<T> {
+        let ending = self.session_cache::<EndingTransaction>();
+        let mut interruption = std::pin::pin!(self.interruption());
+        std::future::poll_fn(|task| match body.as_mut().poll(task) {
+            Poll::Pending if !ending.0.load(Ordering::Relaxed) => interruption.as_mut().poll(task).map(Err),
+            progress => progress,
+        })
+        .await
     }
 
     async fn interruption(&self) -> SqlError {

@@ -13,6 +13,7 @@ use types::{Datum, Row};
 use super::commit;
 use super::cursor::state::CursorOptions;
 use super::execution::Consumer;
+use super::guard::EndingTransaction;
 use super::retry::{Attempt, needs_own_retry, retry_alone};
 use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
 use super::{cursor, runner};
@@ -106,12 +107,15 @@ impl StatementContext {
         }
         let modes = self.session.block(|block| block.modes).filter(|_| chain);
         self.state().note_effect(Effect::Irreversible);
+        let ending = self.session_cache::<EndingTransaction>();
+        ending.set(true);
         let ended = if commits {
             commit::commit(self).await
         } else {
             transaction::abort(&self.session).await;
             Ok(())
         };
+        ending.set(false);
         transaction::begin(&self.session, false, modes);
         snapshot::begin_statement(self).await?;
         ended
