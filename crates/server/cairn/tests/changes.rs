@@ -31,6 +31,28 @@ fn the_commands_of_the_guide_work_and_postgresql_follows() {
     wait_for(&operator.node.url, "SELECT count(*) FROM pg_replication_slots", "0\n");
 }
 
+#[test]
+fn an_incremental_view_of_the_guide_has_a_feed_and_works_in_a_copy() {
+    let operator = Operator::new();
+    operator.prints(&commands_of(include_str!("../../../../docs/guide/incremental-views.md")), "Oslo,2,42.50");
+    let wait_for_message = |pattern: &str, operation: &str| {
+        let script = format!("until grep -rh '{pattern}' external/revenue; do sleep 0.1; [ $SECONDS -lt 120 ]; done");
+        operator.prints(&script, &format!(r#""op":"{operation}""#));
+    };
+    let url = &operator.node.url;
+    psql(url, "INSERT INTO purchase VALUES (9, 1, 1)");
+    wait_for_message(r#""after":{"city":"Oslo","purchases":3"#, "u");
+    // The view gets new storage, in which its rows keep their keys.
+    psql(url, "TRUNCATE purchase; INSERT INTO purchase VALUES (1, 1, 5)");
+    wait_for_message(r#""after":{"city":"Oslo","purchases":1"#, "u");
+    psql(url, "CREATE DATABASE twin TEMPLATE cairn");
+    wait_for(
+        url,
+        "SELECT state FROM cairn.incremental_views WHERE database = 'twin' AND name = 'revenue'",
+        "running\n",
+    );
+}
+
 /// Answers one request, and returns its head and its body.
 fn serve(listener: &TcpListener, status: &str) -> (String, Value) {
     let (mut stream, mut head) = (BufReader::new(listener.accept().unwrap().0), String::new());

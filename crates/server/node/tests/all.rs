@@ -14,6 +14,7 @@ mod healing;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
+mod incremental_views;
 mod key_formats;
 mod large_values;
 mod local_cluster;
@@ -28,3 +29,4 @@ mod retention;
 mod round_trips;
 mod shuffles;
 mod sql_client;
+mod view_fuzzer;
