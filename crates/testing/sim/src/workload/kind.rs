@@ -31,6 +31,7 @@ use super::set::Set;
 use super::slot::Slot;
 use super::triggers::Triggers;
 use super::upsert::Upsert;
+use super::views;
 use crate::{Random, World};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +55,7 @@ pub enum Kind {
     Reports,
     Bulk,
     Feed,
+    Views,
     Migrations,
     Slot,
     Regions,
@@ -77,6 +79,7 @@ impl Kind {
         (Kind::Regions, 0.3),
         (Kind::Prepared, 0.3),
         (Kind::Branches, 0.15),
+        (Kind::Views, 0.15),
     ];
 
     /// Workloads that record a history.
@@ -114,6 +117,7 @@ impl Kind {
             Kind::Bulk => "bulk",
             Kind::Branches => "branches",
             Kind::Feed => "feed",
+            Kind::Views => "views",
             Kind::Migrations => "migrations",
             Kind::Slot => "slot",
             Kind::Regions => "regions",
@@ -170,6 +174,7 @@ impl Kind {
             Kind::Bulk => Scripted::boxed(world, &bulk::BULK),
             Kind::Branches => Scripted::boxed(world, &branches::BRANCHES),
             Kind::Feed => Feed::boxed(world),
+            Kind::Views => Scripted::boxed(world, &views::VIEWS),
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
             Kind::Slot => Slot::boxed(world),
             Kind::Regions => Regions::boxed(world),
