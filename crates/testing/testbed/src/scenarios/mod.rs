@@ -17,6 +17,7 @@ mod tls;
 mod training;
 mod transactions;
 mod upgrade;
+mod views;
 
 use std::path::PathBuf;
 
@@ -65,6 +66,7 @@ pub enum Scenario {
     },
     Pgbench(transactions::PgbenchArguments),
     Contention(contention::Arguments),
+    Views(views::Arguments),
     /// Update one row while all three nodes read it
     Hotkey {
         #[arg(long, default_value_t = 30)]
@@ -120,6 +122,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Connections { count } => footprint::connections(&bed, count),
         Scenario::Pgbench(arguments) => transactions::pgbench(&bed, &arguments),
         Scenario::Contention(arguments) => contention::compare(&bed, &arguments),
+        Scenario::Views(arguments) => views::run(&bed, &arguments),
         Scenario::Hotkey { seconds, reads } => contention::hotkey(&bed, seconds, reads),
         Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),
         Scenario::Rounds => transactions::rounds(&bed),
