@@ -39,7 +39,7 @@ const WRITES: [&str; 15] = [
     "INSERT INTO plain VALUES (2)",
     "INSERT INTO item VALUES (1000, 250)",
     "INSERT INTO item VALUES (1000, 250) ON CONFLICT (code) DO UPDATE SET n = item.n + 1 RETURNING id, n",
-    "INSERT INTO item (code) SELECT max(code) + 1 FROM item RETURNING code",
+    "INSERT INTO item SELECT max(id) + 1, max(code) + 1 FROM item RETURNING code",
     "INSERT INTO part SELECT max(id) + 1, 299 FROM part",
     "UPDATE item SET n = n + 1 WHERE id = 9",
     "UPDATE item SET n = n + 1, sizes = '{large}' WHERE id % 13 = (SELECT min(id) FROM item)",

@@ -13,7 +13,7 @@ use catalog_store::rows::ahead_rows;
 use env::BoxFuture;
 use futures::future::try_join_all;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span, table_span};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 use txn::{Base, Link, Links, Transaction, TxnOptions, TypeOid};
 use types::Oid;
 
@@ -45,18 +45,18 @@ pub(super) fn may_branch(links: &Links, template: &DatabaseDescriptor) -> bool {
 }
 
 impl Service {
-    /// Links each table that has rows at the timestamp of `reader`, and changes its new storage id in `plan`. The large objects
+    /// Links each table that has rows at `at`, and changes its new storage id in `plan`. The large objects
     /// are always linked, which marks the database as a branch. `txn` will commit the descriptors.
     pub(super) async fn link_storage(
         &self,
         txn: &Transaction,
-        reader: &Transaction,
+        at: Timestamp,
         existing: &Links,
         parent: Oid,
         copy: &Restored,
         plan: &mut RestorePlan,
     ) -> SqlResult<()> {
-        let (at, relations) = (reader.timestamp().at, copy.stored_relations());
+        let relations = copy.stored_relations();
         let database = copy.descriptors.iter().find(|it| matches!(it, Descriptor::Database(_))).map(Descriptor::oid);
         let (database, parent) = (database.expect("the copy has a database").0, parent.0);
         let ahead = self.txn.begin(TxnOptions::default()).await?;
@@ -80,12 +80,8 @@ impl Service {
             }
         }
         ahead.commit().await?;
-        match self.protections.protect("a new branch", at, Duration::ZERO).await {
-            Err(error) if error.state() == sqlstate::SNAPSHOT_TOO_OLD && !reader.is_historic() => {
-                Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the snapshot of the template has expired"))
-            }
-            outcome => outcome,
-        }
+        // It is granted only if no GC threshold has passed the snapshot.
+        self.protections.protect("a new branch", at, Duration::ZERO).await
     }
 
     /// The branches among `databases`.

@@ -58,7 +58,7 @@ pub fn copy_database<'a>(
         let relocations = relocations(&copy, has_large_objects, first_storage);
         let mut plan = RestorePlan { relocations, types: copy.types.clone(), position: Position::default() };
         if let Some(service) = branches {
-            service.link_storage(txn, reader, &links, template.oid, &copy, &mut plan).await?;
+            service.link_storage(txn, reader.timestamp().at, &links, template.oid, &copy, &mut plan).await?;
             txn.fast_paths().count(FastPath::Branch);
         }
         copy_storage(client, txn, reader, &copy, &plan).await?;

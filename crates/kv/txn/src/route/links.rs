@@ -21,9 +21,9 @@ const LIFETIME: Duration = Duration::from_secs(5);
 /// The cache is emptied when it has this many entries, because it does not learn of dropped storage.
 const ENTRIES_MAX: usize = 1 << 16;
 
-/// `None` for a storage without a link.
+/// For each storage, when its link was read, and that link if it has one.
 #[derive(Default)]
-pub(super) struct LinkCache(RwLock<BTreeMap<TableId, Option<Arc<KnownLink>>>>);
+pub(super) struct LinkCache(RwLock<BTreeMap<TableId, (Timestamp, Option<Arc<KnownLink>>)>>);
 
 pub(super) struct KnownLink {
     pub link: Link,
@@ -49,20 +49,28 @@ impl LinkCache {
     /// False if `key` is known to have no base. That takes one comparison for an ordinary table.
     #[inline]
     pub fn may_inherit(&self, key: &[u8]) -> bool {
-        storage_of(key).is_some_and(|storage| !matches!(self.0.read().get(&storage), Some(None)))
+        self.may_inherit_at(key, Timestamp::MAX)
+    }
+
+    /// Like [`LinkCache::may_inherit`], for a replica that may lack whatever was written after `at`.
+    #[inline]
+    pub fn may_inherit_at(&self, key: &[u8], at: Timestamp) -> bool {
+        let Some(storage) = storage_of(key) else { return false };
+        !matches!(self.0.read().get(&storage), Some((read_at, None)) if *read_at <= at)
     }
 
     /// `None` if the link must be read.
     pub fn get(&self, storage: TableId, now: Mono) -> Option<Option<Arc<KnownLink>>> {
-        self.0.read().get(&storage).filter(|entry| entry.as_ref().is_none_or(|known| now < known.expires)).cloned()
+        let entry = self.0.read().get(&storage)?.1.clone();
+        entry.as_ref().is_none_or(|known| now < known.expires).then_some(entry)
     }
 
-    pub fn insert(&self, storage: TableId, entry: Option<Arc<KnownLink>>) {
+    pub fn insert(&self, storage: TableId, read_at: Timestamp, entry: Option<Arc<KnownLink>>) {
         let mut entries = self.0.write();
         if entries.len() >= ENTRIES_MAX {
             entries.clear();
         }
-        entries.insert(storage, entry);
+        entries.insert(storage, (read_at, entry));
     }
 
     pub fn forget(&self, links: &LinkSet) {

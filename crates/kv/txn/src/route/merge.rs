@@ -123,7 +123,9 @@ fn whole(span: Span) -> ScanOp {
 
 impl Router {
     pub(super) fn needs_merge(&self, body: &RangeBody) -> bool {
-        depends_on(body, |key| self.links.may_inherit(key))
+        // A follower may have closed a timestamp before the inherited rows were copied in.
+        let at = if let RangeBody::FollowerRead(follower) = body { follower.read.at } else { Timestamp::MAX };
+        depends_on(body, |key| self.links.may_inherit_at(key, at))
     }
 
     pub(super) fn send_merged<'a>(
@@ -159,7 +161,7 @@ impl Router {
                 RangeBody::CommitColocated(_) => {
                     self.inherited_among(&links, linked_keys(&body, &links)).await.is_ok_and(|keys| keys.is_empty())
                 }
-                _ => links.0.is_empty(),
+                _ => !self.needs_merge(&body),
             }
         })
     }
@@ -230,7 +232,7 @@ impl Router {
             };
             let link = row.map(|row| Link::from_row(&row).ok_or_else(corrupt)).transpose()?;
             let known = link.filter(|it| !it.is_detached).map(|it| Arc::new(KnownLink::new(it, at, self.env.now())));
-            self.links.insert(storage, known.clone());
+            self.links.insert(storage, at, known.clone());
             return Ok(known);
         }
     }

@@ -20,7 +20,7 @@ pub async fn copy_database(
     copy: DatabaseCopy<'_>,
 ) -> SqlResult<Vec<Descriptor>> {
     let (server, client) = (cx.server(), &cx.server().config.txn);
-    // The first call brings the version that the transaction's requests go by up to date.
+    // A node that has just started first waits to learn the version.
     let may_branch = copy.may_branch
         && txn.fast_paths().are_enabled()
         && server.is_version_active(V8).await
