@@ -8,12 +8,13 @@ use crate::keyword::{Category, Kw};
 use crate::lexer::{Lexer, Token, TokenKind};
 
 /// The types whose modifiers, as in `varchar(10)`, are not constants.
-const MODIFIED_TYPES: [&str; 15] = [
+const MODIFIED_TYPES: [&str; 16] = [
     "bit",
     "char",
     "character",
     "decimal",
     "float",
+    "halfvec",
     "interval",
     "numeric",
     "time",

@@ -13,6 +13,7 @@
 mod best;
 mod groups;
 mod key_filter;
+mod nearest;
 mod partition;
 mod reducer;
 

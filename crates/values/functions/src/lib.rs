@@ -13,6 +13,7 @@
 mod accumulate;
 pub mod coverage;
 mod definitions;
+pub mod distance;
 mod eval;
 mod folding;
 mod formatting;

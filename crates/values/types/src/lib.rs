@@ -49,6 +49,7 @@ mod remap;
 #[cfg(test)]
 mod round_trips;
 pub mod rows;
+pub mod simd;
 pub mod size;
 pub mod spatial_keys;
 pub mod spilled;

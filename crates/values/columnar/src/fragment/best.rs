@@ -7,6 +7,7 @@ use sqlstate::SqlResult;
 use types::word::Kind;
 use types::{Datum, Row, compare, rows};
 
+use super::nearest::contenders;
 use crate::{Evaluator, RowIndex, Vector, Words};
 
 /// The candidates are sorted once there are this many more than twice the limit.
@@ -22,6 +23,11 @@ pub(super) struct Best {
 
 impl Best {
     pub fn add(&mut self, keys: &[SortKey], limit: usize, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
+        let nearest = contenders(keys, limit, self.cutoff.as_ref().and_then(|key| key.first()), eval.block, rows);
+        let rows = nearest.as_deref().unwrap_or(rows);
+        if rows.is_empty() {
+            return Ok(());
+        }
         let vectors = keys.iter().map(|key| eval.values(&key.expr, rows)).collect::<SqlResult<Vec<Vector>>>()?;
         let all: Vec<usize> = (0..rows.len()).collect();
         let leading = keys.first().zip(vectors.first()).and_then(|(key, values)| leading(key, values, limit, &all));

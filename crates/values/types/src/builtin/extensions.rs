@@ -41,7 +41,7 @@ pub const ALL: &[Extension] = &[
     extension("tablefunc", "1.0", "functions that manipulate whole tables, including crosstab"),
     extension("unaccent", "1.1", "text search dictionary that removes accents"),
     extension("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
-    extension("vector", "0.7.0", "vector data type and exact nearest-neighbor search"),
+    extension("vector", "0.7.0", "vector data type and ivfflat and hnsw access methods"),
 ];
 
 pub fn by_name(name: &str) -> Option<&'static Extension> {

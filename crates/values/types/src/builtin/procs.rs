@@ -217,12 +217,14 @@ pub fn by_id(id: FunctionId) -> Option<&'static FunctionEntry> {
     FUNCTIONS.entries.get(usize::from(at))
 }
 
-/// Whether the function belongs to what PostgreSQL 16 to 18 added. A node knows those from cluster version 8 on.
+/// Whether the function belongs to what PostgreSQL 16 to 18 added, or came with `halfvec`. A node knows those from cluster version 8 on.
 pub fn is_addition(id: FunctionId) -> bool {
     /// The SQL/JSON constructs, and overloads that stand for a new parameter.
     const OWN: std::ops::Range<u32> = 9940..9960;
+    /// The functions of `halfvec` and of bit vectors.
+    const OF_VECTOR: std::ops::Range<u32> = 9300..9360;
     static IDS: LazyLock<Vec<u32>> = LazyLock::new(|| Rows::of(ADDED).map(|mut row| row.number()).collect());
-    OWN.contains(&id.0) || IDS.binary_search(&id.0).is_ok()
+    OWN.contains(&id.0) || OF_VECTOR.contains(&id.0) || IDS.binary_search(&id.0).is_ok()
 }
 
 #[cfg(test)]

@@ -75,7 +75,12 @@ impl SqlType {
         PG_SNAPSHOT = 5038, TXID_SNAPSHOT = 2970,
         POINT = 600, LSEG = 601, PATH = 602, BOX = 603, POLYGON = 604, LINE = 628, CIRCLE = 718,
         CITEXT = 390_000_000, HSTORE = 390_000_002, VECTOR = 390_000_004, LTREE = 390_000_006, LQUERY = 390_000_008,
-        LTXTQUERY = 390_000_010, CUBE = 390_000_012, QUERY_INT = 390_000_014,
+        LTXTQUERY = 390_000_010, CUBE = 390_000_012, QUERY_INT = 390_000_014, HALFVEC = 390_000_016,
+    }
+
+    /// Whether nodes before cluster version 8 lack the type, although they have its schema or extension.
+    pub fn needs_version_8(self) -> bool {
+        self.is_geometric() || self.element().unwrap_or(self).oid == SqlType::HALFVEC.oid
     }
 
     #[inline]

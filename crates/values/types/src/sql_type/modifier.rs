@@ -35,6 +35,7 @@ pub fn typmod_in(oid: Oid, args: &[i32]) -> SqlResult<i32> {
         SqlType::BIT => length(args, "bit", LENGTH_MAX * 8),
         SqlType::VARBIT => length(args, "varbit", LENGTH_MAX * 8),
         SqlType::VECTOR => length(args, "vector", LENGTH_MAX),
+        SqlType::HALFVEC => length(args, "halfvec", 16_000),
         ty => match ty.entry() {
             Some(entry) if entry.is_array() => typmod_in(entry.element, args),
             _ => Err(SqlError::new(
