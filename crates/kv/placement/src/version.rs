@@ -33,6 +33,7 @@ use rpc::cluster::Versions;
 /// | 8 | settings and statistics in the catalog layers of backups |
 /// | 8 | branches: their links, layered reads and the copies of inherited rows (`proto/branch.proto`) |
 /// | 8 | incremental materialized views: their state and their jobs |
+/// | 8 | vector indexes, `halfvec`, and the distances of bit strings |
 /// | 8 | large values outside their rows; large objects |
 /// | 8 | change feeds that skip rows, compress, or log in with a certificate or a token |
 /// | 8 | typed keys in indexes and partitions; linguistic collations in composite and range types |

@@ -76,6 +76,7 @@ pub struct Scan {
     check_timestamp: Option<Timestamp>,
     ahead: ReadAhead,
     program_has_own_writes: bool,
+    enters_read_set: bool,
 }
 
 const FIRST_PAGE_ROWS: u64 = 512;
@@ -111,6 +112,7 @@ impl Scan {
             check_timestamp: None,
             ahead: ReadAhead::default(),
             program_has_own_writes: false,
+            enters_read_set: true,
             core,
             spec,
         }
@@ -127,6 +129,13 @@ impl Scan {
     #[must_use]
     pub fn with_own_writes_in_program(mut self) -> Scan {
         self.program_has_own_writes = true;
+        self
+    }
+
+    /// Reads like [`Transaction::get_untracked`](crate::Transaction::get_untracked).
+    #[must_use]
+    pub fn outside_read_set(mut self) -> Scan {
+        self.enters_read_set = false;
         self
     }
 
@@ -191,7 +200,10 @@ impl Scan {
     }
 
     fn is_tracked(&self) -> bool {
-        self.core.isolation == Isolation::Serializable && !self.spec.untracked && !self.core.read_only
+        self.core.isolation == Isolation::Serializable
+            && self.enters_read_set
+            && !self.spec.untracked
+            && !self.core.read_only
     }
 
     // ---- asking ranges ----

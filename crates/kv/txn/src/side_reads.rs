@@ -20,6 +20,11 @@ impl Transaction {
         SideReads { core: self.core().clone(), snapshot }
     }
 
+    /// Reads at the snapshot without adding the keys to the read set, for derived data whose source the caller has added.
+    pub async fn get_untracked(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<Bytes>>> {
+        self.core().get_untracked(snapshot, keys).await
+    }
+
     /// A number that this transaction has not returned before, not even in work that was rolled back.
     pub fn next_serial(&self) -> u64 {
         let mut state = self.core().state.lock();

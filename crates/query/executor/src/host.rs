@@ -117,6 +117,9 @@ pub trait Host: Send + Sync {
     /// A build has added the entries of this many rows to an index.
     fn count_indexed(&self, _table: &TableDescriptor, _index: &catalog::IndexDescriptor, _rows: u64) {}
 
+    /// The statement has written or read this many entries in the log of a vector index, which should be merged in time.
+    fn count_unmerged(&self, _ctx: &Context, _index: Oid, _entries: usize) {}
+
     /// Counts started scans of an index and the entries that they have read, for `pg_stat_user_indexes`.
     fn count_reads(&self, _scan: &planner::plan::Scan, _scans: u64, _rows: u64) {}
 

@@ -47,6 +47,7 @@ mod spans;
 mod speculation;
 mod spill;
 pub mod statistics;
+pub mod vector_index;
 pub mod verify;
 pub mod write;
 

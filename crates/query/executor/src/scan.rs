@@ -17,6 +17,7 @@ mod reader;
 mod request;
 mod skip_locked;
 mod source;
+mod vector;
 
 use bytes::Bytes;
 use columnar::fragment::{KeyFilter, Reduction};

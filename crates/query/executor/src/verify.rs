@@ -19,6 +19,7 @@ use crate::Context;
 use crate::large_values::{ALL, Wanted, chunk_count, is_undecodable, read_row, read_rows, rows_in_group};
 use crate::row_format::IndexFormat;
 use crate::spill::{Meter, WorkMemory};
+use crate::vector_index::first_fault;
 use crate::write::{
     ExclusionRead, ForeignKey, IndexPlan, NamedKey, WritePlan, check_exclusion, is_constraint_violation,
 };
@@ -84,7 +85,9 @@ impl Checker<'_> {
         let keys = table.foreign_keys.iter().filter(|key| key.validated && !self.is_pending(Some(key.oid)));
         let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
         let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
-        let mut indexes: Vec<(&IndexPlan, usize)> = complete.map(|index| (index, 0)).collect();
+        let (of_vectors, others): (Vec<&IndexPlan>, Vec<&IndexPlan>) =
+            complete.partition(|index| index.descriptor().method.is_vector());
+        let mut indexes: Vec<(&IndexPlan, usize)> = others.into_iter().map(|index| (index, 0)).collect();
         let (mut scan, mut chunks) = (Entries::of(ctx, self.plan.format().primary()), 0);
         while let Some(entries) = scan.next(ctx).await? {
             let mut rows = Vec::with_capacity(entries.len());
@@ -105,6 +108,11 @@ impl Checker<'_> {
         for (index, count) in indexes {
             if Entries::of(ctx, index.format()).count(ctx).await? != count {
                 self.check_entries_have_rows(index).await?;
+            }
+        }
+        for index in of_vectors {
+            if let Some((problem, key)) = first_fault(ctx, table, index.descriptor().id).await? {
+                return Err(self.bad_index(index, problem, &key));
             }
         }
         self.check_chunks(chunks).await

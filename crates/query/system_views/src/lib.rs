@@ -128,6 +128,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_aggregate" => routine::aggregates(cx, equal),
         "pg_operator" => operator::operators(cx, equal),
         "pg_cast" => operator::casts(cx, equal),
+        "pg_am" => [fixed::rows("pg_am", equal)?, operator::added_methods(cx, equal)].concat(),
         "pg_opclass" => operator::classes(cx, equal),
         "pg_opfamily" => operator::families(cx, equal),
         "pg_collation" => collation::rows(cx, equal),

@@ -1,11 +1,11 @@
-//! `pg_operator`, `pg_cast`, `pg_opclass` and `pg_opfamily`.
+//! `pg_operator`, `pg_cast`, `pg_am`, `pg_opclass` and `pg_opfamily`.
 
 use std::sync::LazyLock;
 
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::tsv::{lines, number};
 use catalog::virtual_relations::{VirtualRelation, by_name};
-use catalog::{ObjectId, OperatorClass, OperatorDescriptor};
+use catalog::{IndexMethod, ObjectId, OperatorClass, OperatorDescriptor};
 use types::casts::{self, CastEntry};
 use types::operators::{self, OperatorEntry};
 use types::{CastMethod, Oid, Row};
@@ -93,6 +93,15 @@ pub(super) fn casts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let built_in = BUILT_IN.iter().copied().filter(|entry| wanted.is_none_or(|wanted| wanted == function(entry)));
     let built_in = built_in.filter(|entry| exists(entry.from) && exists(entry.to)).copied();
     built_in.chain(cx.catalog.casts(cx.database()).into_iter().map(|cast| cast.entry())).map(make).collect()
+}
+
+/// The access methods of the installed extensions.
+pub(super) fn added_methods(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |method: IndexMethod| {
+        row! { equal.relation; oid: method.oid(), amname: method.name(), amhandler: Oid(0), amtype: "i" }
+    };
+    cx.extension_schema(Some("vector"))
+        .map_or(Vec::new(), |_| [IndexMethod::Hnsw, IndexMethod::IvfFlat].map(make).into())
 }
 
 pub(super) fn classes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

@@ -12,17 +12,26 @@ pub enum IndexMethod {
     Gist,
     SpGist,
     Brin,
+    Hnsw,
+    IvfFlat,
 }
 
 impl IndexMethod {
-    const ALL: [(IndexMethod, &'static str, u32); 6] = [
+    const ALL: [(IndexMethod, &'static str, u32); 8] = [
         (IndexMethod::BTree, "btree", 403),
         (IndexMethod::Hash, "hash", 405),
         (IndexMethod::Gin, "gin", 2742),
         (IndexMethod::Gist, "gist", 783),
         (IndexMethod::SpGist, "spgist", 4000),
         (IndexMethod::Brin, "brin", 3580),
+        (IndexMethod::Hnsw, "hnsw", 9840),
+        (IndexMethod::IvfFlat, "ivfflat", 9841),
     ];
+
+    /// Whether it belongs to the extension vector.
+    pub fn is_vector(self) -> bool {
+        matches!(self, IndexMethod::Hnsw | IndexMethod::IvfFlat)
+    }
 
     pub fn named(name: &str) -> Option<IndexMethod> {
         IndexMethod::ALL.into_iter().find(|(_, known, _)| *known == name).map(|(method, ..)| method)

@@ -85,7 +85,8 @@ impl TableDescriptor {
         {
             return Some(V8);
         }
-        if self.is_incremental() || self.uses_geometry() {
+        if self.is_incremental() || self.uses_added_type() || self.indexes.iter().any(|index| index.method.is_vector())
+        {
             return Some(V8);
         }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {
@@ -103,12 +104,12 @@ impl TableDescriptor {
         all.filter_map(StoredExpr::tree).any(|tree| tree.any(&mut |node| node.is_addition()))
     }
 
-    fn uses_geometry(&self) -> bool {
+    fn uses_added_type(&self) -> bool {
         let of_columns = self.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
         let of_indexes = self.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
         let stored = of_columns.chain(of_indexes).chain(self.checks.iter().map(|check| &check.condition));
-        self.columns.iter().any(|column| column.ty.is_geometric())
-            || stored.filter_map(StoredExpr::tree).any(|tree| tree.any(&mut |node| node.ty().is_geometric()))
+        self.columns.iter().any(|column| column.ty.needs_version_8())
+            || stored.filter_map(StoredExpr::tree).any(|tree| tree.any(&mut |node| node.ty().needs_version_8()))
     }
 
     fn needs_version_4(&self) -> bool {

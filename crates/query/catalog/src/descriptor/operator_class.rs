@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use types::casts::{self, CastContext};
 use types::{CastMethod, Oid, SqlType, TypeCategory};
 
-use super::IndexMethod::{self, BTree, Gin, Gist, Hash};
+use super::IndexMethod::{self, BTree, Gin, Gist, Hash, Hnsw, IvfFlat};
 use crate::tsv::{lines, number};
 
 /// A row of `pg_opclass`.
@@ -23,7 +23,7 @@ pub struct OperatorClass {
 }
 
 /// OID, method, name, input type, whether it is the default, and extension. The OIDs are stored in descriptors.
-const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 17] = [
+const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 35] = [
     (9800, Gin, "gin_trgm_ops", "text", false, "pg_trgm"),
     (9801, Gist, "gist_trgm_ops", "text", false, "pg_trgm"),
     (9802, BTree, "citext_ops", "citext", true, "citext"),
@@ -41,6 +41,24 @@ const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 17] = [
     (9815, Gist, "gist__int_ops", "_int4", true, "intarray"),
     (9816, Gist, "gist__intbig_ops", "_int4", false, "intarray"),
     (9817, Gin, "gin__int_ops", "_int4", false, "intarray"),
+    (9820, BTree, "halfvec_ops", "halfvec", true, "vector"),
+    (9821, Hnsw, "vector_l2_ops", "vector", false, "vector"),
+    (9822, Hnsw, "vector_ip_ops", "vector", false, "vector"),
+    (9823, Hnsw, "vector_cosine_ops", "vector", false, "vector"),
+    (9824, Hnsw, "vector_l1_ops", "vector", false, "vector"),
+    (9825, Hnsw, "halfvec_l2_ops", "halfvec", false, "vector"),
+    (9826, Hnsw, "halfvec_ip_ops", "halfvec", false, "vector"),
+    (9827, Hnsw, "halfvec_cosine_ops", "halfvec", false, "vector"),
+    (9828, Hnsw, "halfvec_l1_ops", "halfvec", false, "vector"),
+    (9829, Hnsw, "bit_hamming_ops", "bit", false, "vector"),
+    (9830, Hnsw, "bit_jaccard_ops", "bit", false, "vector"),
+    (9831, IvfFlat, "vector_l2_ops", "vector", true, "vector"),
+    (9832, IvfFlat, "vector_ip_ops", "vector", false, "vector"),
+    (9833, IvfFlat, "vector_cosine_ops", "vector", false, "vector"),
+    (9834, IvfFlat, "halfvec_l2_ops", "halfvec", false, "vector"),
+    (9835, IvfFlat, "halfvec_ip_ops", "halfvec", false, "vector"),
+    (9836, IvfFlat, "halfvec_cosine_ops", "halfvec", false, "vector"),
+    (9837, IvfFlat, "bit_hamming_ops", "bit", false, "vector"),
 ];
 
 static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {

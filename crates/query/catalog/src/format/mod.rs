@@ -173,7 +173,7 @@ record!(IndexDescriptor {
 codes!(KeyFormat { 1 Untyped, 2 Typed } or Untyped);
 record!(IndexColumn { 1 column, 2 descending, 3 nulls_first, 4 operator_class, 5 collation });
 codes!(IndexState { 1 WriteOnly, 2 Public, 3 Newer });
-codes!(IndexMethod { 1 BTree, 2 Hash, 3 Gin, 4 Gist, 5 SpGist, 6 Brin } or BTree);
+codes!(IndexMethod { 1 BTree, 2 Hash, 3 Gin, 4 Gist, 5 SpGist, 6 Brin, 7 Hnsw, 8 IvfFlat } or BTree);
 record!(ForeignKeyDescriptor {
     1 oid, 2 name, 3 columns, 4 target, 5 target_columns, 6 on_delete, 7 on_update, 8 match_full, 9 deferrable,
     10 initially_deferred, 11 validated, 12 delete_set_columns, 13 parent, 40 not_enforced, 41 period,

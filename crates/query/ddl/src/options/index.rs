@@ -11,7 +11,7 @@ pub const HASH_SHARDS: &str = "hash_shards";
 const SHARDS_MIN: i32 = 2;
 const SHARDS_MAX: i32 = 256;
 
-/// The number of shards, and PostgreSQL's own parameters. Those are validated and stored, and have no effect.
+/// The number of shards, and PostgreSQL's own parameters. Those are validated and stored. Only those of vector indexes have an effect.
 pub fn parse(method: IndexMethod, settings: &[Setting]) -> SqlResult<(Option<u32>, Vec<(String, String)>)> {
     options::check_distinct(settings)?;
     let (mut shards, mut stored) = (None, Vec::new());
@@ -30,7 +30,7 @@ pub fn parse(method: IndexMethod, settings: &[Setting]) -> SqlResult<(Option<u32
 }
 
 fn parameter(method: IndexMethod, name: &str) -> Option<Values> {
-    use IndexMethod::{BTree, Brin, Gin, Gist, Hash, SpGist};
+    use IndexMethod::{BTree, Brin, Gin, Gist, Hash, Hnsw, IvfFlat, SpGist};
     Some(match (method, name) {
         (BTree | Hash, HASH_SHARDS) => Values::Integer(SHARDS_MIN, SHARDS_MAX),
         (BTree | Hash | Gist | SpGist, "fillfactor") => Values::Integer(10, 100),
@@ -38,6 +38,9 @@ fn parameter(method: IndexMethod, name: &str) -> Option<Values> {
         (Gin, "gin_pending_list_limit") => Values::Integer(64, i32::MAX),
         (Gist, "buffering") => Values::BooleanOrAuto,
         (Brin, "pages_per_range") => Values::Integer(1, 131_072),
+        (Hnsw, "m") => Values::Integer(2, 100),
+        (Hnsw, "ef_construction") => Values::Integer(4, 1000),
+        (IvfFlat, "lists") => Values::Integer(1, 32_768),
         _ => return None,
     })
 }

@@ -76,6 +76,12 @@ pub async fn copy_rows(
 /// Writes the entries of a new index of `table`, which is saved already.
 pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
     editor.own_index(table.storage().expect("only a relation with rows builds an index"), index);
+    if table.index(index).is_some_and(|index| index.method.is_vector()) {
+        editor.flush().await?;
+        let _as_owner = run_as_owner(editor, table);
+        let context = editor.cx.host.executor_context(&editor.snapshot())?;
+        return executor::vector_index::build(&context, table, index).await;
+    }
     let is_part_of = |index: &IndexDescriptor, column: ColumnId| {
         !index.is_plain() || index.include.contains(&column) || index.columns.iter().any(|part| part.column == column)
     };

@@ -76,7 +76,9 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     columns(expr, &mut |column| is_readable &= column < layout.width);
     let mut expr = is_readable.then(|| expr.clone())?;
     fold_constants(&mut expr, ctx);
-    if ctx.txn().cluster_version() < V8 && expr.any(&mut |node| may_hold_char(node) || node.ty().is_geometric()) {
+    if ctx.txn().cluster_version() < V8
+        && expr.any(&mut |node| may_hold_char(node) || node.ty().needs_version_8() || node.is_addition())
+    {
         return None;
     }
     (can_push_down(&expr) && !expr.any(&mut is_long_list)).then_some(expr)

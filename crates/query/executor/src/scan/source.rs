@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use functions::inverted::OperatorClass;
 use keyspace::{Key, Span};
 use planner::plan::KeyRanges;
 use sqlstate::SqlResult;
@@ -10,6 +11,7 @@ use txn::ScanSpec;
 use super::merge::Merge;
 use super::nearest::Nearest;
 use super::request::{Page, Request, in_order};
+use super::vector::VectorSearch;
 use crate::spans::{SkipScan, SpanScans, Targets};
 use crate::{BATCH_ROWS, Context};
 
@@ -25,12 +27,17 @@ pub(super) enum Source {
     Spans { scans: SpanScans, skip: Option<Box<SkipScan>> },
     Shards(Box<Merge>),
     Nearest(Box<Nearest>, VecDeque<Key>),
+    Vectors(Box<VectorSearch>, VecDeque<Key>),
 }
 
 impl Source {
     pub async fn open(ctx: &Context, request: &Request<'_>, targets: Targets) -> SqlResult<Source> {
         let Request { node, reader, .. } = *request;
         if let KeyRanges::Nearest(term) = &node.ranges {
+            if let OperatorClass::Vector(_) = term.class {
+                let search = Box::pin(VectorSearch::open(ctx, node, term)).await?;
+                return Ok(Source::Vectors(Box::new(search), VecDeque::new()));
+            }
             let nearest = Box::pin(Nearest::open(ctx, node, term)).await?;
             return Ok(Source::Nearest(Box::new(nearest), VecDeque::new()));
         }
@@ -71,7 +78,7 @@ impl Source {
         match self {
             Source::Points(keys) => keys.is_empty(),
             Source::Spans { scans, skip } => scans.has_ended() && skip.as_deref().is_none_or(SkipScan::has_ended),
-            Source::Shards(_) | Source::Nearest(..) => false,
+            Source::Shards(_) | Source::Nearest(..) | Source::Vectors(..) => false,
         }
     }
 
@@ -82,6 +89,12 @@ impl Source {
             Source::Nearest(nearest, keys) => {
                 if keys.is_empty() {
                     *keys = Box::pin(nearest.next_keys(ctx, request.rows_wanted().unwrap_or(BATCH_ROWS))).await?;
+                }
+                next_points(ctx, request, keys).await
+            }
+            Source::Vectors(search, keys) => {
+                if keys.is_empty() {
+                    *keys = Box::pin(search.next_keys(ctx, request)).await?;
                 }
                 next_points(ctx, request, keys).await
             }

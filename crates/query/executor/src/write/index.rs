@@ -21,6 +21,7 @@ use super::planning::evaluable;
 use super::stages::{Stage, Stages};
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
+use crate::vector_index::VectorFormat;
 
 pub(crate) struct Entry {
     pub key: Key,
@@ -52,6 +53,7 @@ impl IndexPlan {
             predicate: descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?,
             expressions: descriptor.expressions.iter().map(|it| evaluable(ctx, table, it)).collect::<SqlResult<_>>()?,
             inverted: inverted_classes(table, descriptor),
+            vector: VectorFormat::of(format, descriptor).map(Box::new),
             exclusion,
             stages,
         })
@@ -92,8 +94,30 @@ impl IndexPlan {
         match Box::pin(self.index_row(ctx, row)).await? {
             None => Ok(Entries::new()),
             Some(row) if self.inverted.is_empty() => Ok(smallvec![self.entry(&row)?]),
-            Some(row) => self.inverted_entries(row.into_owned()),
+            Some(row) => match &self.vector {
+                Some(vector) => Ok(smallvec![self.log_entry(ctx, vector, &row)?]),
+                None => self.inverted_entries(row.into_owned()),
+            },
         }
+    }
+
+    fn log_entry(&self, ctx: &Context, vector: &VectorFormat, index_row: &[Datum]) -> SqlResult<Entry> {
+        ctx.shared.host.count_unmerged(ctx, self.descriptor().oid, 1);
+        let row_key = self.table.primary().key_of(index_row)?;
+        let (key, value) = vector.log_entry(ctx.txn().id(), &row_key, &index_row[self.format().parts[0].0]);
+        Ok(Entry { key, value, is_unique: false })
+    }
+
+    /// The entries to remove and to add, given those of the old and the new row. A vector index logs a removal instead.
+    pub(super) fn entries_to_write(&self, [old, mut new]: [Entries; 2]) -> [Entries; 2] {
+        if self.vector.is_none() {
+            return [old, new];
+        }
+        if let Some(old) = old.first().filter(|old| new.iter().all(|new| new.key != old.key)) {
+            new.push(Entry { key: VectorFormat::removal_key(&old.key), value: Bytes::new(), is_unique: false });
+            new.sort_by(|a, b| a.key.cmp(&b.key));
+        }
+        [Entries::new(), new]
     }
 
     /// The table row with the values of the key expressions; `None` if it does not satisfy the predicate.

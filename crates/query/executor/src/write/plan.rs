@@ -16,6 +16,7 @@ use types::{Datum, Oid, SqlType};
 
 use super::stages::{Stage, Stages};
 use crate::row_format::TableFormat;
+use crate::vector_index::VectorFormat;
 
 /// Positions in a write plan, and its expressions, refer to a table row.
 pub(crate) struct WritePlan {
@@ -155,6 +156,7 @@ pub(crate) struct IndexPlan {
     pub(super) expressions: Vec<Expr>,
     /// For an inverted index: how each key part is split into terms.
     pub(super) inverted: Vec<OperatorClass>,
+    pub(super) vector: Option<Box<VectorFormat>>,
     /// Set for an exclusion constraint, and for a deferrable unique constraint, which is enforced like one.
     pub(super) exclusion: Option<Exclusion>,
 }

@@ -179,7 +179,7 @@ impl<'t> Writes<'t> {
                     *entries = index.entries(ctx, row).await?;
                 }
             }
-            let [old, new] = entries;
+            let [old, new] = index.entries_to_write(entries);
             if index.descriptor().state == IndexState::WriteOnly && old.first().is_some_and(|entry| entry.is_unique) {
                 self.unverified.push(Unverified { change: number, index: position, old, new });
                 continue;

@@ -9,6 +9,8 @@ pub struct Hints<'a> {
     pub eval: EvalContext<'a>,
     /// `enable_seqscan` is off.
     pub avoids_seq_scans: bool,
+    /// `enable_indexscan` is off.
+    pub avoids_vector_indexes: bool,
     /// The rows are fetched through a cursor, perhaps only the first ones.
     pub is_cursor: bool,
     /// `cairn.random_costs`: unless it is 0, the seed with which costs are distorted.
@@ -17,6 +19,12 @@ pub struct Hints<'a> {
 
 impl Default for Hints<'_> {
     fn default() -> Self {
-        Hints { eval: EvalContext::detached(), avoids_seq_scans: false, is_cursor: false, random_costs: 0 }
+        Hints {
+            eval: EvalContext::detached(),
+            avoids_seq_scans: false,
+            avoids_vector_indexes: false,
+            is_cursor: false,
+            random_costs: 0,
+        }
     }
 }

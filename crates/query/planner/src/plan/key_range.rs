@@ -23,7 +23,7 @@ pub enum KeyRanges {
     Intersection(Vec<Scan>),
     /// Of the primary index: the rows that a search of inverted indexes finds. The filter must hold all conditions.
     Inverted(Box<InvertedSearch>),
-    /// Of the primary index: all rows of a spatial index, in the ascending order of the term's function, which is a distance.
+    /// Of the primary index: the rows of a spatial or vector index, in the ascending order of the term's function, which is a distance.
     Nearest(Box<InvertedTerm>),
     /// Of the primary index: the rows with these `ctid`s, or arrays of them. The filter must hold all conditions.
     Ctids(Vec<Expr>),

@@ -307,7 +307,7 @@ pub fn inverted_classes(table: &TableDescriptor, index: &IndexDescriptor) -> Vec
     let classes: Vec<OperatorClass> = index.columns.iter().map(class).collect::<Option<_>>().unwrap_or_default();
     // A GiST index on ranges or scalars is stored as an ordered index.
     let is_ordered = match index.method {
-        IndexMethod::Gin => false,
+        IndexMethod::Gin | IndexMethod::Hnsw | IndexMethod::IvfFlat => false,
         IndexMethod::Gist => classes.iter().all(|class| *class == OperatorClass::Scalar),
         _ => !classes.contains(&OperatorClass::Spatial),
     };

@@ -4,6 +4,7 @@ mod index_upgrade;
 mod session;
 mod subscription;
 mod ttl;
+mod vector_merge;
 mod views;
 
 use std::sync::Arc;
@@ -37,6 +38,7 @@ impl Server {
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));
         self.spawn_until("incremental views", stopping.clone(), async move { views.maintain().await });
+        self.spawn_until("vector indexes", stopping.clone(), vector_merge::maintain(self.clone()));
         self.spawn_until("stale protections", stopping.clone(), self.clone().keep_releasing_stale_protections());
         self.spawn_until("index upgrades", stopping.clone(), async move { upgrades.maintain().await });
         self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });

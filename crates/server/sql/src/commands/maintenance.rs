@@ -8,7 +8,7 @@ use executor::verify;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, Utility};
 
-use super::cluster;
+use super::{cluster, vector_merge};
 use crate::statement::{StatementContext, snapshot, transaction};
 
 pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static str> {
@@ -19,8 +19,9 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             transaction::forbid_block(cx, "VACUUM")?;
-            analyze::run(cx, targets, analyze::Options { is_vacuum: true, analyzes: *analyze, verbose: *verbose })
-                .await?;
+            let options = analyze::Options { is_vacuum: true, analyzes: *analyze, verbose: *verbose };
+            let tables = analyze::run(cx, targets, options).await?;
+            Box::pin(vector_merge::vacuum(cx, &tables)).await?;
             Ok("VACUUM")
         }
         Utility::Analyze { verbose, targets } => {

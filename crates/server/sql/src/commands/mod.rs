@@ -26,6 +26,7 @@ mod snapshot_import;
 mod subscription;
 mod transaction_control;
 mod variable;
+pub(crate) mod vector_merge;
 
 use std::sync::Arc;
 

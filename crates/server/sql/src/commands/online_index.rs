@@ -25,6 +25,7 @@ use types::Oid;
 
 use super::schema_change::{self, Change, Changed};
 use super::schema_locks;
+use super::vector_merge;
 use crate::services::Modes;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Command, StatementContext, commit, snapshot, transaction};
@@ -117,7 +118,7 @@ async fn fill(cx: &StatementContext, index: Oid) -> SqlResult<()> {
     while let Some(next) = retry(cx, Unit::Transaction, &mut step).await? {
         step = FillStep { index, next: Some(next), rows: (step.rows * 2).min(ROWS_MAX), conflicts: 0 };
     }
-    Ok(())
+    vector_merge::merge_all(cx, index).await
 }
 
 /// Runs `work` in a SERIALIZABLE transaction of its own.

@@ -70,6 +70,8 @@ pub struct PlanSettings {
     pub optimizer: bool,
     /// `enable_seqscan` is off.
     pub avoids_seq_scans: bool,
+    /// `enable_indexscan` is off.
+    pub avoids_vector_indexes: bool,
     /// `cairn.random_costs`.
     pub random_costs: u32,
 }

@@ -29,6 +29,7 @@ mod shuffle;
 mod statistics;
 pub(crate) mod table_locks;
 mod temporary;
+mod vector_backlogs;
 pub(crate) mod waits;
 
 pub(crate) use self::activity::Phase;

@@ -21,6 +21,7 @@ use super::providers::{ClusterView, SessionView, Views};
 use super::registry::Registry;
 use super::running::Running;
 use super::table_locks::TableLocks;
+use super::vector_backlogs::VectorBacklogs;
 use crate::monitor::{StatementStatistics, TableUsage};
 use crate::prepared::StatementCache;
 
@@ -64,6 +65,7 @@ pub struct Server {
     /// The disk space for the temporary files of all queries.
     pub(crate) spill_quota: Budget,
     pub(crate) shuffle_workers: Arc<Workers>,
+    pub(crate) vector_backlogs: VectorBacklogs,
     /// Microseconds since 2000.
     pub(crate) started_at: i64,
     /// The providers of cluster views, which `node` registers.
@@ -91,6 +93,7 @@ impl Server {
             errors: Mutex::default(),
             settings: ClusterSettings::default(),
             spill_quota,
+            vector_backlogs: VectorBacklogs::default(),
             shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), config.memory.clone(), spill_space),
             started_at,
             config,

@@ -7,9 +7,15 @@ use sqlstate::SqlResult;
 use txn::Transaction;
 
 use super::Session;
+use crate::commands::vector_merge;
 use crate::statement::{Placement, locks, snapshot};
 
 impl Session {
+    /// Merges a batch of the log of a vector index in a transaction of its own. Returns true if entries may be left.
+    pub(crate) async fn merge_vectors(&self, index: types::Oid) -> SqlResult<bool> {
+        vector_merge::merge_batch(&self.statement_context(Placement::default()), index).await
+    }
+
     /// Makes the triggers and stored expressions of a table run as its owner.
     pub(crate) fn run_code_as_owners(&self) {
         self.context.run_code_as_owners();

@@ -39,6 +39,8 @@ pub(crate) struct Active {
     pub row_security: bool,
     /// `enable_seqscan = off`.
     pub avoids_seq_scans: bool,
+    /// `enable_indexscan` is off.
+    pub avoids_vector_indexes: bool,
     /// `cairn.random_costs`.
     pub random_costs: u32,
     /// `cairn.shuffle_rows`; `None` if nothing is shuffled.
@@ -82,6 +84,7 @@ impl Active {
             is_replica: false,
             row_security: true,
             avoids_seq_scans: false,
+            avoids_vector_indexes: false,
             random_costs: 0,
             shuffle_rows: None,
             tracking: Tracking { role: Oid(0), statements: false, utility: false, slow_micros: u64::MAX },
@@ -131,6 +134,7 @@ impl Active {
             is_replica: &*text(IDS.replication_role) == "replica",
             row_security: flag(IDS.row_security),
             avoids_seq_scans: !flag(IDS.enable_seqscan),
+            avoids_vector_indexes: !flag(IDS.enable_indexscan),
             random_costs: number(IDS.random_costs) as u32,
             shuffle_rows: u64::try_from(number(IDS.shuffle_rows)).ok(),
             tracking: Tracking {

@@ -254,6 +254,10 @@ impl Host for SessionHost {
         super::large_objects::stored_rows(ctx, self.functions.state.database.oid, table, equal)
     }
 
+    fn count_unmerged(&self, ctx: &Context, index: Oid, entries: usize) {
+        self.functions.server.vector_backlogs.add(index, entries, Some(ctx.txn().id()));
+    }
+
     fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {
         self.functions.server.usage.count_reads(self.functions.state.id, scan, scans, rows);
     }

@@ -216,6 +216,7 @@ fn bind_and_optimise(
     let hints = Hints {
         eval: scope.eval().with_params(params.unwrap_or_default()),
         avoids_seq_scans: settings.avoids_seq_scans,
+        avoids_vector_indexes: settings.avoids_vector_indexes,
         is_cursor: prepared.is_cursor,
         random_costs: settings.random_costs,
     };
@@ -249,6 +250,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         search_path: active.search_path.clone(),
         eval: active.eval.clone(),
         avoids_seq_scans: active.avoids_seq_scans,
+        avoids_vector_indexes: active.avoids_vector_indexes,
         random_costs: active.random_costs,
         optimizer: active.optimizer,
     };

@@ -17,6 +17,7 @@ use types::{Datum, EvalContext, FunctionId, SqlType, procs};
 
 pub use self::query::Query;
 use self::query::{ENTRY_BYTES_MAX, Methods, Strategy, key_of};
+use crate::distance::Distance;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperatorClass {
@@ -28,11 +29,14 @@ pub enum OperatorClass {
     Hstore,
     Ltree,
     Spatial,
+    /// It has no terms and serves no condition. The executor keeps the rows in a tree of clusters.
+    Vector(Distance),
     /// The classes of btree_gin: the value is its only entry.
     Scalar,
 }
 
 const SPATIAL: Methods = Methods { entries: |value, _| vec![spatial_keys::key_of(value)], strategies: &[] };
+const VECTOR: Methods = Methods { entries: |_, _| Vec::new(), strategies: &[] };
 const SCALAR: Methods = Methods { entries: |value, ty| vec![key_of(value, ty)], strategies: &[] };
 
 impl OperatorClass {
@@ -54,7 +58,7 @@ impl OperatorClass {
             "gist_ltree_ops" | "gist__ltree_ops" => Self::Ltree,
             "point_ops" | "quad_point_ops" | "kd_point_ops" | "box_ops" | "box_inclusion_ops" | "poly_ops"
             | "circle_ops" | "gist_cube_ops" => Self::Spatial,
-            _ => return None,
+            _ => Self::Vector(Distance::of_operator_class(name)?),
         })
     }
 
@@ -68,6 +72,7 @@ impl OperatorClass {
             Self::Hstore => ty.base() == SqlType::HSTORE,
             Self::Ltree => ty.element().unwrap_or(ty).base() == SqlType::LTREE,
             Self::Spatial => spatial_keys::is_spatial(ty),
+            Self::Vector(_) => matches!(ty.base(), SqlType::VECTOR | SqlType::HALFVEC | SqlType::BIT),
             Self::Scalar => ty.element().is_none() && key.is_some(),
         }
     }
@@ -119,6 +124,7 @@ impl OperatorClass {
             Self::Hstore => &hstore::METHODS,
             Self::Ltree => &ltree::METHODS,
             Self::Spatial => &SPATIAL,
+            Self::Vector(_) => &VECTOR,
             Self::Scalar => &SCALAR,
         }
     }

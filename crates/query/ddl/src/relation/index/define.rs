@@ -54,7 +54,7 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, spec: &IndexSpec<'_>) -> S
         return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
     options::check_tablespace(spec.tablespace)?;
-    let method = method::of(spec)?;
+    let method = method::of(editor, spec)?;
     let (shards, options) = options::index::parse(method, spec.options)?;
     let mut index = IndexDescriptor {
         method,
@@ -172,10 +172,14 @@ pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDes
             return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
     }
-    index
-        .columns
-        .iter()
-        .try_for_each(|part| method::check_key(editor, index.method, part, key_type(table, &index.expressions, part)))
+    for part in &index.columns {
+        let ty = key_type(table, &index.expressions, part);
+        method::check_key(editor, index.method, part, ty)?;
+        if index.method.is_vector() {
+            method::check_dimensions(index.method, ty)?;
+        }
+    }
+    Ok(())
 }
 
 fn column_named<'t>(table: &'t TableDescriptor, name: &Name) -> SqlResult<&'t ColumnDescriptor> {

@@ -11,14 +11,11 @@ use crate::relation::index::spec::{IndexSpec, Purpose};
 use crate::{Editor, options};
 
 /// The access method of an index, after checking that it supports what the index uses.
-pub fn of(spec: &IndexSpec<'_>) -> SqlResult<IndexMethod> {
+pub fn of(editor: &Editor<'_>, spec: &IndexSpec<'_>) -> SqlResult<IndexMethod> {
     use IndexMethod::{BTree, Brin, Gin, Gist, Hash, SpGist};
     let name = spec.method.map_or(if spec.without_overlaps { "gist" } else { "btree" }, Name::as_str);
-    if matches!(name, "hnsw" | "ivfflat") {
-        return Err(SqlError::not_supported(format!("access method \"{name}\""))
-            .with_hint("Nearest-neighbour search is exact, and works without an index."));
-    }
     let method = IndexMethod::named(name)
+        .filter(|method| !method.is_vector() || is_installed(editor, Some("vector")))
         .ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("access method \"{name}\" does not exist")))?;
     let features: [(bool, &str, &[IndexMethod]); 6] = [
         (spec.purpose == Purpose::Index { unique: true }, "unique indexes", &[BTree]),
@@ -94,6 +91,22 @@ pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, t
     .with_hint(
         "You must specify an operator class for the index or define a default operator class for the data type.",
     ))
+}
+
+/// Fails unless the key of a vector index has a fixed number of dimensions, within the limit.
+pub fn check_dimensions(method: IndexMethod, ty: SqlType) -> SqlResult<()> {
+    const DIMENSIONS_MAX: i32 = 4096;
+    if ty.base() == SqlType::VARBIT {
+        return Err(SqlError::not_supported(format!("a {} index on type bit varying", method.name())));
+    }
+    if ty.typmod < 1 {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "column does not have dimensions"));
+    }
+    if ty.typmod > DIMENSIONS_MAX {
+        let message = format!("column cannot have more than {DIMENSIONS_MAX} dimensions for {} index", method.name());
+        return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+    }
+    Ok(())
 }
 
 /// These indexes find values by their bytes.

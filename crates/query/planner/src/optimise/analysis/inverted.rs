@@ -1,6 +1,7 @@
 //! Matches conditions with inverted indexes, and estimates the work of a search.
 
 use functions::Expr;
+use functions::distance::Distance;
 use functions::inverted::{OperatorClass, Query, spatial};
 use types::{FunctionId, KeyFidelity, SqlType, operators};
 
@@ -114,10 +115,11 @@ fn search_for_one(indexes: &[Candidate<'_>], condition: &Expr) -> Option<Inverte
     }
 }
 
-/// The spatial index that can list the rows in the order of `distance`.
+/// The spatial or vector index that can list the rows in the order of `distance`.
 pub fn nearest_by(indexes: &[Candidate<'_>], distance: &Expr) -> Option<InvertedTerm> {
-    term_of_call(indexes, distance, |class, function| {
-        class == OperatorClass::Spatial && spatial::metric(function).is_some()
+    term_of_call(indexes, distance, |class, function| match class {
+        OperatorClass::Vector(distance) => Distance::of_function(function) == Some(distance),
+        _ => class == OperatorClass::Spatial && spatial::metric(function).is_some(),
     })
 }
 

@@ -5,6 +5,7 @@
 //! are, and run only if a row needs them.
 
 use functions::Expr;
+use functions::distance::Distance;
 use functions::inverted::spatial::metric;
 use sqlstate::SqlResult;
 
@@ -45,10 +46,11 @@ fn hoist(input: &mut Plan, cx: &mut PassContext<'_>) -> (usize, Plan) {
     (slot, value)
 }
 
-/// The uncorrelated subquery in `plan` from whose value `key` measures the distance of a shape.
+/// The uncorrelated subquery in `plan` from whose value `key` measures the distance of a shape or a vector.
 fn neighbour_target<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> {
     if let Node::Apply(apply) = &plan.node {
-        let is_target = matches!(key, Expr::Call { function, .. } if metric(*function).is_some())
+        let is_distance = |function| metric(function).is_some() || Distance::of_function(function).is_some();
+        let is_target = matches!(key, Expr::Call { function, .. } if is_distance(*function))
             && matches!(apply.kind, ApplyKind::Scalar)
             && apply.bindings.is_empty()
             && apply.guard.is_none()

@@ -78,7 +78,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// All rows in the order of `key`, if that is a distance that a spatial index serves.
+    /// All rows in the order of `key`, if that is a distance that a spatial or vector index serves.
     pub fn nearest(table: TableScan<'_>, key: &SortKey, cx: &PassContext<'_>) -> Option<Access> {
         if key.descending || key.nulls_first || !matches!(key.expr, Expr::Call { .. }) || table.scan.lock.is_some() {
             return None;

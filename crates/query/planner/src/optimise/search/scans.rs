@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use catalog::SystemColumn;
+use functions::inverted::OperatorClass;
 use functions::{Expr, SortKey};
 use types::KeyFidelity;
 
@@ -15,8 +16,9 @@ use super::path::{Path, Paths, Step};
 use crate::optimise::analysis::implication::implies;
 use crate::optimise::analysis::indexes::{TableScan, is_unique};
 use crate::optimise::analysis::sargs::{is_scan_constant, without_widening};
+use crate::plan::expression::is_volatile;
 use crate::plan::index::{key_columns, shards_with};
-use crate::plan::{KeyMatch, KeyRanges};
+use crate::plan::{KeyMatch, KeyRanges, Node};
 
 /// Added for reading a whole index in no particular order under `enable_seqscan = off`.
 const AVOIDED_COST: f64 = 1e10;
@@ -27,7 +29,8 @@ impl<'m> Search<'m> {
         let table = TableScan::of(&self.memo.nodes[group]).expect("the group is a table");
         let parameterised = (!goal.conditions.is_empty()).then(|| own.narrowed(table, &goal.conditions, self.cx));
         let (accesses, mut paths) = (parameterised.as_ref().unwrap_or(own), self.no_paths(goal));
-        let nearest = goal.order.first().and_then(|key| Access::nearest(table, key, self.cx)).map(Rc::new);
+        let nearest = goal.order.first().and_then(|key| Access::nearest(table, key, self.cx));
+        let nearest = nearest.filter(|it| !is_approximate(it) || self.may_approximate(table, goal)).map(Rc::new);
         for access in
             accesses.list.iter().chain(&nearest).filter(|access| goal.is_ordered() || !access.is_only_for_order)
         {
@@ -46,6 +49,14 @@ impl<'m> Search<'m> {
         paths
     }
 
+    /// A vector index can miss rows, which only a query with a LIMIT accepts. It also evaluates the filter twice.
+    fn may_approximate(&self, table: TableScan<'_>, goal: &Goal) -> bool {
+        goal.may_stop
+            && !self.cx.hints.avoids_vector_indexes
+            && !table.conditions().iter().any(is_volatile)
+            && self.memo.nodes.iter().any(|plan| matches!(plan.node, Node::Limit { limit: Some(_), .. }))
+    }
+
     fn scan_cost(&self, table: TableScan<'_>, access: &Access, goal: &Goal) -> Cost {
         if !matches!(access.ranges, KeyRanges::All) {
             return access.cost;
@@ -62,6 +73,10 @@ impl<'m> Search<'m> {
         let surcharge = if goal.may_stop && goal.conditions.is_empty() { 0.0 } else { access.surcharge };
         access.cost.upfront(f64::from(shards - 1) * SEEK).streaming(surcharge)
     }
+}
+
+fn is_approximate(access: &Access) -> bool {
+    matches!(&access.ranges, KeyRanges::Nearest(term) if matches!(term.class, OperatorClass::Vector(_)))
 }
 
 /// The path at its price as a fragment at the ranges, if it is large enough for that.

@@ -1,4 +1,4 @@
-//! ANALYZE, and VACUUM, which only counts rows: garbage collection needs no command.
+//! ANALYZE, and VACUUM, which only counts rows here: garbage collection needs no command.
 
 use catalog::{Catalog, ColumnDescriptor, RelationKind, Table, TableDescriptor};
 use executor::Pace;
@@ -17,7 +17,8 @@ pub struct Options {
 }
 
 /// Without targets, all tables of the database. The statistics are kept even if the transaction rolls back.
-pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: Options) -> SqlResult<()> {
+/// Returns the tables that were processed.
+pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: Options) -> SqlResult<Vec<Table>> {
     let snapshot = snapshot::begin_statement(cx).await?;
     let catalog = &snapshot.catalog;
     let mut work: Vec<(Table, &[Name])> = Vec::new();
@@ -50,10 +51,10 @@ pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: 
         pace: Pace::default(),
         is_automatic: false,
     };
-    for (table, names) in work {
-        cx.guard(analyze(cx, &analysis, &table, names, options)).await?;
+    for (table, names) in &work {
+        cx.guard(analyze(cx, &analysis, table, names, options)).await?;
     }
-    Ok(())
+    Ok(work.into_iter().map(|(table, _)| table).collect())
 }
 
 async fn analyze(

@@ -22,7 +22,7 @@ pub(super) fn of_index(catalog: &Catalog, index: Oid, property: &str) -> Option<
     Some(match property.to_ascii_lowercase().as_str() {
         "clusterable" => matches!(method, BTree | Gist),
         "index_scan" => !matches!(method, Gin | Brin),
-        "bitmap_scan" => true,
+        "bitmap_scan" => !method.is_vector(),
         "backward_scan" => matches!(method, BTree | Hash),
         _ => return None,
     })
@@ -42,7 +42,7 @@ pub(super) fn of_column(catalog: &Catalog, index: Oid, column: i64, property: &s
         "distance_orderable" => false,
         "returnable" => is_ordered,
         "search_array" => part.map(|_| is_ordered)?,
-        "search_nulls" => part.map(|_| !matches!(index.method, Hash | Gin))?,
+        "search_nulls" => part.map(|_| !matches!(index.method, Hash | Gin) && !index.method.is_vector())?,
         _ => return None,
     })
 }

@@ -1,0 +1,136 @@
+//! A node of the tree.
+//!
+//! ```text
+//! node   = uint(level) uint(parent) centroid member…
+//! member = code uint(length) name
+//! ```
+//!
+//! The name of a row is its key without the prefix of the primary index. That of a node is its id.
+
+use keyspace::encoding::{put_uint, take_uint};
+use types::simd;
+
+use super::codes::{Coding, Estimator};
+
+pub type NodeId = u64;
+
+pub const ROOT: NodeId = 0;
+
+/// A member with its rotated coordinates.
+pub struct Point {
+    pub name: Vec<u8>,
+    pub at: Vec<f32>,
+}
+
+pub struct Node {
+    /// 0 for a leaf.
+    pub level: u8,
+    pub parent: NodeId,
+    /// It never changes, because the codes refer to it.
+    pub centroid: Vec<f32>,
+    members: Vec<u8>,
+    count: usize,
+}
+
+pub struct Member<'n> {
+    /// Identifies it until the node changes.
+    pub offset: usize,
+    end: usize,
+    pub code: &'n [u8],
+    pub name: &'n [u8],
+}
+
+impl Member<'_> {
+    /// For a member of an inner node.
+    pub fn child(&self) -> NodeId {
+        id_of(self.name)
+    }
+}
+
+pub fn id_of(name: &[u8]) -> NodeId {
+    name.iter().fold(0, |id, byte| (id << 8) | NodeId::from(*byte))
+}
+
+impl Node {
+    pub fn new(level: u8, parent: NodeId, centroid: Vec<f32>) -> Node {
+        Node { level, parent, centroid, members: Vec::new(), count: 0 }
+    }
+
+    pub fn decode(mut bytes: &[u8], width: usize) -> Option<Node> {
+        let (level, parent) = (u8::try_from(take_uint(&mut bytes)?).ok()?, take_uint(&mut bytes)?);
+        let (centroid, members) = bytes.split_at_checked(4 * width)?;
+        let centroid = centroid.as_chunks::<4>().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect();
+        let node = Node { level, parent, centroid, members: members.to_vec(), count: 0 };
+        let (count, end) = node.members().fold((0, 0), |(count, _), member| (count + 1, member.end));
+        (end == members.len()).then_some(Node { count, ..node })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.bytes());
+        put_uint(&mut out, self.level.into());
+        put_uint(&mut out, self.parent);
+        out.extend(self.centroid.iter().flat_map(|element| element.to_le_bytes()));
+        out.extend_from_slice(&self.members);
+        out
+    }
+
+    /// The size in memory.
+    pub fn bytes(&self) -> usize {
+        size_of::<Node>() + size_of_val(&self.centroid[..]) + self.members.len()
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    fn coding(&self) -> Coding {
+        if self.level == 0 { Coding::Signs } else { Coding::Bytes }
+    }
+
+    pub fn code_of(&self, point: &[f32]) -> Vec<u8> {
+        self.coding().encode(point, &self.centroid)
+    }
+
+    #[inline]
+    pub fn member_at(&self, offset: usize) -> Option<Member<'_>> {
+        let (code, mut rest) =
+            self.members[offset..].split_at_checked(self.coding().code_bytes(self.centroid.len()))?;
+        let length = usize::try_from(take_uint(&mut rest)?).ok()?;
+        let (name, rest) = rest.split_at_checked(length)?;
+        Some(Member { offset, end: self.members.len() - rest.len(), code, name })
+    }
+
+    pub fn members(&self) -> impl Iterator<Item = Member<'_>> {
+        std::iter::successors(self.member_at(0), |previous| self.member_at(previous.end))
+    }
+
+    pub fn push(&mut self, name: &[u8], code: &[u8]) {
+        assert_eq!(code.len(), self.coding().code_bytes(self.centroid.len()));
+        self.members.extend_from_slice(code);
+        put_uint(&mut self.members, name.len() as u64);
+        self.members.extend_from_slice(name);
+        self.count += 1;
+    }
+
+    /// Returns false if there is no such member.
+    pub fn remove(&mut self, name: &[u8]) -> bool {
+        let found = self.members().find(|member| member.name == name).map(|member| member.offset..member.end);
+        let Some(extent) = found else { return false };
+        self.members.drain(extent);
+        self.count -= 1;
+        true
+    }
+
+    /// Visits each member with its [score](Estimator::score).
+    pub fn score(&self, target: &[f32], is_by_product: bool, mut visit: impl FnMut(f32, Member<'_>)) {
+        let estimator = Estimator::new(self.coding(), &self.centroid, target, is_by_product);
+        simd::accelerated(
+            #[inline(always)]
+            || {
+                for member in self.members() {
+                    visit(estimator.score(member.code), member);
+                }
+            },
+        );
+    }
+}
