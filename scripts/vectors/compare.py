@@ -1,0 +1,101 @@
+"""Measures vector search on running servers: exact, through an HNSW index, and after half of the rows were replaced.
+
+One client asks for the ten nearest rows by cosine distance. Each result is a line of JSON. The table bench_vectors is created
+and dropped. Without a URL, only the cache of embeddings is filled.
+"""
+
+import argparse
+import json
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import embeddings
+import numpy as np
+import psycopg
+
+NEIGHBOURS = 10
+BREADTHS = (10, 20, 40, 80, 160, 320)
+EXACT_QUERIES = 30
+REPLACED_TOGETHER = 500
+SEARCH = f"SELECT id FROM bench_vectors ORDER BY embedding <=> %s::vector LIMIT {NEIGHBOURS}"
+
+
+def literal(vector: Any) -> str:
+    return "[" + ",".join(f"{element:.8g}" for element in vector.tolist()) + "]"
+
+
+def insert(connection: Any, ids: range, vectors: Any) -> None:
+    with connection.cursor().copy("COPY bench_vectors FROM STDIN") as copy:
+        for row in ids:
+            copy.write_row((row, literal(vectors[row])))
+
+
+def search(connection: Any, queries: Any, vectors: Any, ids: range) -> dict[str, float]:
+    """Recall and speed with warm caches. The table holds the rows `ids`."""
+    present = vectors[ids.start : ids.stop]
+    expected = [set(np.argpartition(-(present @ query), NEIGHBOURS)[:NEIGHBOURS] + ids.start) for query in queries]
+    texts = [literal(query) for query in queries]
+    for text in texts:
+        connection.execute(SEARCH, [text], prepare=True)
+    began = time.perf_counter()
+    results = [connection.execute(SEARCH, [text], prepare=True).fetchall() for text in texts]
+    seconds = time.perf_counter() - began
+    hits = sum(row[0] in nearest for rows, nearest in zip(results, expected, strict=True) for row in rows)
+    return {"recall": round(hits / NEIGHBOURS / len(texts), 4), "queries_per_second": round(len(texts) / seconds, 1)}
+
+
+def sweep(step: str, connection: Any, queries: Any, vectors: Any, ids: range) -> Iterator[dict[str, object]]:
+    for breadth in BREADTHS:
+        connection.execute(f"SET hnsw.ef_search = {breadth}")
+        yield {"step": step, "ef_search": breadth, **search(connection, queries, vectors, ids)}
+
+
+def measure(connection: Any, queries: Any, vectors: Any, rows: int) -> Iterator[dict[str, object]]:
+    insert(connection, range(rows), vectors)
+    connection.execute("VACUUM ANALYZE bench_vectors")
+    yield {"step": "exact", **search(connection, queries[:EXACT_QUERIES], vectors, range(rows))}
+
+    # pgvector builds much faster if its graph fits into memory.
+    connection.execute("SET maintenance_work_mem = '1GB'; SET enable_seqscan = off")
+    began = time.perf_counter()
+    connection.execute("CREATE INDEX ON bench_vectors USING hnsw (embedding vector_cosine_ops)")
+    yield {"step": "build", "seconds": round(time.perf_counter() - began, 2)}
+    yield from sweep("search", connection, queries, vectors, range(rows))
+
+    began, half = time.perf_counter(), rows // 2
+    for start in range(0, half, REPLACED_TOGETHER):
+        end = min(start + REPLACED_TOGETHER, half)
+        connection.execute("DELETE FROM bench_vectors WHERE id >= %s AND id < %s", [start, end])
+        insert(connection, range(rows + start, rows + end), vectors)
+    connection.execute("VACUUM bench_vectors")
+    yield {"step": "replace", "seconds": round(time.perf_counter() - began, 2)}
+    yield from sweep("search after replacing", connection, queries, vectors, range(half, rows + half))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="bench-vectors", description=__doc__)
+    parser.add_argument("--cairn", metavar="URL")
+    parser.add_argument("--postgres", metavar="URL", help="a server that has pgvector")
+    parser.add_argument("--rows", type=int, default=100_000)
+    parser.add_argument("--queries", type=int, default=500)
+    parser.add_argument("--cache", type=Path, required=True, help="the folder of the embeddings")
+    options = parser.parse_args()
+    loaded = embeddings.load(options.cache, options.queries + options.rows * 3 // 2)
+    queries, vectors = loaded[: options.queries], loaded[options.queries :]
+    for server, url in (("cairn", options.cairn), ("pgvector", options.postgres)):
+        if url is None:
+            continue
+        with psycopg.connect(url, autocommit=True) as connection:
+            connection.execute("CREATE EXTENSION IF NOT EXISTS vector")
+            connection.execute(f"CREATE TABLE bench_vectors (id int PRIMARY KEY, embedding vector({embeddings.DIMENSIONS}))")
+            try:
+                for result in measure(connection, queries, vectors, options.rows):
+                    print(json.dumps({"server": server, **result}), flush=True)
+            finally:
+                connection.execute("DROP TABLE bench_vectors")
+
+
+if __name__ == "__main__":
+    main()
