@@ -29,4 +29,5 @@ mod retention;
 mod round_trips;
 mod shuffles;
 mod sql_client;
+mod vector_indexes;
 mod view_fuzzer;

@@ -103,8 +103,14 @@ const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
 
 /// The fake cluster has no sorted runs and no prepared transactions. These scripts need them, or take minutes without.
 /// The tests of `cairn` run them on a real node.
-const NEEDS_REAL_RANGES: [&str; 5] =
-    ["bulk_writes.slt", "fast_paths.slt", "large_inserts.slt", "spilling_foreign_keys.slt", "two_phase_commit.slt"];
+const NEEDS_REAL_RANGES: [&str; 6] = [
+    "bulk_writes.slt",
+    "fast_paths.slt",
+    "large_inserts.slt",
+    "spilling_foreign_keys.slt",
+    "two_phase_commit.slt",
+    "vector_indexes.slt",
+];
 
 fn run_file(path: &Path, split_keys: Vec<Key>, epilogue: &str) -> Result<(), String> {
     block_on(async {

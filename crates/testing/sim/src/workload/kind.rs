@@ -31,6 +31,7 @@ use super::set::Set;
 use super::slot::Slot;
 use super::triggers::Triggers;
 use super::upsert::Upsert;
+use super::vectors;
 use super::views;
 use crate::{Random, World};
 
@@ -58,6 +59,7 @@ pub enum Kind {
     Views,
     Migrations,
     Slot,
+    Vectors,
     Regions,
     Prepared,
     Branches,
@@ -78,6 +80,7 @@ impl Kind {
         (Kind::Slot, 0.15),
         (Kind::Regions, 0.3),
         (Kind::Prepared, 0.3),
+        (Kind::Vectors, 0.1),
         (Kind::Branches, 0.15),
         (Kind::Views, 0.15),
     ];
@@ -120,6 +123,7 @@ impl Kind {
             Kind::Views => "views",
             Kind::Migrations => "migrations",
             Kind::Slot => "slot",
+            Kind::Vectors => "vectors",
             Kind::Regions => "regions",
             Kind::Prepared => "prepared",
         }
@@ -177,6 +181,7 @@ impl Kind {
             Kind::Views => Scripted::boxed(world, &views::VIEWS),
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
             Kind::Slot => Slot::boxed(world),
+            Kind::Vectors => Scripted::boxed(world, &vectors::VECTORS),
             Kind::Regions => Regions::boxed(world),
             Kind::Prepared => Prepared::boxed(world),
         }

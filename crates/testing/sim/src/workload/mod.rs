@@ -41,6 +41,7 @@ mod sequential;
 mod set;
 mod triggers;
 mod upsert;
+mod vectors;
 mod views;
 
 use std::time::Duration;
