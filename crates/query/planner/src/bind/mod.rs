@@ -22,6 +22,7 @@
 
 mod aggregate;
 mod call;
+mod circuit;
 mod clause;
 mod coerce;
 mod collation;

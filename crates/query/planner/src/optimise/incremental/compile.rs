@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use catalog::{Catalog, ColumnId, SearchPath, Table, TableDescriptor};
+use catalog::{Catalog, ColumnId, SearchPath, Table};
 use functions::{Aggregate, Expr};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
@@ -12,7 +12,6 @@ use types::{PartTypes, SqlType};
 use super::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Source, Step, StepKind};
 use super::normal_form::normalise;
 use super::refusal::{refuse, require_immutable};
-use crate::bind::{Environment, bind_stored_query};
 use crate::optimise::analysis::uniqueness::is_unique_on;
 use crate::optimise::hints::Hints;
 use crate::optimise::logical::{PassContext, refers_to};
@@ -24,25 +23,6 @@ use crate::plan::{Join, Node, Plan, Scan, deeper};
 const DEPTH_MAX: usize = 100;
 
 impl Circuit {
-    /// Compiles the query of `view` for its owner. The view itself need not be in `catalog`.
-    ///
-    /// # Errors
-    /// 0A000 with the reason if the query cannot be maintained, and 42501 if the owner may not run it.
-    pub fn of(
-        catalog: &Catalog,
-        view: &TableDescriptor,
-        cancellation: &dyn Fn() -> SqlResult<()>,
-    ) -> SqlResult<Circuit> {
-        let query = view.query().ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a view has no query"))?;
-        let mut path = SearchPath::empty(view.database);
-        path.role = Some(view.owner);
-        interrupt::scope(cancellation, || {
-            let bound = bind_stored_query(query, Environment::new(catalog, &path, ""))?;
-            catalog.authorize(&path, &bound.privileges)?;
-            Circuit::of_plan(catalog, &path, bound.plan, bound.slots, cancellation)
-        })
-    }
-
     /// Compiles a bound plan that has so many parameter `slots`.
     pub fn of_plan(
         catalog: &Catalog,
