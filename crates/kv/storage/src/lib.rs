@@ -25,6 +25,7 @@
 mod batch;
 mod bounds;
 mod cache;
+mod encryption;
 mod engine;
 mod error;
 mod family;
@@ -39,6 +40,7 @@ mod sorted;
 pub use batch::{Batch, Operation};
 pub use bounds::{after_entries, entries_end};
 pub use cache::{CachedEngine, Latest, Leaf, LeafReader, Newest, NoFill};
+pub use encryption::{FileCipher, StoreKeys};
 pub use engine::{DiskUsage, Durability, Engine, FreeSpace, Iter, Pressure, Snapshot, Stats};
 pub use error::{Error, Result};
 pub use family::{Family, SUFFIX_LEN};

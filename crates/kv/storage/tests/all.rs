@@ -2,6 +2,7 @@
 //! The architecture test checks that no file is missing here.
 
 mod damaged_log;
+mod encryption;
 mod engines;
 mod ingest;
 mod kill;

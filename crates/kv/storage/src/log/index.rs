@@ -9,11 +9,13 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::record::{ENTRY_OVERHEAD, Location, Record};
+use crate::encryption::SEAL_LEN;
 use crate::log_store::{ReadBudget, missing_entry};
 use crate::{LogChange, LogState, Result};
 
-#[derive(Default)]
 pub struct Index {
+    /// The bytes of an entry's record besides its data.
+    overhead: usize,
     ranges: BTreeMap<u64, RangeLog>,
 }
 
@@ -39,6 +41,10 @@ pub struct LiveEntry {
 }
 
 impl Index {
+    pub fn new(is_sealed: bool) -> Index {
+        Index { overhead: ENTRY_OVERHEAD + if is_sealed { SEAL_LEN } else { 0 }, ranges: BTreeMap::new() }
+    }
+
     pub fn apply(&mut self, record: Record, at: Location) {
         match record {
             Record::Change(range, LogChange::Erase) => drop(self.ranges.remove(&range)),
@@ -71,7 +77,7 @@ impl Index {
         let (mut found, mut budget) = (Vec::new(), ReadBudget::new(bytes_max));
         for index in indexes {
             let location = self.location(range, index).ok_or_else(|| missing_entry(range, index))?;
-            if !budget.admits(location.len as usize - ENTRY_OVERHEAD) {
+            if !budget.admits((location.len as usize).saturating_sub(self.overhead)) {
                 break;
             }
             found.push(LiveEntry { range, index, location });
@@ -82,7 +88,7 @@ impl Index {
     /// See [`LogStore::bytes_through`](crate::LogStore::bytes_through).
     pub fn bytes_through(&self, range: u64, index: u64) -> u64 {
         let entries = self.ranges.get(&range).into_iter().flat_map(|log| (log.first..=index).zip(&log.entries));
-        entries.map(|(_, at)| u64::from(at.len).saturating_sub(ENTRY_OVERHEAD as u64)).sum()
+        entries.map(|(_, at)| u64::from(at.len).saturating_sub(self.overhead as u64)).sum()
     }
 
     /// The entries from this range and index on.

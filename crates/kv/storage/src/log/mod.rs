@@ -28,6 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use env::sync::{Mutex, MutexGuard};
 
+use crate::encryption::Keyring;
 use crate::log_store::missing_entry;
 use crate::{Batch, Error, LogChange, LogEntry, LogState, LogStore, Result};
 use files::segment_name;
@@ -57,6 +58,7 @@ const PAGE_ENTRIES: usize = if cfg!(test) { 3 } else { 1024 };
 
 pub struct SegmentedLog {
     directory: Box<dyn Directory>,
+    keyring: Option<Arc<Keyring>>,
     options: LogOptions,
     /// Never held during I/O, so that an append does not wait for the disk.
     state: Mutex<State>,
@@ -69,6 +71,7 @@ pub struct SegmentedLog {
 }
 
 struct State {
+    keyring: Option<Arc<Keyring>>,
     index: Index,
     /// The end of the log, including the buffer.
     end: Position,
@@ -131,7 +134,7 @@ impl SegmentedLog {
         mut apply: impl FnMut(&Batch, Position) -> Result<()>,
     ) -> Result<SegmentedLog> {
         let file = recovered.repair()?;
-        let Recovered { directory, index, segments, end, state_batches, .. } = recovered;
+        let Recovered { directory, keyring, index, segments, end, state_batches, .. } = recovered;
         let mut unflushed = VecDeque::new();
         for (position, batch) in state_batches.iter().filter(|(position, _)| *position > applied) {
             apply(batch, *position)?;
@@ -140,8 +143,17 @@ impl SegmentedLog {
         let writer = Writer::new(file, end, options.padding_bytes, None);
         Ok(SegmentedLog {
             directory,
+            keyring: keyring.clone(),
             options,
-            state: Mutex::new(State { index, end, written: end, buffer: Buffer::default(), segments, unflushed }),
+            state: Mutex::new(State {
+                keyring,
+                index,
+                end,
+                written: end,
+                buffer: Buffer::default(),
+                segments,
+                unflushed,
+            }),
             output: Mutex::new(Output { writer, spare: Buffer::default(), failure: None }),
             applied: Mutex::new(end),
             purging: Mutex::new(()),
@@ -210,13 +222,32 @@ impl SegmentedLog {
 
     /// Deletes the oldest segments, if few of their entries are live.
     pub fn purge(&self) -> Result<()> {
+        self.purge_at(self.options.segment_bytes)
+    }
+
+    /// Copies all that is live to new segments, and deletes the old ones. The column families must be flushed.
+    pub fn rewrite(&self) -> Result<()> {
+        const WORTH_ANY_COPY: u64 = 1 << 40;
+        let first_new = {
+            let mut state = self.state.lock();
+            state.roll();
+            state.end.segment
+        };
+        self.sync()?;
+        self.purge_at(WORTH_ANY_COPY)?;
+        assert_eq!(self.state.lock().first_segment(), first_new, "no old segment is left");
+        Ok(())
+    }
+
+    /// Purges as if each deleted segment freed `segment_bytes`.
+    fn purge_at(&self, segment_bytes: u64) -> Result<()> {
         let _one_at_a_time = self.purging.lock();
         let candidates = {
             let state = self.state.lock();
             let needed = state.unflushed.front().map_or(state.written, |end| state.written.min(*end));
             state.first_segment()..needed.segment
         };
-        let plan = purge::plan(|| self.live_entries(), candidates, self.options.segment_bytes);
+        let plan = purge::plan(|| self.live_entries(), candidates, segment_bytes);
         let Some(purge::Purge { segments, moves }) = plan else { return Ok(()) };
         let stretch = |entry: &LiveEntry| (entry.location.segment, entry.location.offset / MOVE_BYTES);
         for some in moves.chunk_by(|one, next| stretch(one) == stretch(next)) {
@@ -251,7 +282,7 @@ impl SegmentedLog {
 
     fn move_entries(&self, wanted: &[LiveEntry]) -> Result<()> {
         let files = self.state.lock().files_of(wanted);
-        let entries = read_entries(&files, wanted)?;
+        let entries = read_entries(&files, wanted, self.keyring.as_deref())?;
         let mut state = self.state.lock();
         // An entry may have been truncated or replaced meanwhile.
         let is_live = |old: &LiveEntry| state.index.location(old.range, old.index) == Some(old.location);
@@ -310,7 +341,7 @@ impl LogStore for SegmentedLog {
             let files = state.files_of(&wanted);
             drop(state);
             if is_written {
-                return read_entries(&files, &wanted);
+                return read_entries(&files, &wanted, self.keyring.as_deref());
             }
             self.write_out()?;
         }
@@ -321,16 +352,22 @@ impl State {
     /// Appends one atomic batch.
     fn append(&mut self, records: Vec<Record>, options: LogOptions) {
         if !records.is_empty() && self.end.offset >= options.segment_bytes {
-            Record::End.encode(self.end, true, &mut self.buffer.bytes);
-            self.buffer.rolls.push(self.buffer.bytes.len());
-            self.end = Position::start_of(self.end.segment + 1);
+            self.roll();
         }
         let mut records = records.into_iter().peekable();
         while let Some(record) = records.next() {
-            let location = record.encode(self.end, records.peek().is_none(), &mut self.buffer.bytes);
+            let location =
+                record.encode(self.end, records.peek().is_none(), self.keyring.as_deref(), &mut self.buffer.bytes);
             self.end = location.end();
             self.index.apply(record, location);
         }
+    }
+
+    /// Continues in a new segment.
+    fn roll(&mut self) {
+        Record::End.encode(self.end, true, self.keyring.as_deref(), &mut self.buffer.bytes);
+        self.buffer.rolls.push(self.buffer.bytes.len());
+        self.end = Position::start_of(self.end.segment + 1);
     }
 
     fn first_segment(&self) -> u32 {
@@ -345,7 +382,11 @@ impl State {
     }
 }
 
-fn read_entries(files: &BTreeMap<u32, Arc<dyn File>>, wanted: &[LiveEntry]) -> Result<Vec<LogEntry>> {
+fn read_entries(
+    files: &BTreeMap<u32, Arc<dyn File>>,
+    wanted: &[LiveEntry],
+    keyring: Option<&Keyring>,
+) -> Result<Vec<LogEntry>> {
     let are_close = |one: &LiveEntry, next: &LiveEntry| {
         let gap = next.location.offset.checked_sub(one.location.end().offset);
         one.location.segment == next.location.segment && gap.is_some_and(|gap| gap <= READ_GAP_MAX)
@@ -357,15 +398,19 @@ fn read_entries(files: &BTreeMap<u32, Arc<dyn File>>, wanted: &[LiveEntry]) -> R
         bytes.resize((last.location.end().offset - first.location.offset) as usize, 0);
         file.read_at(first.location.offset, &mut bytes)?;
         for entry in run {
-            entries.push(decode_entry(entry, &bytes[(entry.location.offset - first.location.offset) as usize..])?);
+            entries.push(decode_entry(
+                entry,
+                &bytes[(entry.location.offset - first.location.offset) as usize..],
+                keyring,
+            )?);
         }
     }
     Ok(entries)
 }
 
-fn decode_entry(wanted: &LiveEntry, bytes: &[u8]) -> Result<LogEntry> {
+fn decode_entry(wanted: &LiveEntry, bytes: &[u8], keyring: Option<&Keyring>) -> Result<LogEntry> {
     let LiveEntry { range, index, location } = wanted;
-    match Record::decode(location.start(), bytes).map(|decoded| decoded.record) {
+    match Record::decode(location.start(), bytes, keyring).map(|decoded| decoded.record) {
         Some(Record::Change(_, LogChange::Append(entry)) | Record::Moved(_, entry)) => Ok(entry),
         _ => Err(Error::Corrupt(format!(
             "entry {index} of range {range} is damaged in {} at byte {}",

@@ -6,9 +6,12 @@
 //!
 //! The top bit of the kind marks the last record of a batch. The checksum covers the rest of the record and its position, so
 //! a block that the disk has misplaced is detected too.
+//!
+//! The next bit marks a body that is [sealed](Keyring::seal). The checksum covers its ciphertext.
 
 use bytes::{Buf, BufMut, Bytes};
 
+use crate::encryption::Keyring;
 use crate::{Family, LogChange, LogEntry, Operation};
 
 /// A place in the log. Segments are numbered from 1.
@@ -74,6 +77,7 @@ const HEADER_LEN: usize = 4 + 4 + 1;
 pub const ENTRY_OVERHEAD: usize = HEADER_LEN + 8 + 8 + 8 + 1;
 
 const ENDS_BATCH: u8 = 0x80;
+const SEALED: u8 = 0x40;
 const APPEND: u8 = 1;
 const HARD_STATE: u8 = 2;
 const TRUNCATE: u8 = 3;
@@ -95,27 +99,33 @@ pub struct Decoded {
 
 impl Record {
     /// Appends the record to `out`, for the position `at`.
-    pub fn encode(&self, at: Position, ends_batch: bool, out: &mut Vec<u8>) -> Location {
+    pub fn encode(&self, at: Position, ends_batch: bool, keyring: Option<&Keyring>, out: &mut Vec<u8>) -> Location {
         let start = out.len();
         out.put_bytes(0, HEADER_LEN);
-        let kind = self.put_body(out);
+        let mut kind = self.put_body(out) | if ends_batch { ENDS_BATCH } else { 0 };
+        if let Some(keyring) = keyring {
+            kind |= SEALED;
+            keyring.seal(at.to_bytes(), kind, out, start + HEADER_LEN);
+        }
         let record = &mut out[start..];
         let len = u32::try_from(record.len()).expect("entries and values are below 4 GiB");
         record[4..8].copy_from_slice(&(len - HEADER_LEN as u32).to_le_bytes());
-        record[8] = if ends_batch { kind | ENDS_BATCH } else { kind };
+        record[8] = kind;
         let sum = checksum(at, &record[4..]);
         record[..4].copy_from_slice(&sum.to_le_bytes());
         Location { segment: at.segment, len, offset: at.offset }
     }
 
     /// Decodes the record that `bytes`, which are at the position `at`, start with. `None` if it is torn or damaged.
-    pub fn decode(at: Position, bytes: &[u8]) -> Option<Decoded> {
+    pub fn decode(at: Position, bytes: &[u8], keyring: Option<&Keyring>) -> Option<Decoded> {
         let mut header = bytes.get(..HEADER_LEN)?;
         let (sum, len, kind) = (header.get_u32_le(), header.get_u32_le(), header.get_u8());
         let len = len.checked_add(HEADER_LEN as u32)?;
         let bytes = bytes.get(..len as usize).filter(|bytes| checksum(at, &bytes[4..]) == sum)?;
+        let body = &bytes[HEADER_LEN..];
+        let unsealed = if kind & SEALED == 0 { None } else { Some(keyring?.unseal(at.to_bytes(), kind, body)?) };
         Some(Decoded {
-            record: Record::read_body(kind & !ENDS_BATCH, &bytes[HEADER_LEN..])?,
+            record: Record::read_body(kind & !(ENDS_BATCH | SEALED), unsealed.as_deref().unwrap_or(body))?,
             location: Location { segment: at.segment, len, offset: at.offset },
             ends_batch: kind & ENDS_BATCH != 0,
         })

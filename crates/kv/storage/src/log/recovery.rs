@@ -7,11 +7,13 @@ use super::files::{Directory, File, list_segments, segment_name};
 use super::index::Index;
 use super::record::{Decoded, Location, Position, Record};
 use super::writer::{MARK_FILE, SyncedMark};
+use crate::encryption::Keyring;
 use crate::{Batch, Operation, Result};
 
 /// The log as far as it can be read. Reading changes nothing on disk.
 pub struct Recovered {
     pub(super) directory: Box<dyn Directory>,
+    pub(super) keyring: Option<Arc<Keyring>>,
     pub(super) index: Index,
     pub(super) segments: BTreeMap<u32, Arc<dyn File>>,
     /// The end of the last complete batch.
@@ -29,12 +31,18 @@ pub struct Recovered {
 impl Recovered {
     /// An empty directory is an empty log.
     pub fn read(directory: Box<dyn Directory>) -> Result<Recovered> {
+        Recovered::read_with(directory, None)
+    }
+
+    /// With a keyring, the log may have sealed records, and seals all new ones. The newest key must not have sealed any yet.
+    pub(crate) fn read_with(directory: Box<dyn Directory>, keyring: Option<Arc<Keyring>>) -> Result<Recovered> {
         let numbers = list_segments(&*directory)?;
         let has_mark = directory.list()?.iter().any(|name| name == MARK_FILE);
         let synced = if has_mark { SyncedMark::open(&*directory)?.read()? } else { None };
         let mut log = Recovered {
             directory,
-            index: Index::default(),
+            index: Index::new(keyring.is_some()),
+            keyring,
             segments: BTreeMap::new(),
             end: Position::start_of(numbers.first().copied().unwrap_or(1)),
             synced,
@@ -74,7 +82,9 @@ impl Recovered {
         let bytes = file.read_all()?;
         self.segments.insert(segment, file);
         let (mut at, mut batch) = (self.end, Vec::new());
-        while let Some(Decoded { record, location, ends_batch }) = Record::decode(at, &bytes[at.offset as usize..]) {
+        while let Some(Decoded { record, location, ends_batch }) =
+            Record::decode(at, &bytes[at.offset as usize..], self.keyring.as_deref())
+        {
             if record == Record::End {
                 self.end = Position::start_of(segment + 1);
                 break;

@@ -17,8 +17,13 @@ fn loss(directory: &MemoryDirectory) -> Option<String> {
 }
 
 fn open(directory: &MemoryDirectory) -> SegmentedLog {
-    assert_eq!(loss(directory), None);
-    let recovered = Recovered::read(Box::new(directory.clone())).unwrap();
+    open_with(directory, None)
+}
+
+fn open_with(directory: &MemoryDirectory, keyring: Option<Arc<Keyring>>) -> SegmentedLog {
+    keyring.iter().for_each(|keyring| keyring.add_key(|_| Ok(())).unwrap());
+    let recovered = Recovered::read_with(Box::new(directory.clone()), keyring).unwrap();
+    assert_eq!(recovered.loss(Position::default()), None);
     SegmentedLog::open(recovered, OPTIONS, Position::default(), |_, _| Ok(())).unwrap()
 }
 
@@ -80,10 +85,11 @@ fn change(model: &mut Model, random: &mut StdRng) -> (u64, LogChange) {
 
 #[test]
 fn a_crash_leaves_a_prefix_of_the_batches_that_includes_the_synced_ones() {
-    for seed in 0..20 {
+    for seed in 0..30 {
+        let keyring = (seed >= 20).then(|| Arc::new(Keyring::default()));
         let random = &mut StdRng::seed_from_u64(seed);
         let (mut directory, mut model) = (MemoryDirectory::default(), Model::new());
-        let (mut log, mut allowed) = (open(&directory), vec![model.clone()]);
+        let (mut log, mut allowed) = (open_with(&directory, keyring.clone()), vec![model.clone()]);
         for step in 0..500 {
             match random.random_range(0..20) {
                 0 => {
@@ -95,7 +101,7 @@ fn a_crash_leaves_a_prefix_of_the_batches_that_includes_the_synced_ones() {
                 3 => {
                     log.write_out().unwrap();
                     directory = directory.after_crash(&mut |bound| random.random_range(0..bound));
-                    log = open(&directory);
+                    log = open_with(&directory, keyring.clone());
                     model = contents(&log);
                     assert!(allowed.contains(&model), "seed {seed}, step {step}");
                     allowed = vec![model.clone()];

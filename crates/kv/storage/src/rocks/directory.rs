@@ -3,6 +3,7 @@
 //! ```text
 //!   DIR/LOCK     held while a process uses the store
 //!   DIR/STORE    format, cluster and node, as text, with a checksum
+//!   DIR/KEYS     the data keys of an encrypted store
 //!   DIR/data/    RocksDB's files, and in log/ the segments of the raft logs
 //! ```
 //!
@@ -13,8 +14,10 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::poison::io_failed;
+use crate::encryption::{Keyring, StoreKeys};
 use crate::{DiskUsage, Error, FreeSpace, Result};
 
 const TITLE: &str = "cairn store";
@@ -25,7 +28,12 @@ pub(super) enum Format {
     /// The raft logs are a column family of RocksDB.
     LogInRocksDb = 1,
     SegmentedLog = 2,
+    /// Format 2 on its way to format 4. Some files and log records are not encrypted yet.
+    Encrypting = 3,
+    Encrypted = 4,
 }
+
+const FORMATS: [Format; 4] = [Format::LogInRocksDb, Format::SegmentedLog, Format::Encrypting, Format::Encrypted];
 
 /// The owner of a directory. The cluster and the node are unknown until it has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +56,7 @@ pub struct StoreDirectory {
     path: PathBuf,
     identity: Option<Identity>,
     format: Format,
+    keyring: Option<Arc<Keyring>>,
     _lock: DirectoryLock,
 }
 
@@ -85,7 +94,7 @@ impl StoreDirectory {
             return Err(unusable(path, "holds data, but its STORE file is missing"));
         }
         keep_private(path, identity.is_none()).map_err(failed)?;
-        Ok(StoreDirectory { path: path.to_owned(), identity, format, _lock: lock })
+        Ok(StoreDirectory { path: path.to_owned(), identity, format, keyring: None, _lock: lock })
     }
 
     pub fn path(&self) -> &Path {
@@ -107,6 +116,44 @@ impl StoreDirectory {
         self.write_store_file(identity, self.format)
     }
 
+    /// Supplies the keys of a store that has an identity, before it is opened. An unencrypted store is encrypted from now
+    /// on, and one that has an earlier key of `keys` gets the current one. A wrong key changes nothing.
+    pub fn unlock(&mut self, keys: &StoreKeys) -> Result<()> {
+        let data_keys = match self.format {
+            Format::LogInRocksDb => {
+                let why =
+                    "has format 1 and cannot be encrypted yet: finish the upgrade, and restart once without a key";
+                return Err(unusable(&self.path, why));
+            }
+            Format::SegmentedLog => Vec::new(),
+            Format::Encrypting | Format::Encrypted => match fs::read(self.path.join("KEYS")) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_failed(&self.path, &error)),
+                file => keys.unwrap_keys(&self.path, &file.unwrap_or_default())?,
+            },
+        };
+        let keyring = Keyring::new(data_keys);
+        keyring.add_key(|data_keys| self.replace_file("KEYS", &keys.wrap(data_keys)))?;
+        if !self.is_encrypted() {
+            self.set_format(Format::Encrypting)?;
+        }
+        self.keyring = Some(Arc::new(keyring));
+        Ok(())
+    }
+
+    /// Durably switches an unlocked store to the current key of `keys`, and to a new data key.
+    pub fn rotate_key(&mut self, keys: &StoreKeys) -> Result<()> {
+        let keyring = self.keyring().ok_or_else(|| unusable(&self.path, "is not encrypted"))?;
+        keyring.add_key(|data_keys| self.replace_file("KEYS", &keys.wrap(data_keys)))
+    }
+
+    pub fn is_encrypted(&self) -> bool {
+        matches!(self.format, Format::Encrypting | Format::Encrypted)
+    }
+
+    pub(super) fn keyring(&self) -> Option<Arc<Keyring>> {
+        self.keyring.clone()
+    }
+
     pub(super) fn format(&self) -> Format {
         self.format
     }
@@ -117,15 +164,20 @@ impl StoreDirectory {
     }
 
     fn write_store_file(&mut self, identity: Identity, format: Format) -> Result<()> {
-        let failed = |error: io::Error| io_failed(&self.path, &error);
-        let (temporary, target) = (self.path.join("STORE.new"), self.path.join("STORE"));
-        let mut file = File::create(&temporary).map_err(failed)?;
-        file.write_all(encode(identity, format).as_bytes()).map_err(failed)?;
-        file.sync_all().map_err(failed)?;
-        fs::rename(&temporary, &target).map_err(failed)?;
-        sync_directory(&self.path).map_err(failed)?;
+        self.replace_file("STORE", encode(identity, format).as_bytes())?;
         (self.identity, self.format) = (Some(identity), format);
         Ok(())
+    }
+
+    /// It is atomic and durable.
+    fn replace_file(&self, name: &str, contents: &[u8]) -> Result<()> {
+        let failed = |error: io::Error| io_failed(&self.path, &error);
+        let (temporary, target) = (self.path.join(format!("{name}.new")), self.path.join(name));
+        let mut file = File::create(&temporary).map_err(failed)?;
+        file.write_all(contents).map_err(failed)?;
+        file.sync_all().map_err(failed)?;
+        fs::rename(&temporary, &target).map_err(failed)?;
+        sync_directory(&self.path).map_err(failed)
     }
 
     pub fn disk_usage(&self) -> Option<DiskUsage> {
@@ -227,9 +279,8 @@ fn decode(path: &Path, text: &str) -> Result<(Identity, Format)> {
     // The format is read before the checksum, because a newer format may use another one.
     let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
     let format: u32 = field("format").and_then(|format| format.parse().ok()).ok_or_else(damaged)?;
-    let Some(format) = [Format::LogInRocksDb, Format::SegmentedLog].into_iter().find(|known| *known as u32 == format)
-    else {
-        return Err(unusable(path, &format!("has format {format}, and this build of Cairn reads formats 1 and 2")));
+    let Some(format) = FORMATS.into_iter().find(|known| *known as u32 == format) else {
+        return Err(unusable(path, &format!("has format {format}, and this build of Cairn reads formats 1 to 4")));
     };
     if u32::from_str_radix(sum.trim_end(), 16) != Ok(crc32fast::hash(body.as_bytes())) {
         return Err(damaged());

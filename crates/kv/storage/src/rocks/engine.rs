@@ -14,8 +14,9 @@ use super::cursors::Cursors;
 use super::deleted_spans::DeletedSpans;
 use super::directory::StoreDirectory;
 use super::disk_reads::DiskReads;
+use super::encrypted_env::with_encryption;
 use super::legacy::{LegacyLog, LogFamily};
-use super::options::{BEHIND, Backlog, LOG_FAMILY, STALLED, family_name};
+use super::options::{BEHIND, Backlog, LOG_FAMILY, STALLED, data_file_options, family_name};
 use super::poison::{Poison, disk_error};
 use super::small_files::SMALL_FILES_MAX;
 use super::snapshot::RocksSnapshot;
@@ -41,6 +42,8 @@ pub(super) struct Inner {
     pub(super) deleted_spans: Mutex<DeletedSpans>,
     /// Numbers the files that are written for ingestion.
     pub(super) files_written: AtomicU64,
+    /// The options with which they are written.
+    pub(super) file_options: rocksdb::Options,
     /// Held while small files are joined, with `files_written` at the start of that.
     pub(super) joining: Mutex<u64>,
     pub(super) disk_reads: DiskReads,
@@ -261,6 +264,7 @@ impl Inner {
             deleted_spans,
             disk_reads,
             files_written,
+            file_options: with_encryption(data_file_options(), directory.keyring()),
             joining,
             directory: Mutex::new(directory),
         }

@@ -3,13 +3,12 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
 use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, Range, ReadOptions, ReadTier, SstFileWriter, WriteBatch};
 
 use super::engine::{Inner, write_memtables};
-use super::options::{BEHIND, data_file_options};
+use super::options::BEHIND;
 use crate::sorted::TemporaryFile;
 use crate::{Family, Result, SortedBatch};
 
@@ -22,8 +21,6 @@ const OVERLAP_BYTES_MAX: u64 = 32 << 10;
 
 /// The files to ingest are in RocksDB's directory, under names that it ignores.
 const FILE_PREFIX: &str = "ingest";
-
-static OPTIONS: LazyLock<Options> = LazyLock::new(data_file_options);
 
 /// Removes the names that a crash has left. One may still be a link to a file of the database, and must not be written to.
 pub(super) fn remove_leftovers(data: &Path) -> io::Result<()> {
@@ -68,7 +65,7 @@ impl Inner {
     fn write_file(&self, batch: &SortedBatch) -> Option<TemporaryFile> {
         let name = format!("{FILE_PREFIX}-{}.tmp", self.files_written.fetch_add(1, Ordering::Relaxed));
         let file = TemporaryFile(self.directory.lock().data().join(name));
-        let written = write_synced(file.path(), batch);
+        let written = write_synced(file.path(), batch, &self.file_options);
         written.inspect_err(|error| tracing::warn!(%error, "could not write a file to ingest")).ok().map(|()| file)
     }
 
@@ -96,9 +93,11 @@ impl Inner {
 
 /// RocksDB's writer evicts its file from the page cache, so that the first reads of new rows would wait for the disk. It
 /// therefore writes to memory, and the result is copied.
-fn write_synced(path: &Path, batch: &SortedBatch) -> io::Result<()> {
-    let Some((mut memory, name)) = memory_file() else { return write_table(path, batch).map_err(io::Error::other) };
-    write_table(&name, batch).map_err(io::Error::other)?;
+fn write_synced(path: &Path, batch: &SortedBatch, options: &Options) -> io::Result<()> {
+    let Some((mut memory, name)) = memory_file() else {
+        return write_table(path, batch, options).map_err(io::Error::other);
+    };
+    write_table(&name, batch, options).map_err(io::Error::other)?;
     let mut file = File::create_new(path)?;
     io::copy(&mut memory, &mut file)?;
     file.sync_all()
@@ -120,8 +119,8 @@ fn memory_file() -> Option<(File, PathBuf)> {
     None
 }
 
-fn write_table(path: &Path, batch: &SortedBatch) -> std::result::Result<(), rocksdb::Error> {
-    let mut writer = SstFileWriter::create(&OPTIONS);
+fn write_table(path: &Path, batch: &SortedBatch, options: &Options) -> std::result::Result<(), rocksdb::Error> {
+    let mut writer = SstFileWriter::create(options);
     writer.open(path)?;
     batch.entries().iter().try_for_each(|(key, value)| writer.put(key, value))?;
     writer.finish()

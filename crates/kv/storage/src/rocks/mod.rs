@@ -22,6 +22,8 @@ mod cursors;
 mod deleted_spans;
 mod directory;
 mod disk_reads;
+mod encrypted_env;
+mod encrypted_files;
 mod engine;
 mod ingest;
 mod legacy;

@@ -1,4 +1,4 @@
-//! Opening a store: recovery, the check for lost writes, and the migration from format 1.
+//! Opening a store: recovery, the check for lost writes, the migration from format 1, and the first encryption.
 //!
 //! The migration copies the logs into segments, and then rewrites the `STORE` file, which is its commit point. Until then
 //! the store is unchanged, and leftover segments are ignored. Afterwards the old column family is dropped, which is repeated
@@ -7,11 +7,14 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 
 use rocksdb::DB;
 
 use super::compaction_threads;
 use super::directory::{Format, StoreDirectory};
+use super::encrypted_env::with_encryption;
+use super::encrypted_files::{clear_torn_headers, encrypt_all};
 use super::engine::{Inner, Log, RocksEngine, applied_position, write_state};
 use super::ingest::remove_leftovers;
 use super::legacy::LegacyLog;
@@ -19,6 +22,7 @@ use super::legacy::synced::{self, Synced};
 use super::log_directory::LogDirectory;
 use super::options::{LOG_FAMILY, LOG_OPTIONS, database_options, family_descriptors};
 use super::poison::{disk_error, io_failed, lacks_writes, open_failed};
+use crate::encryption::Keyring;
 use crate::log::{Position, Recovered, SegmentedLog};
 use crate::log_store::copy_log;
 use crate::{Batch, Engine, Error, Family, Result, RocksOptions};
@@ -59,6 +63,7 @@ impl RocksEngine {
                 Err(error) => return Err(error),
             }
         }
+        finish_encryption(&inner)?;
         Ok(RocksEngine::new(inner))
     }
 
@@ -97,18 +102,44 @@ impl RocksEngine {
 /// Also returns whether synced writes are missing.
 fn open(directory: StoreDirectory, options: &RocksOptions, on_loss: OnLoss) -> Result<(Inner, bool)> {
     directory.check_data()?;
+    prepare_encryption(&directory)?;
     compaction_threads::start(options);
     let (db, log, has_loss) = match directory.format() {
         Format::LogInRocksDb => open_legacy(&directory, options, on_loss)?,
-        Format::SegmentedLog => open_segments(&directory, options, on_loss)?,
+        Format::SegmentedLog | Format::Encrypting | Format::Encrypted => open_segments(&directory, options, on_loss)?,
     };
     remove_leftovers(&directory.data()).map_err(|error| io_failed(&directory.data(), &error))?;
     Ok((Inner::new(db, log, directory), has_loss))
 }
 
+/// RocksDB cannot read encrypted and unencrypted files side by side, so all are converted before it starts.
+fn prepare_encryption(directory: &StoreDirectory) -> Result<()> {
+    let (data, keyring) = (directory.data(), directory.keyring());
+    if directory.is_encrypted() && keyring.is_none() {
+        let advice = "pass --encryption-key-file or --encryption-key-command";
+        return Err(Error::Unusable(format!("{} is encrypted: {advice}", directory.path().display())));
+    }
+    let Some(keyring) = keyring.filter(|_| data.exists()) else { return Ok(()) };
+    let failed = |error: std::io::Error| io_failed(&data, &error);
+    clear_torn_headers(&data, &keyring).map_err(failed)?;
+    if directory.format() == Format::Encrypting {
+        encrypt_all(&data, &keyring).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Replaces the segments that may have unencrypted records.
+fn finish_encryption(inner: &Inner) -> Result<()> {
+    let format = inner.directory.lock().format();
+    let (Format::Encrypting, Log::Segments(log)) = (format, &inner.log) else { return Ok(()) };
+    log.flush(|| inner.flush_families())?;
+    log.rewrite()?;
+    inner.directory.lock().set_format(Format::Encrypted)
+}
+
 fn open_legacy(directory: &StoreDirectory, options: &RocksOptions, on_loss: OnLoss) -> Result<(DB, Log, bool)> {
     synced::check(directory, options, on_loss == OnLoss::Continue)?;
-    let db = open_database(&directory.data(), options, Format::LogInRocksDb)?;
+    let db = open_database(directory, options, Format::LogInRocksDb)?;
     let synced = Synced::begin(&directory.data(), &db)?;
     let has_loss = synced.lacks_something();
     if has_loss && on_loss == OnLoss::Fail {
@@ -121,11 +152,11 @@ fn open_segments(directory: &StoreDirectory, options: &RocksOptions, on_loss: On
     let data = directory.data();
     if !directory.has_data() {
         // The log comes first, so a database without one has lost it.
-        create_log(&directory.log())?;
+        create_log(&directory.log(), directory.keyring())?;
     }
-    let db = open_migrated(&data, options)?;
+    let db = open_migrated(directory, options)?;
     let applied = applied_position(&db).map_err(|error| open_failed(&data, &error))?;
-    let recovered = Recovered::read(Box::new(LogDirectory(directory.log())))?;
+    let recovered = Recovered::read_with(Box::new(LogDirectory(directory.log())), directory.keyring())?;
     let loss = if recovered.is_empty() { Some("its log is missing".to_owned()) } else { recovered.loss(applied) };
     let apply = |batch: &Batch, at| write_state(&db, batch, Some(at)).map_err(|error| open_failed(&data, &error));
     let log = match (&loss, on_loss) {
@@ -137,25 +168,28 @@ fn open_segments(directory: &StoreDirectory, options: &RocksOptions, on_loss: On
 }
 
 /// Opens the database of a store of format 2, and removes what a migration has left behind.
-fn open_migrated(data: &Path, options: &RocksOptions) -> Result<DB> {
-    let families = DB::list_cf(&database_options(options), data).unwrap_or_default();
+fn open_migrated(directory: &StoreDirectory, options: &RocksOptions) -> Result<DB> {
+    let data = &directory.data();
+    let families =
+        DB::list_cf(&with_encryption(database_options(options), directory.keyring()), data).unwrap_or_default();
     if !families.iter().any(|name| name == LOG_FAMILY) {
-        return open_database(data, options, Format::SegmentedLog);
+        return open_database(directory, options, Format::SegmentedLog);
     }
     ignore_missing(fs::remove_file(data.join(synced::FILE))).map_err(|error| io_failed(data, &error))?;
-    let mut db = open_database(data, options, Format::LogInRocksDb)?;
+    let mut db = open_database(directory, options, Format::LogInRocksDb)?;
     db.drop_cf(LOG_FAMILY).map_err(|error| open_failed(data, &error))?;
     Ok(db)
 }
 
-fn open_database(data: &Path, options: &RocksOptions, format: Format) -> Result<DB> {
-    DB::open_cf_descriptors(&database_options(options), data, family_descriptors(options, format))
+fn open_database(directory: &StoreDirectory, options: &RocksOptions, format: Format) -> Result<DB> {
+    let (data, database) = (&directory.data(), with_encryption(database_options(options), directory.keyring()));
+    DB::open_cf_descriptors(&database, data, family_descriptors(options, format))
         .map_err(|error| open_failed(data, &error))
 }
 
 /// Opens a log that no database refers to yet.
-fn create_log(path: &Path) -> Result<SegmentedLog> {
-    let recovered = Recovered::read(Box::new(LogDirectory(path.to_owned())))?;
+fn create_log(path: &Path, keyring: Option<Arc<Keyring>>) -> Result<SegmentedLog> {
+    let recovered = Recovered::read_with(Box::new(LogDirectory(path.to_owned())), keyring)?;
     if recovered.has_records() {
         return Err(lacks_writes(path, "the database beside this log is missing"));
     }
@@ -166,7 +200,7 @@ fn create_log(path: &Path) -> Result<SegmentedLog> {
 fn copy_logs(inner: &Inner) -> Result<()> {
     let path = inner.directory.lock().log();
     ignore_missing(fs::remove_dir_all(&path)).map_err(|error| io_failed(&path, &error))?;
-    let (old, new) = (inner.log_family(), create_log(&path)?);
+    let (old, new) = (inner.log_family(), create_log(&path, None)?);
     for range in old.ranges()? {
         copy_log(&old, range, |changes| {
             let mut batch = Batch::new();
