@@ -1,16 +1,19 @@
 //! A certificate authority, which issues the certificates of nodes and clients.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertificateSigningRequestParams,
+    DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    RevokedCertParams, SerialNumber,
 };
 use rustls::pki_types::DnsName;
 use time::OffsetDateTime;
 
-use crate::certificate::{hex, random_bytes, read_key};
+use crate::certificate::{hex, pem, random_bytes, read_key};
 use crate::directory::{self, PRIVATE};
+use crate::revocation::RevocationList;
 use crate::{Certificate, CertsDir, Error, NODE_NAME, Result, read_certificates, unix_now};
 
 /// How long a node's certificate is valid by default, in days.
@@ -109,6 +112,44 @@ impl Authority {
         Ok(KeyAndCertificate { certificate: params.signed_by(&key, &self.issuer)?.pem(), key: key.serialize_pem() })
     }
 
+    /// Adds a certificate of this CA to its revocation list in `dir`. The lists of other CAs are kept.
+    pub fn revoke(&self, dir: &CertsDir, certificate: &Certificate) -> Result<()> {
+        if !certificate.names_as_issuer(&self.certificate) || certificate.der == self.certificate.der {
+            return Err(Error::new(
+                "only a certificate that the current CA has issued can be revoked; to distrust a CA, remove it from ca.crt",
+            ));
+        }
+        // Concurrent revocations would lose each other's entries.
+        let locked = std::fs::File::open(dir.ca_key()).and_then(|file| file.lock().map(|()| file));
+        let _lock = locked.map_err(|error| Error::in_file(&dir.ca_key(), error))?;
+        let (mut revoked, mut others) = (BTreeMap::from([(certificate.serial.clone(), unix_now())]), String::new());
+        for list in RevocationList::read_all(dir)? {
+            match list.issuer == self.certificate.subject {
+                true => revoked.extend(list.revoked),
+                false => others.push_str(&pem("X509 CRL", &list.der)),
+            }
+        }
+        let mut revoked_certs = Vec::new();
+        for (serial, time) in revoked {
+            let (serial_number, revocation_time) = (SerialNumber::from(serial), date(time)?);
+            revoked_certs.push(RevokedCertParams {
+                serial_number,
+                revocation_time,
+                reason_code: None,
+                invalidity_date: None,
+            });
+        }
+        let list = CertificateRevocationListParams {
+            this_update: date(unix_now() - BACKDATING)?,
+            next_update: date(self.certificate.expires)?,
+            crl_number: SerialNumber::from(revoked_certs.len() as u64),
+            issuing_distribution_point: None,
+            revoked_certs,
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        dir.store_revocation_lists(&[list.signed_by(&self.issuer)?.pem()?, others].concat())
+    }
+
     /// Issues a node certificate. Only the public key and the host names are taken from the request.
     pub(crate) fn sign_node_request(&self, pem: &str) -> Result<String> {
         let request = CertificateSigningRequestParams::from_pem(pem)?;
@@ -163,12 +204,13 @@ fn leaf_parameters(name: &str, usages: Vec<ExtendedKeyUsagePurpose>, validity: V
 }
 
 fn parameters(common_name: &str, validity: Validity) -> Result<CertificateParams> {
-    let date = |seconds| {
-        OffsetDateTime::from_unix_timestamp(seconds).map_err(|_| Error::new("the validity period is out of range"))
-    };
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
     (params.not_before, params.not_after) = (date(validity.from)?, date(validity.until)?);
     Ok(params)
+}
+
+fn date(unix_seconds: i64) -> Result<OffsetDateTime> {
+    OffsetDateTime::from_unix_timestamp(unix_seconds).map_err(|_| Error::new("the validity period is out of range"))
 }

@@ -29,8 +29,10 @@ pub struct Certificate {
     /// Unix time in seconds.
     pub expires: i64,
     pub(crate) public_key: Vec<u8>,
-    subject: Vec<u8>,
-    issuer: Vec<u8>,
+    pub(crate) subject: Vec<u8>,
+    pub(crate) issuer: Vec<u8>,
+    /// Big-endian, without leading zeros.
+    pub(crate) serial: Vec<u8>,
     signature_hash: Option<&'static digest::Algorithm>,
 }
 
@@ -51,6 +53,7 @@ impl Certificate {
             public_key: parsed.public_key().subject_public_key.data.to_vec(),
             subject: parsed.subject().as_raw().to_vec(),
             issuer: parsed.issuer().as_raw().to_vec(),
+            serial: parsed.serial.to_bytes_be(),
             signature_hash: signature_hash(&parsed.signature_algorithm.algorithm),
         })
     }
@@ -70,10 +73,14 @@ impl Certificate {
     }
 
     pub fn pem(&self) -> String {
-        const LINE_BYTES: usize = 48;
-        let lines: String = self.der.chunks(LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
-        format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
+        pem("CERTIFICATE", &self.der)
     }
+}
+
+pub(crate) fn pem(label: &str, der: &[u8]) -> String {
+    const LINE_BYTES: usize = 48;
+    let lines: String = der.chunks(LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
 
 fn host_of(name: &GeneralName<'_>) -> Option<String> {

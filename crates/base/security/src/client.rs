@@ -93,6 +93,7 @@ pub(crate) fn describe(problem: &CertificateError) -> String {
     match problem {
         UnknownIssuer | BadSignature => "was not issued by a trusted CA".to_owned(),
         Expired | ExpiredContext { .. } => "has expired".to_owned(),
+        Revoked => "has been revoked".to_owned(),
         NotValidYet | NotValidYetContext { .. } => "is not valid yet".to_owned(),
         NotValidForNameContext { expected, .. } => format!("is not valid for the host {}", expected.to_str()),
         InvalidPurpose | InvalidPurposeContext { .. } => "lacks the extended key usage for this purpose".to_owned(),

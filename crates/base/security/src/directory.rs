@@ -29,6 +29,11 @@ impl CertsDir {
         self.0.join("ca.crt")
     }
 
+    /// The revocation lists of the CAs. It may be missing.
+    pub fn revocation_lists(&self) -> PathBuf {
+        self.0.join("ca.crl")
+    }
+
     /// Present only where certificates and join tokens are issued.
     pub fn ca_key(&self) -> PathBuf {
         self.0.join("ca.key")
@@ -75,6 +80,19 @@ impl CertsDir {
     /// Writes the trusted CAs, in PEM format.
     pub fn store_ca_certificates(&self, pem: &str) -> Result<()> {
         write(&self.ca_certificates(), pem, PUBLIC)
+    }
+
+    /// `None` if the file is missing.
+    pub fn read_revocation_lists(&self) -> Result<Option<String>> {
+        match std::fs::read(self.revocation_lists()) {
+            Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(Error::in_file(&self.revocation_lists(), error)),
+        }
+    }
+
+    pub fn store_revocation_lists(&self, pem: &str) -> Result<()> {
+        write(&self.revocation_lists(), pem, PUBLIC)
     }
 
     pub fn create_metrics_token(&self) -> Result<()> {

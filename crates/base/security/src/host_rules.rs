@@ -1,9 +1,11 @@
 //! Host rules in the format of `pg_hba.conf`: the first rule that matches a login decides how it is authenticated.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 
 use ipnet::IpNet;
 
+use crate::jwt::Provider;
 use crate::{Error, NODE_NAME, Result};
 
 /// What is known about a client before it is authenticated.
@@ -32,6 +34,8 @@ pub enum Method {
     Peer,
     /// A role without a password is admitted without one.
     PasswordIfSet,
+    /// A JSON Web Token, sent in place of a password.
+    Token,
 }
 
 #[derive(Debug)]
@@ -55,6 +59,8 @@ struct Rule {
     /// `None` rejects.
     method: Option<Method>,
     certificate: CertificateCheck,
+    /// Present exactly with [`Method::Token`].
+    provider: Option<Provider>,
 }
 
 #[derive(Debug)]
@@ -90,6 +96,11 @@ impl Login<'_> {
 
     pub(crate) fn is_own_system_user(&self) -> bool {
         self.system_user == Some(self.user)
+    }
+
+    /// True if no other machine can read what the client sends.
+    fn is_private(&self) -> bool {
+        self.is_tls || self.system_user.is_some() || self.address.is_some_and(|it| it.to_canonical().is_loopback())
     }
 
     fn is_member_of(&self, group: &str) -> bool {
@@ -148,7 +159,19 @@ impl HostRules {
         if method == Method::Peer && !login.is_own_system_user() {
             return Err(Error::new(format!("Peer authentication failed for user \"{}\"", login.user)));
         }
+        if method == Method::Token && !login.is_private() {
+            return Err(Error::new(format!("a token requires TLS; connection rejected for {}", login.describe())));
+        }
         Ok(method)
+    }
+
+    pub fn provider_for(&self, login: &Login<'_>) -> Option<&Provider> {
+        self.rules.iter().find(|rule| rule.matches(login))?.provider.as_ref()
+    }
+
+    /// The files with the keys of identity providers, as the rules name them.
+    pub fn key_files(&self) -> Vec<PathBuf> {
+        self.rules.iter().filter_map(|rule| Some(rule.provider.as_ref()?.key_file.clone())).collect()
     }
 }
 
@@ -173,8 +196,10 @@ impl Rule {
             name => parse_method(name, may_trust)?,
         };
         let mut certificate = CertificateCheck::None;
+        let mut options = options.to_vec();
+        let provider = if method == Some(Method::Token) { Some(Provider::take_from(&mut options)?) } else { None };
         for option in options {
-            certificate = match *option {
+            certificate = match option {
                 "clientcert=verify-ca" => CertificateCheck::Issuer,
                 "clientcert=verify-full" => CertificateCheck::IssuerAndName,
                 other => return Err(Error::new(format!("the option {other:?} is not supported"))),
@@ -185,7 +210,7 @@ impl Rule {
         }
         let databases = databases.iter().map(Name::of_database).collect::<Result<_>>()?;
         let users = users.iter().map(Name::of_user).collect::<Result<_>>()?;
-        Ok(Some(Rule { is_local, tls, databases, users, network, method, certificate }))
+        Ok(Some(Rule { is_local, tls, databases, users, network, method, certificate, provider }))
     }
 
     fn matches(&self, login: &Login<'_>) -> bool {
@@ -260,10 +285,11 @@ fn parse_method(name: &str, may_trust: bool) -> Result<Option<Method>> {
         // PostgreSQL too uses SCRAM for `md5` when the stored password is a SCRAM verifier.
         "scram-sha-256" | "md5" => Ok(Some(Method::Password)),
         "cert" => Ok(Some(Method::Certificate)),
+        "jwt" => Ok(Some(Method::Token)),
         "reject" => Ok(None),
         "trust" if may_trust => Ok(Some(Method::PasswordIfSet)),
         "trust" => Err(Error::new("the method trust is not allowed on a secure node")),
-        other => Err(Error::new(format!("the method {other:?} is not scram-sha-256, cert, reject or trust"))),
+        other => Err(Error::new(format!("the method {other:?} is not scram-sha-256, cert, jwt, reject or trust"))),
     }
 }
 

@@ -6,11 +6,12 @@ use rustls::ServerConfig;
 use rustls::client::Resumption;
 use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier};
 
 use crate::certificate::{chain_of, read_key, root_store};
 use crate::client::describe;
 use crate::join::ALPN_JOIN;
+use crate::revocation::RevocationList;
 use crate::verifier::{PROVIDER, ServerVerifier, verify_chain};
 use crate::{
     ALPN_HTTP, ALPN_POSTGRESQL, Certificate, CertsDir, ClientTls, Error, NODE_NAME, Result, read_certificates,
@@ -23,6 +24,7 @@ pub(crate) struct Identity {
     pub certificate: Certificate,
     /// When the CA that issued the certificate expires, in Unix seconds.
     pub ca_expires: i64,
+    pub revocation_lists: Vec<RevocationList>,
     pub metrics_token: Option<String>,
     /// A client certificate is optional on the SQL and HTTP ports.
     pub sql: Arc<ServerConfig>,
@@ -45,8 +47,14 @@ impl Identity {
         let (chain, authorities) = (read_certificates(&path)?, read_certificates(&dir.ca_certificates())?);
         let key = read_key(&dir.node_key())?;
         let roots = Arc::new(root_store(&authorities));
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), PROVIDER.clone());
-        let unusable_ca = |error| Error::in_file(&dir.ca_certificates(), error);
+        let revocation_lists = RevocationList::read_all(dir)?;
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), PROVIDER.clone())
+            .with_crls(revocation_lists.iter().map(|list| list.der.clone()))
+            .allow_unknown_revocation_status();
+        let unusable_ca = |error: VerifierBuilderError| match &error {
+            VerifierBuilderError::InvalidCrl(_) => Error::in_file(&dir.revocation_lists(), &error),
+            _ => Error::in_file(&dir.ca_certificates(), &error),
+        };
         let optional = clients.clone().allow_unauthenticated().build().map_err(unusable_ca)?;
         let required = clients.build().map_err(unusable_ca)?;
 
@@ -73,6 +81,7 @@ impl Identity {
         let root_expires = issuers.map(|ca| ca.expires).max().unwrap_or(chain[0].expires);
         Ok(Identity {
             ca_expires: chain[1..].iter().map(|intermediate| intermediate.expires).fold(root_expires, i64::min),
+            revocation_lists,
             metrics_token: dir.read_metrics_token()?,
             sql: server(&chain, optional.clone(), ALPN_POSTGRESQL)?,
             http: server(&chain, optional, ALPN_HTTP)?,

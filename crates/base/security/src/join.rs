@@ -8,7 +8,7 @@
 //! new node                                          issuer's RPC port
 //!   TLS handshake with the ALPN name cairn-join/1 ──►
 //!   the secret (32 bytes), a PEM signing request  ──►  checks the secret before it reads further
-//!                                                 ◄──  "ok", the metrics token, its certificate and the CAs; or a reason
+//!                                                 ◄──  "ok", the metrics token, its certificate, the CAs and CRLs; or a reason
 //! ```
 
 use std::fmt;
@@ -36,7 +36,7 @@ const PREFIX: &str = "cairn1-";
 const ACCEPTED: &str = "ok ";
 const USED_EXTENSION: &str = "used";
 const REQUEST_BYTES_MAX: u64 = 16 << 10;
-const RESPONSE_BYTES_MAX: u64 = 1 << 20;
+const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 
 type Secret = [u8; 32];
 
@@ -88,6 +88,9 @@ impl Token {
         };
         let certificates = parse_certificates(pem.as_bytes())?;
         dir.store_ca_certificates(&certificates[1..].iter().map(Certificate::pem).collect::<String>())?;
+        if let Some(start) = pem.find("-----BEGIN X509 CRL-----") {
+            dir.store_revocation_lists(&pem[start..])?;
+        }
         if !metrics_token.is_empty() {
             dir.store_metrics_token(metrics_token)?;
         }
@@ -162,8 +165,9 @@ async fn grant<S: AsyncRead + Unpin>(env: &Env, dir: &CertsDir, stream: &mut S) 
         let hosts = parse_certificates(certificate.as_bytes())?.swap_remove(0).hosts;
         let authorities: String = read_certificates(&dir.ca_certificates())?.iter().map(Certificate::pem).collect();
         let metrics_token = dir.read_metrics_token()?.unwrap_or_default();
+        let lists = dir.read_revocation_lists()?.unwrap_or_default();
         redeem(&dir, &record)?;
-        Ok((format!("{ACCEPTED}{metrics_token}\n{certificate}{authorities}"), hosts))
+        Ok((format!("{ACCEPTED}{metrics_token}\n{certificate}{authorities}{lists}"), hosts))
     })
     .await
 }

@@ -1,8 +1,9 @@
 //! The security state of a running node.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,7 +18,10 @@ use crate::certificate::sha256;
 use crate::host_rules::HostRules;
 use crate::identity::Identity;
 use crate::join::{self, ALPN_JOIN};
+use crate::jwt::KeySet;
 use crate::refusals::Refusals;
+use crate::revocation::{OpenChains, is_revoked};
+use crate::stream::revoked;
 use crate::{CertsDir, Error, Login, Method, Peekable, Result, Stream, Throttle, certificate_error, unix_now};
 
 /// How often the files are checked for changes.
@@ -56,6 +60,7 @@ pub struct Security {
     file_contents: Mutex<Vec<Option<Vec<u8>>>>,
     /// The expiry of the node's certificate and of its CA.
     expiry_gauges: Option<[Gauge; 2]>,
+    open_chains: Mutex<OpenChains>,
     refusals: Refusals,
     throttle: Throttle,
 }
@@ -63,6 +68,8 @@ pub struct Security {
 struct Loaded {
     identity: Option<Arc<Identity>>,
     rules: Option<HostRules>,
+    /// The keys of the rules' identity providers, by the file names in the rules.
+    key_sets: BTreeMap<PathBuf, KeySet>,
 }
 
 impl SecurityConfig {
@@ -70,21 +77,36 @@ impl SecurityConfig {
         self.certs.is_some() && !self.insecure
     }
 
-    fn load(&self) -> Result<Loaded> {
+    fn rules(&self) -> Result<Option<HostRules>> {
         let read_rules = |path: &PathBuf| {
             let text = std::fs::read_to_string(path).map_err(|error| Error::in_file(path, error))?;
             HostRules::parse(&text, !self.is_secure()).map_err(|error| Error::in_file(path, error))
         };
-        Ok(Loaded {
-            identity: self.certs.as_ref().map(Identity::load).transpose()?.map(Arc::new),
-            rules: self.host_rules.as_ref().map(read_rules).transpose()?,
-        })
+        self.host_rules.as_ref().map(read_rules).transpose()
+    }
+
+    /// The path of a file that a host rule names.
+    fn beside_rules(&self, name: &Path) -> PathBuf {
+        self.host_rules.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).join(name)
+    }
+
+    fn load(&self) -> Result<Loaded> {
+        let (rules, mut key_sets) = (self.rules()?, BTreeMap::new());
+        for name in rules.iter().flat_map(HostRules::key_files) {
+            let keys = KeySet::read(&self.beside_rules(&name))?;
+            key_sets.insert(name, keys);
+        }
+        Ok(Loaded { identity: self.certs.as_ref().map(Identity::load).transpose()?.map(Arc::new), rules, key_sets })
     }
 
     fn file_contents(&self) -> Vec<Option<Vec<u8>>> {
-        let files =
-            |dir: &CertsDir| [dir.ca_certificates(), dir.node_certificate(), dir.node_key(), dir.metrics_token()];
-        self.certs.iter().flat_map(files).chain(self.host_rules.clone()).map(|path| std::fs::read(path).ok()).collect()
+        let files = |dir: &CertsDir| {
+            [dir.ca_certificates(), dir.node_certificate(), dir.node_key(), dir.metrics_token(), dir.revocation_lists()]
+        };
+        let key_files = self.rules().ok().flatten().map(|rules| rules.key_files()).unwrap_or_default();
+        let of_rules =
+            self.host_rules.clone().into_iter().chain(key_files.into_iter().map(|name| self.beside_rules(&name)));
+        self.certs.iter().flat_map(files).chain(of_rules).map(|path| std::fs::read(path).ok()).collect()
     }
 }
 
@@ -103,6 +125,7 @@ impl Security {
             config,
             loaded: RwLock::new(loaded),
             file_contents: Mutex::new(file_contents),
+            open_chains: Mutex::default(),
             refusals: Refusals::new(env),
             throttle: Throttle::new(env.clone()),
         });
@@ -130,8 +153,8 @@ impl Security {
         self.loaded.read().identity.clone()
     }
 
-    /// Loads the files again, and logs the outcome. If one is invalid, all stay as they were. Open connections are not
-    /// affected. It blocks on the disk.
+    /// Loads the files again, and logs the outcome. If one is invalid, all stay as they were. Open connections end only
+    /// if their certificate is revoked. It blocks on the disk.
     pub fn reload(&self) {
         self.reload_files(true);
     }
@@ -146,6 +169,9 @@ impl Security {
         match self.config.load() {
             Ok(loaded) => {
                 *self.loaded.write() = loaded;
+                if let Some(identity) = self.identity() {
+                    self.open_chains.lock().revoke(&identity.revocation_lists);
+                }
                 self.publish_expiry();
                 tracing::info!("reloaded the certificates and host rules");
             }
@@ -172,7 +198,10 @@ impl Security {
         let certificates =
             [("This node's certificate", identity.certificate.expires), ("The CA's certificate", identity.ca_expires)];
         let insecure = "This node runs with --insecure, so it does not require TLS or a login.";
-        certificates.into_iter().filter_map(expiry).chain(self.config.insecure.then(|| insecure.to_owned())).collect()
+        let stale = "A revocation list in ca.crl is past its next update.";
+        let is_stale = identity.revocation_lists.iter().filter_map(|list| list.next_update).any(|due| due < unix_now());
+        let others = is_stale.then_some(stale).into_iter().chain(self.config.insecure.then_some(insecure));
+        certificates.into_iter().filter_map(expiry).chain(others.map(str::to_owned)).collect()
     }
 
     /// Chooses how a client must authenticate. The error is the message for a client that is refused.
@@ -187,6 +216,32 @@ impl Security {
             None if self.is_secure() => Ok(Method::Password),
             None => Ok(Method::PasswordIfSet),
         }
+    }
+
+    /// Checks the token of a login whose method is [`Method::Token`]. The error is the message for the client.
+    pub fn check_token(&self, login: &Login<'_>, token: &str) -> Result<()> {
+        let loaded = self.loaded.read();
+        let checked = match loaded.rules.as_ref().and_then(|rules| rules.provider_for(login)) {
+            Some(provider) => provider.check(&loaded.key_sets[&provider.key_file], token, login.user, unix_now()),
+            None => Err("is not accepted by the host rules"),
+        };
+        checked.map_err(|why| {
+            Error::new(format!("JWT authentication failed for user \"{}\": the token {why}", login.user))
+        })
+    }
+
+    /// Fails if a certificate of the peer is revoked. Otherwise a later revocation ends the connection.
+    fn unless_revoked<S: AsyncRead + Unpin>(&self, mut stream: Stream<S>) -> io::Result<Stream<S>> {
+        let chain = stream.peer_chain();
+        if !chain.is_empty() {
+            // Locked first, so that a concurrent reload either is seen here or sees this connection.
+            let mut open = self.open_chains.lock();
+            if self.identity().is_some_and(|identity| is_revoked(&identity.revocation_lists, &chain)) {
+                return Err(revoked());
+            }
+            stream.end_when(open.add(chain));
+        }
+        Ok(stream)
     }
 
     pub fn is_metrics_token(&self, token: &str) -> bool {
@@ -220,8 +275,9 @@ impl Security {
     ) -> Option<(Stream<S>, TlsSession)> {
         let identity = self.identity()?;
         let accepted = TlsAcceptor::from(config(&identity).clone()).accept(socket).await;
+        let accepted =
+            accepted.and_then(|stream| self.unless_revoked(Stream::Tls(Box::new(TlsStream::Server(stream)))));
         let stream = accepted.inspect_err(|error| self.handshake_failed(port, from, error)).ok()?;
-        let stream = Stream::Tls(Box::new(TlsStream::Server(stream)));
         let state = stream.tls()?;
         let session = TlsSession {
             version: if state.protocol_version() == Some(ProtocolVersion::TLSv1_2) { "TLSv1.2" } else { "TLSv1.3" },
@@ -268,7 +324,7 @@ impl Security {
         }
         let stream = Stream::Tls(Box::new(TlsStream::Server(handshake.into_stream(identity.peer.clone()).await?)));
         stream.require_node()?;
-        Ok(Some(stream))
+        self.unless_revoked(stream).map(Some)
     }
 
     fn handshake_failed(&self, port: &'static str, from: Option<IpAddr>, error: &io::Error) {
@@ -290,7 +346,8 @@ impl Security {
     {
         let socket = dial().await?;
         let Some(identity) = self.identity() else { return Ok(Stream::plain(socket)) };
-        let error = match identity.outgoing.connect_to_node(socket).await {
+        let error = match identity.outgoing.connect_to_node(socket).await.and_then(|stream| self.unless_revoked(stream))
+        {
             Ok(stream) => return Ok(stream),
             Err(error) => error,
         };

@@ -2,6 +2,8 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use rustls::CommonState;
@@ -17,6 +19,8 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub struct Peekable<S> {
     socket: S,
     peeked: Option<u8>,
+    /// Set when the peer's certificate is revoked. Every later read fails.
+    is_revoked: Option<Arc<AtomicBool>>,
 }
 
 pub enum Stream<S> {
@@ -26,7 +30,7 @@ pub enum Stream<S> {
 
 impl<S: AsyncRead + Unpin> Peekable<S> {
     pub fn new(socket: S) -> Peekable<S> {
-        Peekable { socket, peeked: None }
+        Peekable { socket, peeked: None, is_revoked: None }
     }
 
     /// Waits for the next byte, and returns true if it begins a TLS handshake.
@@ -55,6 +59,18 @@ impl<S: AsyncRead + Unpin> Stream<S> {
         Certificate::parse(self.tls()?.peer_certificates()?.first()?).ok()
     }
 
+    /// All certificates that the other side has presented.
+    pub(crate) fn peer_chain(&self) -> Vec<Certificate> {
+        let chain = self.tls().and_then(CommonState::peer_certificates).unwrap_or_default();
+        chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
+    }
+
+    pub(crate) fn end_when(&mut self, is_revoked: Arc<AtomicBool>) {
+        if let Stream::Tls(stream) = self {
+            stream.get_mut().0.is_revoked = Some(is_revoked);
+        }
+    }
+
     pub(crate) fn require_node(&self) -> io::Result<()> {
         if self.peer_certificate().is_some_and(|certificate| certificate.is_node()) {
             return Ok(());
@@ -64,8 +80,15 @@ impl<S: AsyncRead + Unpin> Stream<S> {
     }
 }
 
+pub(crate) fn revoked() -> io::Error {
+    io::Error::other(Error::new("the peer's certificate has been revoked"))
+}
+
 impl<S: AsyncRead + Unpin> AsyncRead for Peekable<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.is_revoked.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+            return Poll::Ready(Err(revoked()));
+        }
         match self.peeked.take_if(|_| buffer.remaining() > 0) {
             Some(byte) => {
                 buffer.put_slice(&[byte]);

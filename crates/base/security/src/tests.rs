@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use env::Env;
 use tempfile::TempDir;
-use tokio::io::{DuplexStream, duplex};
+use tokio::io::{AsyncReadExt, DuplexStream, duplex};
 
 use super::join::Token;
 use super::*;
@@ -111,6 +111,34 @@ async fn invalid_files_stop_a_start_but_not_a_running_node() {
     site.issue(&node(), Validity { until: unix_now() + 60 * 3600, ..Validity::days(1) });
     running.reload();
     assert_eq!(running.warnings(), ["This node's certificate expires within 3 days."]);
+}
+
+#[tokio::test]
+async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
+    let (first, second, third) = (Site::with_ca(), Site::empty(), Site::empty());
+    let (issuer, token) = (first.start().unwrap(), || Token::issue(&first.dir, unix_now() + 600).unwrap());
+    enrol(&token(), &issuer, &second).await.unwrap();
+    let (leaked, (near, far)) = (second.start().unwrap(), pipe());
+    let near = env::sync::Mutex::new(Some(near));
+    let dial = || std::future::ready(Ok(near.lock().take().expect("a secure node dials once")));
+    let (_connected, accepted) = tokio::join!(leaked.connect_to_peer("peer", dial), issuer.accept_peer(far, None));
+
+    let revoke =
+        |file: std::path::PathBuf| Authority::open(&first.dir)?.revoke(&first.dir, &read_certificates(&file)?[0]);
+    revoke(second.dir.node_certificate()).unwrap();
+    first.issue(&Subject::Client { role: "ann".to_owned() }, Validity::days(1));
+    revoke(first.dir.client_certificate("ann")).unwrap();
+    assert!(revoke(first.dir.ca_certificates()).is_err());
+    issuer.reload();
+    assert!(!peers_connect(&leaked, &issuer).await && !peers_connect(&issuer, &leaked).await);
+    assert_eq!(accepted.unwrap().read_u8().await.unwrap_err().to_string(), "the peer's certificate has been revoked");
+
+    enrol(&token(), &issuer, &third).await.unwrap();
+    let joined = third.start().unwrap();
+    assert!(peers_connect(&joined, &issuer).await && !peers_connect(&leaked, &joined).await);
+    third.dir.store_revocation_lists("").unwrap();
+    joined.reload();
+    assert!(third.start().is_err() && !peers_connect(&leaked, &joined).await);
 }
 
 #[test]

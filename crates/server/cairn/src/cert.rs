@@ -80,6 +80,14 @@ enum Verb {
         #[arg(long, env = "CAIRN_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
         join_token: String,
     },
+    /// Add a certificate to the revocation list ca.crl, which must then be copied to all nodes
+    Revoke {
+        /// The certificate's file
+        #[arg(value_name = "FILE")]
+        certificate: PathBuf,
+        #[command(flatten)]
+        certs: Certs,
+    },
     /// List the certificates with their names and expiry dates
     Ls {
         #[command(flatten)]
@@ -149,6 +157,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             crate::verb::block_on(enrolment.run(&dir))?;
             report(&dir.node_certificate())
         }
+        Verb::Revoke { certificate, certs } => revoke(&certs.dir(), &certificate),
         Verb::Ls { certs } => list(&certs.certs_dir),
     }
 }
@@ -193,8 +202,17 @@ fn issue(ca: &CertsDir, subject: &Subject, days: u32, out: &CertsDir) -> Result<
     let issued = Authority::open(ca)?.issue(subject, Validity::days(days))?;
     if out.path() != ca.path() {
         out.store_ca_certificates(&std::fs::read_to_string(ca.ca_certificates())?)?;
+        if let Some(lists) = ca.read_revocation_lists()? {
+            out.store_revocation_lists(&lists)?;
+        }
     }
     report(&out.store(subject, &issued)?)
+}
+
+fn revoke(dir: &CertsDir, file: &Path) -> Result<(), Failure> {
+    Authority::open(dir)?.revoke(dir, &read_certificates(file)?[0])?;
+    println!("revoked {}; copy {} to all other nodes", file.display(), dir.revocation_lists().display());
+    Ok(())
 }
 
 fn report(path: &Path) -> Result<(), Failure> {

@@ -120,6 +120,53 @@ fn clients_verify_the_server_and_find_their_password() {
 }
 
 #[test]
+fn a_revoked_certificate_no_longer_logs_in() {
+    let site = Site::start(None, &[]);
+    let url = format!("postgresql://nopass@{}/cairn", site.node.sql);
+    let logs_in = || site.certs.run(&["sql", &url, "-c", "SELECT 1"]).is_ok();
+    site.certs.run(&["cert", "client", "nopass"]).unwrap();
+    assert!(logs_in());
+    site.certs.run(&["cert", "revoke", site.certs.dir.client_certificate("nopass").to_str().unwrap()]).unwrap();
+    site.node.reload();
+    eventually("the list is loaded", || !logs_in());
+    eventually("the refusal is recorded", || !logs_in() && site.audit_lines("has been revoked") > 0);
+    site.certs.run(&["cert", "client", "nopass"]).unwrap();
+    assert!(logs_in());
+}
+
+#[tokio::test]
+async fn a_token_logs_in_on_both_ports_until_its_key_is_removed() {
+    let keys = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(keys.path(), include_str!("../../../base/security/data/test_keys.json")).unwrap();
+    let token = include_str!("../../../base/security/data/test_tokens.txt").lines().next().unwrap();
+    let provider = format!("jwks={} issuer=https://id.example audience=cairn", keys.path().display());
+    let site = Site::start(Some(&format!("hostssl all root all cert\nhostssl all all all jwt {provider}")), &[]);
+    site.certs.sql(&site.node, "CREATE USER ann");
+    assert!(site.log_in(&format!("ann:{token}"), "").unwrap().contains("ann"));
+    assert_fails(site.log_in(&format!("app:{token}"), ""), "the token is for another role");
+
+    let post = async |name: &str, bearer: &str, body: &str| {
+        let (host, length) = (&site.node.http, body.len());
+        let request = format!(
+            "POST /api/{name} HTTP/1.0\r\nHost: {host}\r\nAuthorization: Bearer {bearer}\r\n\
+             Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
+        );
+        exchange(connect_tls(host, None, ALPN_HTTP).await, request.as_bytes()).await
+    };
+    assert!(post("login", "", r#"{"user": "ann"}"#).await.contains("a token is required"));
+    let response = post("login", "", &format!(r#"{{"user": "ann", "password": "{token}"}}"#)).await;
+    let bearer = response.rsplit('"').nth(1).unwrap();
+    assert!(post("user", bearer, "{}").await.contains(r#""name":"ann""#));
+
+    std::fs::write(keys.path(), r#"{"keys": []}"#).unwrap();
+    site.node.reload();
+    let url = site.certs.url(&site.node, &format!("ann:{token}"));
+    eventually("the key is removed", || outcome(client().args(["sql", &url, "-c", "SELECT 1"])).is_err());
+    assert!(post("user", bearer, "{}").await.contains("is not signed by a known key"));
+    assert_eq!(site.audit_lines(token), 0);
+}
+
+#[test]
 fn host_rules_decide_and_are_reloaded() {
     let root = "hostssl all root all cert\n";
     let site = Site::start(Some(&format!("{root}host cairn +staff 127.0.0.0/8 scram-sha-256")), &[]);

@@ -63,7 +63,7 @@ function showForm() {
       { onsubmit },
       h("img", { src: "assets/icon.svg", alt: "" }),
       h("h1", {}, "Log in to Cairn"),
-      h("p.muted", {}, "Use the name and the password of a SQL role."),
+      h("p.muted", {}, "Use the name of a SQL role, and its password or a token from your identity provider."),
       h("label", {}, "Role", user),
       h("label", {}, "Password", h("input", { name: "password", type: "password", autocomplete: "current-password" })),
       problem,

@@ -70,6 +70,8 @@ pub struct User {
     pub name: String,
     /// The stored key of the password that the client gave. The login ends when the role gets another one.
     pub password_key: Option<Vec<u8>>,
+    /// The JSON Web Token that the client gave. The login ends when it is no longer valid.
+    pub token: Option<String>,
 }
 
 /// A request of the console: `POST /api/NAME`, with the fields as a JSON object. It is not a stable interface.

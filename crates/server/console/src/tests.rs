@@ -37,7 +37,7 @@ impl Source for Node {
     }
 
     fn log_in(&self, credentials: Credentials) -> BoxFuture<'_, Result<User, Denial>> {
-        Box::pin(async { Ok(User { name: credentials.user, password_key: None }) })
+        Box::pin(async { Ok(User { name: credentials.user, password_key: None, token: None }) })
     }
 
     fn call(&self, _: Client, user: Option<User>, _: Call) -> BoxFuture<'_, Result<Value, Denial>> {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
+use pgwire::messages::startup::Authentication;
 use security::{Login, Method, TlsSession, decoy_salt};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -45,6 +46,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     let (verifier, is_expired) = match (method, account.credential) {
         (Method::Certificate, _) => return Ok("cert"),
         (Method::Peer, _) => return Ok("peer"),
+        (Method::Token, _) => return exchange_token(front, wire, out, &login).await.map(|()| "jwt"),
         (Method::PasswordIfSet, None) => return Ok("trust"),
         (_, Some(credential)) => (credential.verifier, credential.is_expired),
         (Method::Password, None) => (None, false),
@@ -57,6 +59,19 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
         || SqlError::new(sqlstate::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\""));
     backend::put(out, &signature.ok_or_else(failed)?);
     Ok("scram-sha-256")
+}
+
+/// Asks for a JSON Web Token in place of a password, which every driver can send.
+async fn exchange_token<S: AsyncRead + AsyncWrite + Unpin>(
+    front: &Front,
+    wire: &Wire<S>,
+    out: &mut BytesMut,
+    login: &Login<'_>,
+) -> SqlResult<()> {
+    let response = scram::request(wire, out, Authentication::CleartextPassword).await?;
+    let checked = front.security.check_token(login, String::from_utf8_lossy(&response).trim_end_matches('\0'));
+    front.security.throttle().delay(login.address, login.user, checked.is_ok()).await;
+    checked.map_err(|why| SqlError::new(sqlstate::INVALID_PASSWORD, why.to_string()))
 }
 
 impl Client<'_> {

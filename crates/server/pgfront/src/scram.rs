@@ -62,7 +62,7 @@ pub(crate) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 /// Sends a request, and returns the body of the client's response.
-async fn request<S>(wire: &Wire<S>, out: &mut BytesMut, request: Authentication) -> SqlResult<Bytes>
+pub(crate) async fn request<S>(wire: &Wire<S>, out: &mut BytesMut, request: Authentication) -> SqlResult<Bytes>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {

@@ -54,10 +54,18 @@ impl Node {
 
     /// SIGTERM, and the exit code.
     pub fn stop(&mut self) -> Option<i32> {
+        self.signal(libc::SIGTERM);
+        self.child.wait().expect("a child can be waited for").code()
+    }
+
+    pub fn reload(&self) {
+        self.signal(libc::SIGHUP);
+    }
+
+    fn signal(&self, signal: libc::c_int) {
         let pid = i32::try_from(self.child.id()).expect("process numbers are small");
         // SAFETY: a signal to a child that has not been waited for.
-        unsafe { libc::kill(pid, libc::SIGTERM) };
-        self.child.wait().expect("a child can be waited for").code()
+        unsafe { libc::kill(pid, signal) };
     }
 }
 

@@ -28,6 +28,14 @@ pub struct Viewer {
     pub catalog: Arc<Catalog>,
 }
 
+/// What a client must present besides its connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Proof {
+    Nothing,
+    Password,
+    Token,
+}
+
 impl Gate<'_> {
     pub async fn log_in(&self, credentials: &Credentials) -> Result<User, Denial> {
         let Credentials { client, user, password, must_monitor } = credentials;
@@ -35,7 +43,16 @@ impl Gate<'_> {
         let (may_monitor, mut password_key) = (account.may_monitor, None);
         // A password that is given is checked even if it is not needed here, because a database may need it.
         let is_offered = password.is_some() && account.credential.is_some();
-        if self.needs_password(client, user, &account, None)? || is_offered {
+        let login = login_of(client, user, &account, None);
+        let proof = self.proof(&login, &account)?;
+        let token = password.clone().filter(|_| proof == Proof::Token);
+        if proof == Proof::Token {
+            let checked = self.check_token(&login, token.as_deref());
+            if token.is_some() {
+                self.security.throttle().delay(login.address, user, checked.is_ok()).await;
+            }
+            checked?;
+        } else if proof == Proof::Password || is_offered {
             let password = password.clone().ok_or_else(|| Denial::Unauthenticated("a password is required".into()))?;
             let verifier = valid_verifier(account);
             password_key = verifier.as_ref().map(|verifier| verifier.stored_key.clone());
@@ -49,15 +66,19 @@ impl Gate<'_> {
             return Err(may_not_monitor());
         }
         self.viewer(user, may_monitor)?;
-        Ok(User { name: user.clone(), password_key })
+        Ok(User { name: user.clone(), password_key, token })
     }
 
     /// Fails if the role could not log in to `database` now with what it has presented.
     pub async fn admit(&self, client: &Client, user: &User, database: Option<&str>) -> Result<Viewer, Denial> {
         let account = self.account(&user.name).await?;
         let may_monitor = account.may_monitor;
-        if self.needs_password(client, &user.name, &account, database)?
-            && valid_verifier(account).is_none_or(|it| Some(it.stored_key) != user.password_key)
+        let login = login_of(client, &user.name, &account, database);
+        let proof = self.proof(&login, &account)?;
+        if proof == Proof::Token {
+            self.check_token(&login, user.token.as_deref())?;
+        }
+        if proof == Proof::Password && valid_verifier(account).is_none_or(|it| Some(it.stored_key) != user.password_key)
         {
             return Err(Denial::Unauthenticated("a password is required".into()));
         }
@@ -74,27 +95,18 @@ impl Gate<'_> {
     }
 
     /// Fails if the host rules refuse the client.
-    fn needs_password(
-        &self,
-        client: &Client,
-        user: &str,
-        account: &Account,
-        database: Option<&str>,
-    ) -> Result<bool, Denial> {
-        let login = Login {
-            user,
-            database,
-            groups: &account.groups,
-            address: Some(client.address.ip()),
-            is_tls: client.tls.is_some(),
-            certificate_name: client.certificate_name(),
-            system_user: None,
-        };
-        Ok(match self.security.method_for(&login).map_err(|why| Denial::Forbidden(why.to_string()))? {
-            Method::Certificate => false,
-            Method::PasswordIfSet => account.credential.is_some(),
-            Method::Password | Method::Peer => true,
+    fn proof(&self, login: &Login<'_>, account: &Account) -> Result<Proof, Denial> {
+        Ok(match self.security.method_for(login).map_err(|why| Denial::Forbidden(why.to_string()))? {
+            Method::Certificate => Proof::Nothing,
+            Method::PasswordIfSet if account.credential.is_none() => Proof::Nothing,
+            Method::PasswordIfSet | Method::Password | Method::Peer => Proof::Password,
+            Method::Token => Proof::Token,
         })
+    }
+
+    fn check_token(&self, login: &Login<'_>, token: Option<&str>) -> Result<(), Denial> {
+        let token = token.ok_or_else(|| Denial::Unauthenticated("a token is required".into()))?;
+        self.security.check_token(login, token).map_err(|why| Denial::Unauthenticated(why.to_string()))
     }
 
     fn viewer(&self, name: &str, may_monitor: bool) -> Result<Viewer, Denial> {
@@ -132,6 +144,18 @@ pub fn role_oid(node: &Node, user: &User) -> Oid {
 
 pub fn may_not_monitor() -> Denial {
     Denial::Forbidden("this page requires a superuser or a member of pg_monitor".into())
+}
+
+fn login_of<'a>(client: &'a Client, user: &'a str, account: &'a Account, database: Option<&'a str>) -> Login<'a> {
+    Login {
+        user,
+        database,
+        groups: &account.groups,
+        address: Some(client.address.ip()),
+        is_tls: client.tls.is_some(),
+        certificate_name: client.certificate_name(),
+        system_user: None,
+    }
 }
 
 fn valid_verifier(account: Account) -> Option<Verifier> {

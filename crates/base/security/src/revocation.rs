@@ -1,0 +1,69 @@
+//! Certificate revocation lists, and the open connections that a new list ends.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+
+use rustls::pki_types::CertificateRevocationListDer;
+use rustls::pki_types::pem::PemObject;
+
+use crate::{Certificate, CertsDir, Error, Result};
+
+/// The list of one CA.
+pub(crate) struct RevocationList {
+    pub der: CertificateRevocationListDer<'static>,
+    pub issuer: Vec<u8>,
+    /// Serial numbers, each with the time of its revocation. Times are Unix seconds.
+    pub revoked: BTreeMap<Vec<u8>, i64>,
+    pub next_update: Option<i64>,
+}
+
+impl RevocationList {
+    /// The lists in `ca.crl`. A file without any is an error, because it may be a copy in progress.
+    pub fn read_all(dir: &CertsDir) -> Result<Vec<RevocationList>> {
+        let Some(text) = dir.read_revocation_lists()? else { return Ok(Vec::new()) };
+        let lists: Option<Vec<RevocationList>> = CertificateRevocationListDer::pem_slice_iter(text.as_bytes())
+            .map(|der| RevocationList::parse(&der.ok()?))
+            .collect();
+        let invalid =
+            || Error::in_file(&dir.revocation_lists(), "it does not consist of revocation lists in PEM format");
+        lists.filter(|lists| !lists.is_empty()).ok_or_else(invalid)
+    }
+
+    fn parse(der: &CertificateRevocationListDer<'_>) -> Option<RevocationList> {
+        let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
+        let revoked: BTreeMap<Vec<u8>, i64> = (list.iter_revoked_certificates())
+            .map(|entry| (entry.serial().to_bytes_be(), entry.revocation_date.timestamp()))
+            .collect();
+        let (issuer, next_update) = (list.issuer().as_raw().to_vec(), list.next_update().map(|time| time.timestamp()));
+        Some(RevocationList { der: der.to_vec().into(), issuer, revoked, next_update })
+    }
+}
+
+pub(crate) fn is_revoked(lists: &[RevocationList], chain: &[Certificate]) -> bool {
+    chain
+        .iter()
+        .any(|link| lists.iter().any(|list| list.issuer == link.issuer && list.revoked.contains_key(&link.serial)))
+}
+
+/// The certificate chains that the peers of open connections have presented.
+#[derive(Default)]
+pub(crate) struct OpenChains(Vec<(Vec<Certificate>, Weak<AtomicBool>)>);
+
+impl OpenChains {
+    /// Returns the flag that [`OpenChains::revoke`] sets. The connection owns it.
+    pub fn add(&mut self, chain: Vec<Certificate>) -> Arc<AtomicBool> {
+        if self.0.len() == self.0.capacity() {
+            self.0.retain(|(_, flag)| flag.strong_count() > 0);
+            self.0.reserve(self.0.len());
+        }
+        let flag = Arc::new(AtomicBool::new(false));
+        self.0.push((chain, Arc::downgrade(&flag)));
+        flag
+    }
+
+    pub fn revoke(&self, lists: &[RevocationList]) {
+        let revoked = self.0.iter().filter(|(chain, _)| is_revoked(lists, chain));
+        revoked.filter_map(|(_, flag)| flag.upgrade()).for_each(|flag| flag.store(true, Ordering::Relaxed));
+    }
+}
