@@ -26,6 +26,7 @@ mod system_column;
 mod table_use;
 pub mod testing;
 pub mod tsv;
+mod version_7;
 
 pub use builtin::virtual_relations;
 pub use convert::Converter;

@@ -8,6 +8,7 @@
 //! **Depth.** A tree deeper than [`DEPTH_MAX`] is rejected with 54001, so code that walks, clones or drops a tree
 //! may recurse. Chains of AND and OR are flat lists and have no such limit.
 
+mod additions;
 pub mod ast;
 mod error;
 mod fingerprint;
@@ -23,6 +24,7 @@ mod tests;
 
 use std::ops::Range;
 
+pub use self::additions::uses_additions;
 use self::ast::{At, Expr, Statement, TypeName};
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
 pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};

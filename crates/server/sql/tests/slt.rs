@@ -103,10 +103,11 @@ const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
 
 /// The fake cluster has no sorted runs and no prepared transactions. These scripts need them, or take minutes without.
 /// The tests of `cairn` run them on a real node.
-const NEEDS_REAL_RANGES: [&str; 6] = [
+const NEEDS_REAL_RANGES: [&str; 7] = [
     "bulk_writes.slt",
     "fast_paths.slt",
     "large_inserts.slt",
+    "newer_functions.slt",
     "spilling_foreign_keys.slt",
     "two_phase_commit.slt",
     "vector_indexes.slt",

@@ -21,6 +21,7 @@ use catalog::{
 };
 use catalog_store::rows::{descriptor_key, name_key, name_value};
 use catalog_store::{rows, schema_diff};
+use keyspace::cluster_version::V8;
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::DropBehavior;
@@ -99,7 +100,7 @@ impl<'a> Editor<'a> {
 
     /// An editor for a statement that may define indexes or partitions.
     pub async fn with_newest_format(cx: DdlContext<'a>) -> Editor<'a> {
-        let is_typed = cx.host.is_version_active(keyspace::cluster_version::V8).await;
+        let is_typed = cx.host.is_version_active(V8).await;
         Editor { key_format: if is_typed { KeyFormat::Typed } else { KeyFormat::Untyped }, ..Editor::new(cx) }
     }
 
@@ -201,6 +202,12 @@ impl<'a> Editor<'a> {
         let (id, old) = (descriptor.id(), self.descriptor(descriptor.id()));
         let of_collations = collations::required_version(&self.catalog, &descriptor);
         self.required_version = self.required_version.max(descriptor.required_version()).max(of_collations);
+        if self.cx.txn.cluster_version() < V8
+            && descriptor.uses_version_8()
+            && !old.as_ref().is_some_and(Descriptor::uses_version_8)
+        {
+            self.required_version = self.required_version.max(Some(V8));
+        }
         self.lock(id);
         self.catalog.put_own(descriptor.clone());
         self.saved.insert(id);
@@ -419,7 +426,7 @@ impl<'a> Editor<'a> {
         }
         Err(SqlError::not_supported(format!("{feature} in a cluster with nodes of an older version"))
             .with_detail(format!("It requires cluster version {version}."))
-            .with_hint("Upgrade all nodes, and decommission those that are gone."))
+            .with_hint("Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max."))
     }
 
     /// Other sessions could not resolve a reference to a temporary object.

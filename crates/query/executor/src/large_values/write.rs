@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use keyspace::TableId;
 use keyspace::cluster_version::V8;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Snapshot, Transaction};
 use types::references::{self, Reference};
 use types::{Datum, Oid, UserTypeId, rows, stored};
@@ -32,13 +32,23 @@ pub struct ValueWriter<'t> {
     txn: &'t Transaction,
     snapshot: Snapshot,
     threshold: usize,
+    has_version_8: bool,
 }
 
 impl<'t> ValueWriter<'t> {
     #[inline]
     pub fn new(txn: &'t Transaction, snapshot: Snapshot) -> ValueWriter<'t> {
         let threshold = if txn.fast_paths().are_eager() { EAGER_BYTES } else { txn.knobs().large_value_bytes };
-        ValueWriter { txn, snapshot, threshold }
+        ValueWriter { txn, snapshot, threshold, has_version_8: txn.cluster_version() >= V8 }
+    }
+
+    /// Fails if a row has a value that some node could not read.
+    #[inline]
+    pub fn check_version(&self, row: &[Datum]) -> SqlResult<()> {
+        if self.has_version_8 || !row.iter().any(Datum::is_addition) {
+            return Ok(());
+        }
+        Err(SqlError::not_supported("storing an infinite interval or a jsonpath conversion before cluster version 8"))
     }
 
     /// Whether a row that was encoded with all its values has one that may belong outside.
@@ -63,6 +73,7 @@ impl<'t> ValueWriter<'t> {
         old: Option<OldRow<'_>>,
         new: &[Datum],
     ) -> SqlResult<()> {
+        self.check_version(new)?;
         let old = old.filter(|old| references::has_references(old.stored));
         let is_long = |value: &Datum| match value {
             Datum::Text(text) => text.len() >= self.threshold,
@@ -92,7 +103,7 @@ impl<'t> ValueWriter<'t> {
         old: Option<OldRow<'_>>,
         new: &[Datum],
     ) -> SqlResult<()> {
-        let (storage, is_active) = (storage_of(primary.prefix())?, self.txn.cluster_version() >= V8);
+        let storage = storage_of(primary.prefix())?;
         // Those of dropped columns stay in this list too.
         let mut unused = old.map_or(Ok(Vec::new()), |old| references::split(old.stored).map(|(outside, _)| outside))?;
         let (mut outside, mut columns, mut encoded) = (Vec::new(), Vec::new(), Vec::new());
@@ -107,7 +118,7 @@ impl<'t> ValueWriter<'t> {
             encoded.clear();
             stored::put(&mut encoded, &primary.stored_form(id, value));
             let is_in_key = primary.key.iter().any(|(_, at)| *at == position);
-            if is_active && !is_in_key && references::is_large(&encoded, self.threshold) {
+            if self.has_version_8 && !is_in_key && references::is_large(&encoded, self.threshold) {
                 // A client can send a longer string than any function makes.
                 if matches!(value, Datum::Text(_) | Datum::Bytea(_)) {
                     value.check_size()?;
