@@ -101,6 +101,8 @@ pub struct Knobs {
     pub snapshot_part_bytes: usize,
     /// The total bytes per second at which a node sends snapshots.
     pub snapshot_rate: Reloadable,
+    /// The node offers no higher cluster version, unless that is active already.
+    pub cluster_version_max: Reloadable,
     /// Bytes in one page of a scan's answer.
     pub scan_page_bytes: usize,
     /// Rows in one page of a scan's answer.
@@ -210,6 +212,7 @@ impl Default for Knobs {
             flush_bytes: 256 << 20,
             snapshot_part_bytes: 512 << 10,
             snapshot_rate: Reloadable::new(64 << 20),
+            cluster_version_max: Reloadable::new(i32::MAX as u64),
             scan_page_bytes: 1 << 20,
             scan_page_rows: 10_000,
             large_value_bytes: 8 << 10,

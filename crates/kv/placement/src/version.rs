@@ -3,6 +3,8 @@
 //! It is stored in the system range. Each build supports a range of versions ([`VERSIONS`]). The leader of the system range
 //! raises the cluster version to the highest one that all members support. It never decreases, so a build that does not
 //! support it cannot join from then on (docs/internals/decisions/0009).
+//!
+//! A node holds the version by [offering](offer) fewer versions than its build supports.
 
 use keyspace::cluster_version::{V5, V8};
 use rpc::cluster::Versions;
@@ -29,6 +31,7 @@ use rpc::cluster::Versions;
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | table inheritance, virtual columns, temporal keys, NOT ENFORCED, and descriptors of not-null constraints |
 /// | 8 | the functions of PostgreSQL 16 to 18 in the expressions of tables, and their aggregates in fragments |
+/// | 8 | infinite intervals and `jsonpath` conversions in rows; newer syntax and built-ins in any definition |
 /// | 8 | prepared transactions: their records, durable locks and rows (`proto/prepared.proto`) |
 /// | 8 | settings and statistics in the catalog layers of backups |
 /// | 8 | branches: their links, layered reads and the copies of inherited rows (`proto/branch.proto`) |
@@ -73,9 +76,32 @@ pub fn check(build: Versions, cluster: u32) -> Result<(), String> {
     Ok(())
 }
 
+/// The versions that a node reports. `known` is the cluster version that it has stored, or 0. `limit` is the operator's, and
+/// `None` holds the version while that is not known.
+pub fn offer(build: Versions, known: u32, limit: Option<u32>) -> Versions {
+    let max = if known == 0 { build.max } else { limit.unwrap_or(known).max(known) };
+    Versions { max: max.clamp(build.min, build.max), ..build }
+}
+
+/// The offer to make instead, if `refusal` says that the version has risen without the node's knowledge.
+pub fn raised_offer(build: Versions, offered: Versions, refusal: &str) -> Option<Versions> {
+    let is_active = |version: &u32| check(offered, *version).is_err_and(|why| why == refusal);
+    (offered.max + 1..=build.max).find(is_active).map(|max| Versions { max, ..build })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_holds_the_version_but_never_excludes_the_node() {
+        let build = Versions { min: 1, max: 9 };
+        assert_eq!([None, Some(3), Some(8), Some(99)].map(|limit| offer(build, 7, limit).max), [7, 7, 8, 9]);
+        let held = offer(build, 7, Some(7));
+        let after = |refusal: &str| raised_offer(build, held, refusal).map(|versions| versions.max);
+        assert_eq!([8, 10].map(|active| after(&check(held, active).unwrap_err())), [Some(8), None]);
+        assert_eq!(after("the node is not a member"), None);
+    }
 
     #[test]
     fn a_build_joins_only_versions_that_it_supports() {

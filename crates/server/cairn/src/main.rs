@@ -25,6 +25,7 @@ mod shell;
 mod sim;
 mod start;
 mod status;
+mod store_key;
 mod table;
 mod transfer;
 mod verb;

@@ -11,7 +11,8 @@ use node::recovery::{self, Changed, Left, Plan, Report, Stopped};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::verb::Failure;
+use crate::store_key::KeySource;
+use crate::verb::{Failure, block_on};
 
 /// Continue after the permanent loss of a majority, as a last resort: writes are lost
 ///
@@ -32,6 +33,8 @@ enum Step {
         /// Folder of the node's data
         #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
         data: PathBuf,
+        #[command(flatten)]
+        keys: KeySource,
     },
     /// Choose the replicas that continue, and report what is lost. It changes nothing
     Plan {
@@ -47,6 +50,8 @@ enum Step {
         /// Folder of the node's data
         #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
         data: PathBuf,
+        #[command(flatten)]
+        keys: KeySource,
         /// The output of `plan`
         #[arg(value_name = "FILE")]
         plan: PathBuf,
@@ -61,6 +66,8 @@ enum Step {
         /// Folder of the node's data
         #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
         data: PathBuf,
+        #[command(flatten)]
+        keys: KeySource,
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
@@ -69,10 +76,10 @@ enum Step {
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.step {
-        Step::Look { data } => print(&with_store(&data, Stopped::look)?),
+        Step::Look { data, keys } => print(&with_store(&data, &keys, Stopped::look)?),
         Step::Plan { reports, empty_lost_ranges } => plan(&reports, empty_lost_ranges),
-        Step::Apply { data, plan, yes } => apply(&data, &plan, yes),
-        Step::Log { data, yes } => accept_loss(&data, yes),
+        Step::Apply { data, keys, plan, yes } => apply(&data, &keys, &plan, yes),
+        Step::Log { data, keys, yes } => accept_loss(&data, &keys, yes),
     }
 }
 
@@ -85,13 +92,13 @@ fn plan(files: &[PathBuf], empty_lost_ranges: bool) -> Result<(), Failure> {
     print(&plan)
 }
 
-fn apply(data: &Path, file: &Path, yes: bool) -> Result<(), Failure> {
+fn apply(data: &Path, keys: &KeySource, file: &Path, yes: bool) -> Result<(), Failure> {
     let plan: Plan = read(file)?;
     if !yes {
         plan.notes.iter().for_each(|note| eprintln!("{note}"));
         confirm(data)?;
     }
-    match with_store(data, |store| store.apply(&plan))? {
+    match with_store(data, keys, |store| store.apply(&plan))? {
         None => println!("This plan was applied here before. Nothing has changed."),
         Some(Changed { alone, removed, made }) => println!(
             "Applied: {alone} ranges go on from here alone, {removed} replicas are gone, {made} new ranges have no row."
@@ -100,7 +107,7 @@ fn apply(data: &Path, file: &Path, yes: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn accept_loss(data: &Path, yes: bool) -> Result<(), Failure> {
+fn accept_loss(data: &Path, keys: &KeySource, yes: bool) -> Result<(), Failure> {
     if !yes {
         eprintln!(
             "The last writes that this node acknowledged will be lost permanently. If another node has its data, stop \
@@ -108,7 +115,7 @@ fn accept_loss(data: &Path, yes: bool) -> Result<(), Failure> {
         );
         confirm(data)?;
     }
-    match recovery::accept_loss(data)? {
+    match recovery::accept_loss(data, block_on(keys.load())?.as_ref())? {
         None => println!("Nothing is missing from its log. Nothing has changed."),
         Some(Left { alone, shared }) => {
             println!("Start the node: {alone} ranges go on with what is left, {shared} replicas wait to be replaced.")
@@ -118,10 +125,15 @@ fn accept_loss(data: &Path, yes: bool) -> Result<(), Failure> {
 }
 
 /// The store is closed when this returns.
-fn with_store<T>(data: &Path, work: impl FnOnce(&Stopped) -> Result<T, NodeError>) -> Result<T, Failure> {
+fn with_store<T>(
+    data: &Path,
+    keys: &KeySource,
+    work: impl FnOnce(&Stopped) -> Result<T, NodeError>,
+) -> Result<T, Failure> {
+    let keys = block_on(keys.load())?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _inside = runtime.enter();
-    Ok(work(&Stopped::open(data, &Env::os())?)?)
+    Ok(work(&Stopped::open(data, keys.as_ref(), &Env::os())?)?)
 }
 
 fn confirm(data: &Path) -> Result<(), Failure> {

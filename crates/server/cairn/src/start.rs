@@ -33,9 +33,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
-    let Settings { disk, listeners, config, knobs, security, join_token, .. } = settings;
+    let Settings { disk, listeners, mut config, knobs, security, join_token, key_source, .. } = settings;
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let hangups = signal(SignalKind::hangup())?;
+    let (hangups, rotations) = (signal(SignalKind::hangup())?, signal(SignalKind::hangup())?);
     let environment = Env::new(std::sync::Arc::new(Os::new()), knobs);
     let listeners = Listeners::bind(&listeners).await?;
     if !listeners.is_loopback() && security.certs.is_none() && !security.insecure {
@@ -45,12 +45,14 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
     }
     let sql_address = listeners.addresses().sql.clone();
     let starting = async {
+        config.store_keys = key_source.load().await?;
         if let (Some(token), Some(dir)) = (join_token, &security.certs) {
             obtain_certificate(token, dir, &config, listeners.addresses()).await?;
         }
         let security = Security::start(&environment, security)?;
         tokio::spawn(reload.on_hangup(hangups, environment.clone(), security.clone()));
         let process = listeners.start_with(security, disk, config, environment).await?;
+        tokio::spawn(key_source.rotate_on(rotations, process.home()));
         tokio::select! {
             () = until_ready(process.node()) => Ok::<_, Failure>(process),
             error = process.node().failed() => end_without_disk(error),

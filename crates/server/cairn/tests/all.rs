@@ -12,6 +12,7 @@ mod contention;
 mod decoding;
 mod demo;
 mod encodings;
+mod encryption;
 mod export;
 mod extensions;
 mod feeds;

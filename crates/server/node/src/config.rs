@@ -7,6 +7,7 @@ use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::{NodeInfo, Versions};
 use sql::services::Directories;
+use storage::StoreKeys;
 
 use crate::memory::MemoryPlan;
 
@@ -34,6 +35,8 @@ pub struct NodeConfig {
     pub directories: Directories,
     /// False if the node leaves all jobs to other nodes.
     pub runs_jobs: bool,
+    /// With them the data directory is encrypted.
+    pub store_keys: Option<StoreKeys>,
 }
 
 /// As others see them: `host:port`.
@@ -90,6 +93,7 @@ impl Default for NodeConfig {
             external_dir: None,
             directories: Directories::default(),
             runs_jobs: true,
+            store_keys: None,
         }
     }
 }

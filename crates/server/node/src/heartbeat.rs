@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
+use placement::version::{offer, raised_offer};
 use placement::{Peers, Placement};
 use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
@@ -170,16 +171,24 @@ impl Heartbeat {
         // Read before the statuses, so that a change in between is reported again.
         let marks = self.store.marks();
         let oldest_read = self.sql.oldest_read().into_iter().chain([self.txn.report_oldest_read()]).min();
-        let report = |replicas: Vec<ReplicaStatus>| {
-            let (node, info, versions) = (self.node, self.info.clone(), self.versions);
+        let report = |versions: Versions, replicas: Vec<ReplicaStatus>| {
+            let (node, info) = (self.node, self.info.clone());
             ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })
         };
         // Thousands of idle ranges need not be reported twice a second.
-        let ask = || match reported.replicas.knows(leader.leader()) {
-            true => report(reported.replicas.news(&marks).filter_map(|range| self.store.status(range)).collect()),
-            false => report(self.store.statuses()),
+        let ask = |versions: Versions| match reported.replicas.knows(leader.leader()) {
+            true => {
+                report(versions, reported.replicas.news(&marks).filter_map(|range| self.store.status(range)).collect())
+            }
+            false => report(versions, self.store.statuses()),
         };
-        let answer = leader.ask_within(env.knobs().node_expiry, ask).await;
+        let offered = offer(self.versions, self.contact.version(), self.sql.cluster_version_max());
+        let mut answer = leader.ask_within(env.knobs().node_expiry, || ask(offered)).await;
+        if let Err(KvError::Refused { why }) = &answer
+            && let Some(raised) = raised_offer(self.versions, offered, why)
+        {
+            answer = leader.ask_within(env.knobs().node_expiry, || ask(raised)).await;
+        }
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
                 reported.replicas.told(leader.leader(), marks);

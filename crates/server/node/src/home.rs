@@ -5,7 +5,7 @@ mod scratch;
 use std::sync::Arc;
 
 use env::sync::Mutex;
-use storage::{Engine, Family, Identity, Result, RocksEngine};
+use storage::{Engine, Error, Family, Identity, Result, RocksEngine, StoreKeys};
 use txn::{MemoryScratch, Scratch};
 
 use scratch::FolderScratch;
@@ -19,6 +19,11 @@ pub trait Home: Send + Sync + 'static {
 
     /// The place for write buffers that outgrow memory. Nothing in it survives the process.
     fn scratch(&self) -> Arc<dyn Scratch>;
+
+    /// Switches an encrypted store to the current key of `keys`. It blocks on the disk.
+    fn rotate_key(&self, _keys: &StoreKeys) -> Result<()> {
+        Err(Error::Unusable("the store is not encrypted".to_owned()))
+    }
 }
 
 /// The data directory of a [`RocksEngine`].
@@ -35,7 +40,12 @@ impl Home for RocksHome {
 
     fn scratch(&self) -> Arc<dyn Scratch> {
         let (folder, engine) = (self.0.with_directory(|directory| directory.path().join("scratch")), self.0.clone());
-        Arc::new(FolderScratch::new(folder, move || spare_bytes(&engine)))
+        let is_encrypted = self.0.with_directory(|directory| directory.is_encrypted());
+        Arc::new(FolderScratch::new(folder, is_encrypted, move || spare_bytes(&engine)))
+    }
+
+    fn rotate_key(&self, keys: &StoreKeys) -> Result<()> {
+        self.0.with_directory(|directory| directory.rotate_key(keys))
     }
 }
 

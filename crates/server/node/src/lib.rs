@@ -52,3 +52,4 @@ pub use memory::{MemoryPlan, SQL_MEMORY_MIN};
 pub use node::Node;
 pub use sql::services::Directories;
 pub use sql::session::MAX_CONNECTIONS_LIMIT;
+pub use storage::StoreKeys;

@@ -15,7 +15,7 @@ use pgfront::{Front, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
 use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
-use storage::{Engine, Identity, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory};
+use storage::{Engine, Identity, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory, StoreKeys};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -68,6 +68,7 @@ pub struct Listeners {
 /// A node with its sockets.
 pub struct Process {
     node: Node,
+    home: Arc<dyn Home>,
     front: Arc<Front>,
     /// False when no more clients are taken.
     listening: watch::Sender<bool>,
@@ -160,7 +161,7 @@ impl Listeners {
         }
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
-        let (engine, home) = open_store(disk, config.cache_bytes / 16 * 3, &env).await?;
+        let (engine, home) = open_store(disk, config.store_keys.clone(), config.cache_bytes / 16 * 3, &env).await?;
 
         let network = GrpcNetwork::new(scheduler(&env), security.clone());
         let answering = network.listen(peers::authenticated(rpc, env.clone(), security));
@@ -173,16 +174,20 @@ impl Listeners {
         let config = NodeConfig { addresses, ..config };
         let transport: Arc<dyn Transport> = Arc::new(network);
         form::check_directory(&config, &env, &*home, &load_peers(&*engine)?, &transport).await?;
-        let node = Node::start(config, env.clone(), engine, home, transport).await?;
+        let node = Node::start(config, env.clone(), engine, home.clone(), transport).await?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");
-        Ok(Process { node, front, listening })
+        Ok(Process { node, home, front, listening })
     }
 }
 
 impl Process {
     pub fn node(&self) -> &Node {
         &self.node
+    }
+
+    pub fn home(&self) -> Arc<dyn Home> {
+        self.home.clone()
     }
 
     /// Stops accepting clients, transfers leadership, and makes everything durable.
@@ -205,7 +210,12 @@ impl Process {
     }
 }
 
-async fn open_store(disk: Disk, cache_bytes: usize, env: &Env) -> Result<(Arc<dyn Engine>, Arc<dyn Home>), NodeError> {
+async fn open_store(
+    disk: Disk,
+    keys: Option<StoreKeys>,
+    cache_bytes: usize,
+    env: &Env,
+) -> Result<(Arc<dyn Engine>, Arc<dyn Home>), NodeError> {
     let Disk::Folder(path) = disk else {
         return Ok((Arc::new(MemoryEngine::open(&MemoryDisk::new())), Arc::new(MemoryHome::default())));
     };
@@ -216,6 +226,10 @@ async fn open_store(disk: Disk, cache_bytes: usize, env: &Env) -> Result<(Arc<dy
         if directory.identity().is_none() {
             // Written before any data, because data without an identity is refused, and a crash may come at any time.
             directory.set_identity(Identity { token, member: None })?;
+        }
+        if let Some(keys) = &keys {
+            directory.unlock(keys)?;
+            tracing::info!(key = %keys.id(), "opening the store with its encryption key");
         }
         // RocksDB needs a block cache even if the data cache is off.
         let [least, options] = [0, cache_bytes].map(|bytes| RocksOptions::with_cache(bytes.max(4 << 20)));

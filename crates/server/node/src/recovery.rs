@@ -31,7 +31,7 @@ use rpc::cluster::{IdKind, NodeInfo};
 use rpc::codec;
 use rpc::range::RangeDescriptor;
 use storage::{
-    Batch, Durability, Engine, Family, Identity, Member, RocksEngine, RocksOptions, Snapshot, StoreDirectory,
+    Batch, Durability, Engine, Family, Identity, Member, RocksEngine, RocksOptions, Snapshot, StoreDirectory, StoreKeys,
 };
 
 use crate::NodeError;
@@ -76,9 +76,9 @@ pub struct Left {
 ///
 /// # Errors
 /// A process uses the directory, or it is not that of a node.
-pub fn accept_loss(data: &Path) -> Result<Option<Left>, NodeError> {
+pub fn accept_loss(data: &Path, keys: Option<&StoreKeys>) -> Result<Option<Left>, NodeError> {
     let mut left = Left::default();
-    let has_lost = RocksEngine::accept_loss(open_directory(data)?, &RocksOptions::default(), |engine| {
+    let has_lost = RocksEngine::accept_loss(open_directory(data, keys)?, &RocksOptions::default(), |engine| {
         let (batch, shared, alone) = recovery::distrust(&(Arc::new(engine.clone()) as Arc<dyn Engine>))?;
         left = Left { alone, shared };
         Ok(batch)
@@ -86,12 +86,16 @@ pub fn accept_loss(data: &Path) -> Result<Option<Left>, NodeError> {
     Ok(has_lost.then_some(left))
 }
 
-fn open_directory(data: &Path) -> Result<StoreDirectory, NodeError> {
+fn open_directory(data: &Path, keys: Option<&StoreKeys>) -> Result<StoreDirectory, NodeError> {
     // Opening would create a store. If only the STORE file is missing, opening reports that.
     if !data.join("STORE").exists() && !data.join("data").exists() {
         return Err(refused(data, "is not the data directory of a node"));
     }
-    Ok(StoreDirectory::open(data)?)
+    let mut directory = StoreDirectory::open(data)?;
+    if let Some(keys) = keys.filter(|_| directory.is_encrypted()) {
+        directory.unlock(keys)?;
+    }
+    Ok(directory)
 }
 
 fn refused(data: &Path, why: &str) -> NodeError {
@@ -101,8 +105,8 @@ fn refused(data: &Path, why: &str) -> NodeError {
 impl Stopped {
     /// # Errors
     /// A process uses the directory, or it is not that of a node.
-    pub fn open(data: &Path, env: &Env) -> Result<Stopped, NodeError> {
-        let directory = open_directory(data)?;
+    pub fn open(data: &Path, keys: Option<&StoreKeys>, env: &Env) -> Result<Stopped, NodeError> {
+        let directory = open_directory(data, keys)?;
         let Some(Identity { token, member: Some(Member { cluster, node }) }) = directory.identity() else {
             return Err(refused(data, "belongs to no cluster yet"));
         };

@@ -30,4 +30,5 @@ mod round_trips;
 mod shuffles;
 mod sql_client;
 mod vector_indexes;
+mod version_hold;
 mod view_fuzzer;

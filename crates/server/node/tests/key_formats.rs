@@ -46,7 +46,7 @@ impl AsyncDB for Connection {
     }
 }
 
-async fn run_script(url: &str, name: &str) {
+pub async fn run_script(url: &str, name: &str) {
     let mut runner = Runner::new(|| async move {
         let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
         tokio::spawn(connection);

@@ -12,7 +12,8 @@ use super::settings::{Arguments, File, Settings};
 use crate::verb::Failure;
 
 /// The settings that take effect without a restart, by their names in the file.
-const RELOADABLE: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
+const RELOADABLE: [(&str, fn(&Knobs) -> &Reloadable); 5] = [
+    ("cluster-version-max", |knobs| &knobs.cluster_version_max),
     ("disk-reserve", |knobs| &knobs.disk_reserve),
     ("range-bytes-max", |knobs| &knobs.range_bytes_max),
     ("range-load-max", |knobs| &knobs.range_load_max),

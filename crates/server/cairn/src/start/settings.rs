@@ -1,6 +1,7 @@
 //! The settings of a node. Each comes from its flag, else from `CAIRN_<NAME>`, else from the file of `--config`, else its
 //! default.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,16 +15,17 @@ use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
 
+use crate::store_key::KeySource;
 use crate::verb::Failure;
 
 /// Start a node, as a new cluster or with --join as a member of an existing one
 ///
 /// The node is ready when it prints one line `ready: postgresql://…`. SIGTERM or Ctrl-C stops it after it has
 /// transferred leadership. A second signal, or SIGKILL at any moment, loses nothing that was acknowledged. SIGHUP
-/// reloads the file of --config, the certificates and the host rules, and reopens the audit log.
+/// reloads the file of --config, the certificates, the host rules and the encryption key, and reopens the audit log.
 ///
-/// `ALTER SYSTEM SET cairn.NAME` overrides --disk-reserve, --range-bytes-max, --range-load-max and --snapshot-rate on
-/// all nodes.
+/// `ALTER SYSTEM SET cairn.NAME` overrides --cluster-version-max, --disk-reserve, --range-bytes-max, --range-load-max
+/// and --snapshot-rate on all nodes.
 #[derive(Clone, clap::Args)]
 pub struct Arguments {
     /// Directory of this node's data; created if it does not exist
@@ -77,6 +79,8 @@ pub struct Arguments {
     /// Rules in the format of pg_hba.conf that say which clients may log in, and how
     #[arg(long, env = "CAIRN_HBA_FILE", value_name = "FILE")]
     hba_file: Option<PathBuf>,
+    #[command(flatten)]
+    key_source: KeySource,
     /// Append logins, DDL and changes of roles and privileges to this file, as JSON lines
     #[arg(long, env = "CAIRN_AUDIT_LOG", value_name = "FILE")]
     audit_log: Option<PathBuf>,
@@ -136,6 +140,9 @@ pub struct Arguments {
     /// Threads that replicate and apply writes. 0 leaves that to the log loop [default: a third of the cores]
     #[arg(long, env = "CAIRN_RAFT_THREADS", value_name = "COUNT")]
     raft_threads: Option<u8>,
+    /// Keep the cluster version from rising above this one, so that an upgrade can be undone [default: no limit]
+    #[arg(long, env = "CAIRN_CLUSTER_VERSION_MAX", value_name = "VERSION")]
+    cluster_version_max: Option<NonZeroU16>,
     /// Run no backups, change feeds, subscriptions, row TTL or other jobs on this node. It can still pause and cancel them
     #[arg(long, env = "CAIRN_NO_JOBS")]
     no_jobs: bool,
@@ -179,6 +186,9 @@ pub struct File {
     advertise_http: Option<String>,
     certs_dir: Option<PathBuf>,
     join_token: Option<String>,
+    encryption_key_file: Option<PathBuf>,
+    encryption_key_command: Option<String>,
+    cluster_version_max: Option<NonZeroU16>,
     hba_file: Option<PathBuf>,
     audit_log: Option<PathBuf>,
     external_dir: Option<PathBuf>,
@@ -225,6 +235,7 @@ pub struct Settings {
     pub knobs: Knobs,
     pub security: SecurityConfig,
     pub join_token: Option<Token>,
+    pub key_source: KeySource,
     pub audit_log: Option<PathBuf>,
 }
 
@@ -322,9 +333,32 @@ impl Settings {
         if join_token.is_some() && security.certs.is_none() {
             return Err(Failure::new("--join-token needs --certs-dir, where the node stores its certificate"));
         }
+        if let Some(version) = arguments.cluster_version_max.or(file.cluster_version_max) {
+            knobs.cluster_version_max.set(version.get().into());
+        }
+        let in_file = KeySource {
+            encryption_key_file: file.encryption_key_file,
+            encryption_key_command: file.encryption_key_command,
+        };
+        let key_source = if arguments.key_source.is_given() { arguments.key_source } else { in_file };
+        if key_source.is_given() {
+            check_encryption(&disk, &knobs)?;
+        }
         let audit_log = arguments.audit_log.or(file.audit_log);
-        Ok(Settings { disk, listeners, config, memory, knobs, security, join_token, audit_log })
+        Ok(Settings { disk, listeners, config, memory, knobs, security, join_token, key_source, audit_log })
     }
+}
+
+fn check_encryption(disk: &Disk, knobs: &Knobs) -> Result<(), Failure> {
+    if matches!(disk, Disk::Memory) {
+        return Err(Failure::new("--in-memory writes no files, so it takes no encryption key"));
+    }
+    if knobs.cluster_version_max.get() < u64::from(keyspace::cluster_version::V8) {
+        return Err(Failure::new(
+            "the release that --cluster-version-max allows cannot open an encrypted store: finish the upgrade, and remove that flag",
+        ));
+    }
+    Ok(())
 }
 
 fn memory_plan(arguments: &Arguments, file: &File) -> Result<MemoryPlan, Failure> {

@@ -1,7 +1,9 @@
 //! Scratch files in a folder. A file is unlinked as soon as it is open, so that it never outlives the process.
 //!
 //! The files share the disk with the store, which stops the node if a write fails. So they never take its last free space.
+//! Beside an encrypted store, each file is encrypted with a key that is only in memory.
 
+use std::borrow::Cow;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -10,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use storage::FileCipher;
 use txn::{Scratch, ScratchFile};
 
 /// The bytes that all files together may grow between two measurements of the disk.
@@ -17,12 +20,14 @@ const UNMEASURED_BYTES_MAX: u64 = 1 << 20;
 
 pub struct FolderScratch {
     folder: PathBuf,
+    is_encrypted: bool,
     next: AtomicU64,
     space: Arc<Space>,
 }
 
 struct NamelessFile {
     file: File,
+    cipher: Option<FileCipher>,
     end: u64,
     space: Arc<Space>,
 }
@@ -50,9 +55,13 @@ impl Space {
 
 impl FolderScratch {
     /// The folder is created with the first file. `spare_bytes` measures the free space that the store does not need.
-    pub fn new(folder: PathBuf, spare_bytes: impl Fn() -> u64 + Send + Sync + 'static) -> FolderScratch {
+    pub fn new(
+        folder: PathBuf,
+        is_encrypted: bool,
+        spare_bytes: impl Fn() -> u64 + Send + Sync + 'static,
+    ) -> FolderScratch {
         let space = Arc::new(Space { spare_bytes: Box::new(spare_bytes), granted_bytes: AtomicU64::new(0) });
-        FolderScratch { folder, next: AtomicU64::new(0), space }
+        FolderScratch { folder, is_encrypted, next: AtomicU64::new(0), space }
     }
 }
 
@@ -63,7 +72,12 @@ impl Scratch for FolderScratch {
         let path = self.folder.join(self.next.fetch_add(1, Ordering::Relaxed).to_string());
         let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
         fs::remove_file(&path)?;
-        Ok(Box::new(NamelessFile { file, end: 0, space: self.space.clone() }))
+        Ok(Box::new(NamelessFile {
+            file,
+            cipher: self.is_encrypted.then(FileCipher::random),
+            end: 0,
+            space: self.space.clone(),
+        }))
     }
 }
 
@@ -71,14 +85,22 @@ impl ScratchFile for NamelessFile {
     fn append(&mut self, bytes: &[u8]) -> io::Result<u64> {
         self.space.take(bytes.len() as u64)?;
         let start = self.end;
-        self.file.write_all_at(bytes, start)?;
+        // Even a failed write uses up its part of the key stream.
         self.end += bytes.len() as u64;
+        let mut bytes = Cow::Borrowed(bytes);
+        if let Some(cipher) = &self.cipher {
+            cipher.apply(start, bytes.to_mut().as_mut_slice());
+        }
+        self.file.write_all_at(&bytes, start)?;
         Ok(start)
     }
 
     fn read(&self, offset: u64, len: usize) -> io::Result<Bytes> {
         let mut bytes = vec![0; len];
         self.file.read_exact_at(&mut bytes, offset)?;
+        if let Some(cipher) = &self.cipher {
+            cipher.apply(offset, &mut bytes);
+        }
         Ok(bytes.into())
     }
 }
@@ -91,7 +113,7 @@ mod tests {
     fn all_files_together_take_only_the_spare_space() {
         let (folder, spare) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(5)));
         let measured = spare.clone();
-        let scratch = FolderScratch::new(folder.path().to_owned(), move || measured.load(Ordering::Relaxed));
+        let scratch = FolderScratch::new(folder.path().to_owned(), false, move || measured.load(Ordering::Relaxed));
         let append = || scratch.create().unwrap().append(b"one").map_err(|error| error.kind());
         assert_eq!(append(), Ok(0));
         spare.store(2, Ordering::Relaxed);
@@ -101,9 +123,21 @@ mod tests {
     }
 
     #[test]
+    fn an_encrypted_file_has_other_bytes_on_the_disk() {
+        let folder = tempfile::tempdir().unwrap();
+        let (first, link) = (folder.path().join("0"), folder.path().join("link"));
+        fs::write(&first, "").and_then(|()| fs::hard_link(&first, &link)).unwrap();
+        let mut file = FolderScratch::new(folder.path().to_owned(), true, || u64::MAX).create().unwrap();
+        assert_eq!([file.append(b"a secret").unwrap(), file.append(b"a secret").unwrap()], [0, 8]);
+        assert_eq!(file.read(2, 7).unwrap(), &b"secreta"[..]);
+        let stored = fs::read(link).unwrap();
+        assert!(!stored.starts_with(b"a secret") && stored[..8] != stored[8..16]);
+    }
+
+    #[test]
     fn a_file_has_no_name_and_keeps_its_bytes() {
         let folder = tempfile::tempdir().unwrap();
-        let scratch = FolderScratch::new(folder.path().join("scratch"), || u64::MAX);
+        let scratch = FolderScratch::new(folder.path().join("scratch"), false, || u64::MAX);
         let mut file = scratch.create().unwrap();
         assert_eq!(file.append(b"one").unwrap(), 0);
         assert_eq!(file.append(b"three").unwrap(), 3);

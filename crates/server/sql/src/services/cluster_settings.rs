@@ -22,7 +22,8 @@ use super::proto::broadcast::Event;
 use crate::settings::ClusterValues;
 
 /// The settings that override a flag of `cairn start`.
-const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
+const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 5] = [
+    ("cairn.cluster_version_max", |knobs| &knobs.cluster_version_max),
     ("cairn.disk_reserve", |knobs| &knobs.disk_reserve),
     ("cairn.range_bytes_max", |knobs| &knobs.range_bytes_max),
     ("cairn.range_load_max", |knobs| &knobs.range_load_max),
@@ -39,6 +40,12 @@ impl Server {
             self.load_settings().await?;
         }
         Ok(self.settings.values())
+    }
+
+    /// `cairn.cluster_version_max` or its flag. `None` until the stored settings have been read.
+    pub fn cluster_version_max(&self) -> Option<u32> {
+        let limit = || u32::try_from(self.config.env.knobs().cluster_version_max.get()).unwrap_or(u32::MAX);
+        (self.settings.values().generation > 0).then(limit)
     }
 
     /// `cairn.change_stream_retention`.

@@ -92,8 +92,9 @@ impl Server {
     pub(crate) async fn job_service(&self) -> SqlResult<&JobService> {
         let service = self.views().jobs.get().ok_or_else(|| SqlError::not_supported("a job without a cluster"))?;
         if !self.is_version_active(jobs::CLUSTER_VERSION).await {
-            return Err(SqlError::not_supported("a job in a cluster with nodes of an older version")
-                .with_hint("Upgrade all nodes, and decommission those that are gone."));
+            return Err(SqlError::not_supported("a job in a cluster with nodes of an older version").with_hint(
+                "Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max.",
+            ));
         }
         Ok(service)
     }
@@ -103,7 +104,9 @@ impl Server {
         let service = self.job_service().await?;
         if !self.is_version_active(V6).await {
             return Err(SqlError::not_supported("a change stream in a cluster with nodes of an older version")
-                .with_hint("Upgrade all nodes, and decommission those that are gone."));
+                .with_hint(
+                    "Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max.",
+                ));
         }
         Ok(&service.changes)
     }

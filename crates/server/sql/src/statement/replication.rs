@@ -103,7 +103,7 @@ async fn require_upgrade(cx: &StatementContext, function: &str) -> SqlResult<()>
         return Ok(());
     }
     Err(SqlError::not_supported(format!("{function} in a cluster with nodes of an older version"))
-        .with_hint("Upgrade all nodes, and decommission those that are gone."))
+        .with_hint("Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max."))
 }
 
 /// A transactional message gets its LSN at the commit, so the result is only a position before that.
