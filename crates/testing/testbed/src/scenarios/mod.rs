@@ -5,11 +5,13 @@ mod bench;
 mod branch;
 mod contention;
 mod damage;
+mod encryption;
 mod footprint;
 mod nemesis;
 mod outage;
 mod regions;
 mod restarts;
+mod rollback;
 mod scaling;
 mod soak;
 mod streams;
@@ -45,6 +47,8 @@ pub enum Scenario {
         rounds: u32,
     },
     Upgrade(upgrade::Arguments),
+    Rollback(rollback::Arguments),
+    Encryption(encryption::Arguments),
     StreamUpgrade(streams::UpgradeArguments),
     Consumers(streams::ConsumersArguments),
     /// Move an insecure cluster to TLS node by node, and then replace its CA, under pgbench
@@ -94,6 +98,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
     match &scenario {
         Scenario::Upgrade(arguments) => drop(arguments.old_binary()?),
         Scenario::StreamUpgrade(arguments) => drop(arguments.old_binary()?),
+        Scenario::Rollback(arguments) => drop(arguments.old_binary()?),
         _ => {}
     }
     let default_port = match scenario {
@@ -113,6 +118,8 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Upgrade(arguments) => upgrade::run(&bed, &arguments),
         Scenario::StreamUpgrade(arguments) => streams::upgrade(&bed, &arguments),
         Scenario::Consumers(arguments) => streams::consumers(&bed, &arguments),
+        Scenario::Rollback(arguments) => rollback::run(&bed, &arguments),
+        Scenario::Encryption(arguments) => encryption::run(&bed, &arguments),
         Scenario::Tls => tls::run(&bed),
         Scenario::Grow => scaling::grow(&bed),
         Scenario::Load { mib } => scaling::load(&bed, mib),

@@ -89,7 +89,7 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
 }
 
 /// Each node creates a table and a view, writes to all such tables, and must read what the others do.
-fn change_schemas(cluster: &Cluster, step: &str) -> Result<()> {
+pub fn change_schemas(cluster: &Cluster, step: &str) -> Result<()> {
     let sessions = cluster.shape.nodes().map(|node| cluster.session(node)).collect::<Result<Vec<_>>>()?;
     for (creator, session) in (1..).zip(&sessions) {
         let table = format!("{step}_by_{creator}");
