@@ -10,7 +10,7 @@
 //! * RocksDB only appends to a file, and each file has its own key.
 //! * The nonce of a log record is its position. Only recovery makes the log reuse a position, and each start adds a data key.
 //!
-//! A data key is durable before it is used. The reasons are in docs/internals/decisions/0140-encryption.md.
+//! A data key is durable before it is used. The reasons are in docs/internals/decisions/0130-encryption.md.
 
 mod file_cipher;
 mod keyring;
