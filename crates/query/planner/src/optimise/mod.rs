@@ -11,6 +11,7 @@
 //! * [`incremental`] makes a circuit of the normal form instead, which maintains a materialized view.
 
 mod analysis;
+mod candidates;
 mod finish;
 mod hints;
 pub mod incremental;
@@ -27,6 +28,7 @@ use functions::Expr;
 use sqlstate::SqlResult;
 
 use self::analysis::selectivity::Sources;
+pub use self::candidates::IndexCandidate;
 use self::finish::FINISH;
 pub use self::hints::Hints;
 use self::logical::PassContext;
