@@ -20,7 +20,7 @@ use crate::protocol::{self, Cluster, Pack, Request, Written};
 use crate::selection::scope::Scope;
 use crate::service::{self, BACKUP, RESTORE, Service};
 
-const SCHEDULE: &str = "backup schedule";
+pub const SCHEDULE: &str = "backup schedule";
 
 /// The files that all nodes together write at once.
 const PARALLEL_FILES: usize = 6;

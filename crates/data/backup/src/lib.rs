@@ -25,7 +25,7 @@ mod time;
 
 pub use archive::{Access, Archive, BackupSummary, RestorePoint};
 pub use detach::DETACH;
-pub use kinds::{BackupDetails, RestoreDetails, job_kinds};
+pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds};
 pub use options::BackupOptions;
 pub use selection::scope::Scope;
 pub use service::{Branch, Caller, Peers, RangeInfo, Service, Template, copy_database};

@@ -53,6 +53,9 @@ pub struct Job {
     /// The runs in a row that ended with the death of their node, without a new checkpoint.
     #[prost(uint32, tag = "20")]
     pub crashes: u32,
+    /// An operator or a waiting client has seen the failure, so the health checks no longer report it.
+    #[prost(bool, tag = "30")]
+    pub is_dismissed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -130,7 +133,7 @@ impl Job {
     }
 
     /// True if a node should take the lease now.
-    pub(crate) fn is_adoptable(&self, now_ms: u64) -> bool {
+    pub fn is_adoptable(&self, now_ms: u64) -> bool {
         let has_work = match self.state() {
             JobState::Running => self.next_run_ms.is_none_or(|next| next <= now_ms),
             JobState::Paused => self.is_client_driven,

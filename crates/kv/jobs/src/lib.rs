@@ -28,12 +28,15 @@ mod tests;
 pub use duration::parse_duration;
 pub use job::{Job, JobError, JobState, Lease, NewJob};
 pub use protection::{
-    ProtectedTimestamps, Protection, ProtectionScope, describe_protection_owner, lasting_protection_owner,
-    protection_owner,
+    ProtectedTimestamps, Protection, ProtectionScope, describe_protection_owner, is_lasting_protection,
+    lasting_protection_owner, protection_owner,
 };
 pub use retry::is_transient;
 pub use runner::{JobKind, Runner};
-pub use store::{Control, JobUpdate, Jobs};
+pub use store::{Control, HISTORY_MAX, JobUpdate, Jobs};
+
+/// The kind of the jobs that make one backup.
+pub const BACKUP: &str = "backup";
 
 /// The cluster version from which on jobs may be created.
 pub const CLUSTER_VERSION: u32 = 5;

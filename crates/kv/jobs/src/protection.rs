@@ -65,6 +65,11 @@ pub fn lasting_protection_owner(job: u64) -> String {
     format!("{LASTING_PREFIX}{job}")
 }
 
+/// True for a [`lasting_protection_owner`].
+pub fn is_lasting_protection(owner: &str) -> bool {
+    owner.starts_with(LASTING_PREFIX)
+}
+
 /// Names the owner of a protection for an operator.
 pub fn describe_protection_owner(owner: &str) -> String {
     match owner.strip_prefix(LASTING_PREFIX) {

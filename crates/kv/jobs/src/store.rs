@@ -19,7 +19,7 @@ use crate::job::{Job, JobState, Lease, NewJob};
 use crate::rows::Index;
 
 /// Finished jobs are deleted once this many newer ones have been created.
-const HISTORY_MAX: u64 = 1000;
+pub const HISTORY_MAX: u64 = 1000;
 
 /// A client renews its lease every second, but may have to find another gateway first.
 const CLIENT_LEASE: Duration = Duration::from_secs(60);
@@ -195,16 +195,38 @@ impl Jobs {
     }
 
     /// Waits until a job has finished. It continues to wait while the cluster is unavailable.
+    ///
+    /// The caller reports a failure, so that is [dismissed](Jobs::dismiss), unless it leaves the data without a backup.
     pub async fn wait(&self, id: u64) -> SqlResult<Job> {
         let mut pause = FIRST_POLL;
         loop {
             match self.get(id).await {
+                Ok(job) if job.state() == JobState::Failed && job.kind != crate::BACKUP => {
+                    let _or_an_operator_does = self.dismiss(id).await;
+                    return Ok(job);
+                }
                 Ok(job) if job.is_finished() => return Ok(job),
                 Err(error) if !crate::is_transient(&error) => return Err(error),
                 _ => self.env.sleep(pause).await,
             }
             pause = (pause + pause / 2).min(SLOWEST_POLL);
         }
+    }
+
+    /// Takes a failed job out of the health checks. Returns false if it has not failed, or was dismissed before.
+    pub async fn dismiss(&self, id: u64) -> SqlResult<bool> {
+        self.retry(|| self.try_dismiss(id)).await
+    }
+
+    async fn try_dismiss(&self, id: u64) -> SqlResult<bool> {
+        let txn = self.client.begin(TxnOptions::default()).await?;
+        let job = lock(&txn, Index::Finished.key(id)).await?.map(decode::<Job>).transpose()?;
+        let Some(job) = job.filter(|job| job.state() == JobState::Failed && !job.is_dismissed) else {
+            return Ok(false);
+        };
+        txn.put(Index::Finished.key(id), Some(Job { is_dismissed: true, ..job }.encode_to_vec().into()), false)?;
+        txn.commit().await?;
+        Ok(true)
     }
 
     /// The job's runner notices the change when it next renews its lease.

@@ -35,7 +35,7 @@ use crate::archive::Archive;
 use crate::protocol::{self, ActiveJobs, Call, FinishBackup, Request, Start, Started};
 
 /// The kinds of jobs.
-pub const BACKUP: &str = "backup";
+pub const BACKUP: &str = jobs::BACKUP;
 pub const RESTORE: &str = "restore";
 
 /// One per node.

@@ -38,6 +38,11 @@ struct Checkpoint {
     skipped: Option<Skipped>,
 }
 
+/// The timestamp up to which the job of a feed has delivered all changes. `None` during its initial scan.
+pub fn position(job: &Job) -> Option<Timestamp> {
+    Checkpoint::decode(job.checkpoint.clone()).ok()?.position.map(Timestamp)
+}
+
 pub struct FeedJobs(pub Arc<Service>);
 
 impl Feed {

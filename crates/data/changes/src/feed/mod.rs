@@ -15,4 +15,4 @@ mod projection;
 mod sink;
 
 pub use self::definition::{Destination, Feed, FeedColumn, FeedTable};
-pub use self::job::{FeedJobs, JOB_KIND};
+pub use self::job::{FeedJobs, JOB_KIND, position};

@@ -140,11 +140,11 @@ impl Slot {
         self.holder.as_ref().filter(|holder| holder.expires_ms > now.unix_ms())
     }
 
-    pub(super) fn lag(&self, now: Timestamp) -> Duration {
+    pub fn lag(&self, now: Timestamp) -> Duration {
         age(self.read_from(), now)
     }
 
-    pub(super) fn is_far_behind(&self, now: Timestamp, retention: Duration) -> bool {
+    pub fn is_far_behind(&self, now: Timestamp, retention: Duration) -> bool {
         self.lag(now) >= warning_age(retention)
     }
 
@@ -166,7 +166,7 @@ impl Slot {
     }
 
     /// The owner of its protected timestamp.
-    pub(super) fn protection(&self) -> String {
+    pub fn protection(&self) -> String {
         format!("{PROTECTION_PREFIX}{}", self.id)
     }
 
