@@ -3,16 +3,21 @@
 //! The counts are in memory, and each node has only its own. A system view adds up those of all nodes when it is read.
 //! Counting an execution of a frequent statement takes no node-wide lock, allocates nothing and hashes no text.
 
+mod advice;
+mod events;
 mod keys;
 mod latency;
+mod period;
 pub(crate) mod plans;
-pub(crate) mod proto;
+pub mod proto;
 pub(crate) mod statements;
 mod totals;
 mod usage;
 
+pub use self::events::EventLog;
 pub use self::keys::{KeyName, KeyNames};
 pub use self::latency::Latency;
+pub(crate) use self::period::SLOW_MICROS;
 pub use self::statements::StatementStatistics;
 pub use self::totals::{StatementKind, Totals};
 pub use self::usage::TableUsage;

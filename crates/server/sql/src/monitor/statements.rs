@@ -5,21 +5,26 @@ use std::collections::btree_map::Entry as Slot;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use catalog::{Catalog, Deparser, SearchPath, TableUses};
+use catalog::{Catalog, Deparser, SearchPath, TableDescriptor, TableUses};
 use env::sync::{Mutex, MutexGuard, PerWorker};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use planner::optimise::IndexCandidate;
+use planner::statistics::TableStatistics;
 use types::Oid;
 
 use super::latency::add_counts;
-use super::proto::{Plan, Report, ResetStatements, Statement};
-use super::{Latency, plans, truncated};
+use super::proto::{IndexAdvice, Plan, Report, ResetStatements, Statement};
+use super::{Latency, advice, plans, truncated};
 
 const SHARDS: usize = 32;
 const TEXT_BYTES_MAX: usize = 4096;
 /// Of one statement. A new plan replaces the one that has been unused for longest.
 const PLANS_MAX: usize = 4;
 const TABLES_MAX: usize = 16;
+const CANDIDATES_MAX: usize = 16;
+/// Many periods are kept, so their texts are shorter.
+const PERIOD_TEXT_BYTES_MAX: usize = 1024;
 /// Each eviction scales the weights in its shard by this, so that statements that were frequent long ago are evicted too.
 const DECAY: f64 = 0.99;
 
@@ -124,6 +129,10 @@ struct Entry {
     /// Grows with each execution. The entry with the least is evicted first.
     weight: f64,
     statement: Statement,
+    /// The counts that [`StatementStatistics::take_recent`] has returned.
+    taken: Option<Box<Statement>>,
+    /// Of all its plans.
+    candidates: Vec<IndexCandidate>,
 }
 
 impl Default for StatementStatistics {
@@ -150,13 +159,14 @@ impl StatementStatistics {
         // The texts are made without the lock.
         let text = syntax::normalize(run.text);
         let plan = run.plan.as_ref().map(|plan| plan.describe(&text, run.ended_at));
+        let candidates = run.plan.as_ref().map(|it| IndexCandidate::of_plan(it.plan)).unwrap_or_default();
         let entries = &mut *shard.settled();
         if !entries.contains_key(&run.key) {
             self.evict(entries, self.shard_entries_max() - 1);
         }
         let entry = entries.entry(run.key).or_insert_with(|| Entry::new(run, &text));
         if let Some(plan) = plan.filter(|_| !entry.knows_plan_of(run)) {
-            entry.add_plan(plan);
+            entry.add_plan(plan, candidates);
         }
         entry.count(run);
     }
@@ -193,6 +203,26 @@ impl StatementStatistics {
         }
     }
 
+    /// What the statements have counted since the last call, without their plans.
+    pub(crate) fn take_recent(&self) -> Vec<Statement> {
+        let mut statements = Vec::new();
+        for shard in &self.shards {
+            statements.extend(shard.settled().values_mut().filter_map(Entry::take_recent));
+        }
+        statements
+    }
+
+    pub(crate) fn index_advice(&self, table: &TableDescriptor, statistics: &TableStatistics) -> Vec<IndexAdvice> {
+        let mut found = Vec::new();
+        for shard in &self.shards {
+            for entry in shard.settled().values() {
+                let missing = entry.candidates.iter().filter(|it| it.table == table.oid && !it.exists_in(table));
+                found.extend(missing.filter_map(|candidate| advice::judge(candidate, &entry.statement, statistics)));
+            }
+        }
+        found
+    }
+
     pub(crate) fn report(&self, with_plan_texts: bool) -> Report {
         let mut statements = Vec::new();
         for shard in &self.shards {
@@ -208,7 +238,7 @@ impl StatementStatistics {
 
 impl RunPlan<'_> {
     /// `statement` is normalized, so an apostrophe in it is a part of a name.
-    fn describe(&self, statement: &str, now: i64) -> Plan {
+    pub(crate) fn describe(&self, statement: &str, now: i64) -> Plan {
         let scanned = || self.plan.nodes().filter_map(|node| Some(&node.scan()?.table));
         let tables = || self.tables.own().iter().map(|(table, _)| table).chain(scanned());
         let columns = tables().flat_map(|table| table.columns.iter().map(|column| column.name.as_str()));
@@ -231,7 +261,7 @@ impl Entry {
             first_run: run.ended_at,
             ..Statement::default()
         };
-        Entry { weight: 0.0, statement }
+        Entry { weight: 0.0, statement, taken: None, candidates: Vec::new() }
     }
 
     /// An entry for the same statement and plans, without counts and texts.
@@ -243,11 +273,39 @@ impl Entry {
         blank
     }
 
+    fn take_recent(&mut self) -> Option<Statement> {
+        let (now, taken) = (&self.statement, &mut **self.taken.get_or_insert_default());
+        if (now.calls, now.errors, now.total_micros) == (taken.calls, taken.errors, taken.total_micros) {
+            return None;
+        }
+        let take = |total: u64, before: &mut u64| total - std::mem::replace(before, total);
+        taken.latency_buckets.resize(Latency::BUCKETS, 0);
+        let buckets = now.latency_buckets.iter().zip(&mut taken.latency_buckets);
+        Some(Statement {
+            text: truncated(&now.text, PERIOD_TEXT_BYTES_MAX).to_owned(),
+            latency_buckets: buckets.map(|(total, before)| take(*total, before)).collect(),
+            calls: take(now.calls, &mut taken.calls),
+            errors: take(now.errors, &mut taken.errors),
+            retries: take(now.retries, &mut taken.retries),
+            rows: take(now.rows, &mut taken.rows),
+            total_micros: take(now.total_micros, &mut taken.total_micros),
+            square_micros: now.square_micros - std::mem::replace(&mut taken.square_micros, now.square_micros),
+            tables: now.tables.clone(),
+            plans: Vec::new(),
+            ..*now
+        })
+    }
+
     fn knows_plan_of(&self, run: &Run<'_>) -> bool {
         run.plan.as_ref().is_none_or(|plan| self.statement.plans.iter().any(|known| known.id == plan.id))
     }
 
-    fn add_plan(&mut self, plan: Plan) {
+    fn add_plan(&mut self, plan: Plan, candidates: Vec<IndexCandidate>) {
+        for candidate in candidates {
+            if self.candidates.len() < CANDIDATES_MAX && !self.candidates.contains(&candidate) {
+                self.candidates.push(candidate);
+            }
+        }
         let plans = &mut self.statement.plans;
         plans.sort_by_key(|plan| std::cmp::Reverse(plan.last_seen));
         plans.truncate(PLANS_MAX - 1);
@@ -329,7 +387,7 @@ impl Statement {
         }
     }
 
-    pub(crate) fn mean_micros(&self) -> f64 {
+    pub fn mean_micros(&self) -> f64 {
         self.total_micros as f64 / self.calls.max(1) as f64
     }
 
@@ -338,7 +396,7 @@ impl Statement {
         (self.square_micros / self.calls.max(1) as f64 - self.mean_micros().powi(2)).max(0.0).sqrt()
     }
 
-    pub(crate) fn p99_micros(&self) -> f64 {
+    pub fn p99_micros(&self) -> f64 {
         Latency::quantile_micros(&self.latency_buckets, 0.99).max(self.min_micros as f64).min(self.max_micros as f64)
     }
 }
@@ -363,6 +421,17 @@ mod tests {
         let report = statistics.report(false);
         assert!(report.statements.len() <= 100 && report.statements_evicted > 4000);
         assert!(report.statements.iter().any(|statement| (statement.query_id, statement.calls) == (1, 4998)));
+    }
+
+    #[test]
+    fn each_execution_is_in_one_period() {
+        let statistics = StatementStatistics::default();
+        for calls in [10, 3] {
+            (0..calls).for_each(|_| statistics.record(&run(1, 7)));
+            let [recent] = &statistics.take_recent()[..] else { panic!("one statement") };
+            assert_eq!((recent.calls, recent.total_micros, recent.latency_buckets[0]), (calls, 7 * calls, calls));
+            assert!(statistics.take_recent().is_empty());
+        }
     }
 
     #[test]

@@ -29,7 +29,9 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
 
 async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
-    let nodes = cluster.nodes().await?.into_iter().map(|node| {
+    let (nodes, processes) = futures::join!(cluster.nodes(), cluster.processes());
+    let nodes = nodes?.into_iter().map(|node| {
+        let process = processes.iter().find(|process| process.node == node.node);
         row! { equal.relation;
             node_id: node.node as i64,
             rpc_address: node.rpc_address,
@@ -43,6 +45,8 @@ async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
             remaining: node.remaining,
             locality: node.locality,
             disk: node.disk,
+            build: process.map(|process| &process.build),
+            started: process.map(|process| Datum::TimestampTz(process.started)),
         }
     });
     Ok(nodes.collect())

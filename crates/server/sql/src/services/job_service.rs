@@ -28,12 +28,15 @@ impl JobService {
         Ok(jobs.into_iter().map(with_end).collect())
     }
 
-    /// Canceling a finished job releases the history that it still protects.
+    /// Canceling a finished job releases the history that it still protects, and dismisses its failure.
     pub(crate) async fn control(&self, id: u64, control: Control) -> SqlResult<()> {
         if control == Control::Cancel && self.jobs.get(id).await?.is_finished() {
-            let owner = lasting_protection_owner(id);
+            let (owner, is_dismissed) = (lasting_protection_owner(id), self.jobs.dismiss(id).await?);
             if self.protections.list().await?.iter().any(|protection| protection.owner == owner) {
                 return self.protections.release(&owner).await;
+            }
+            if is_dismissed {
+                return Ok(());
             }
         }
         self.jobs.control(id, control).await.map(drop)

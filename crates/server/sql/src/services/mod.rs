@@ -7,6 +7,7 @@ mod cluster_settings;
 mod cluster_version;
 pub(crate) mod ddl_scope;
 pub(crate) mod extensions;
+pub mod health;
 pub mod job;
 pub(crate) mod job_service;
 mod modes;

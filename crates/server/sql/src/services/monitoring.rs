@@ -13,9 +13,9 @@ use sqlstate::SqlError;
 use super::Server;
 use super::activity::Phase;
 use super::providers::{OwnerRow, Views};
-use crate::monitor::Totals;
 use crate::monitor::proto::request::Kind;
-use crate::monitor::proto::{Nothing, Report, Request, Session};
+use crate::monitor::proto::{ErrorCount, IndexAdvice, Nothing, Period, Report, Request, Session};
+use crate::monitor::{EventLog, Totals};
 
 /// The first byte of these requests and of their responses.
 pub(super) const FORMAT: u8 = 31;
@@ -102,6 +102,27 @@ impl Server {
 
     pub(crate) fn count_error(&self, error: &SqlError) {
         *self.errors.lock().entry(error.state().chars().take(2).collect()).or_default() += 1;
+        let (sqlstate, last_ms) = (error.state().to_owned(), self.config.env.wall_ms());
+        self.period.lock().count_error(ErrorCount { sqlstate, count: 1, last_ms, query_id: None });
+    }
+
+    pub fn events(&self) -> &EventLog {
+        &self.events
+    }
+
+    /// What this node's statements have done since the last call. The caller sets the interval.
+    pub fn take_period(&self) -> Period {
+        let mut period = std::mem::take(&mut *self.period.lock());
+        period.add(Period { statements: self.statement_statistics.take_recent(), ..Period::default() });
+        period
+    }
+
+    /// The indexes on `table` that this node's statements lack. `None` if the node has no statistics of the table.
+    pub fn index_advice(&self, table: types::Oid) -> Option<Vec<IndexAdvice>> {
+        let catalog = self.catalogs.newest()?;
+        let table = catalog.table(table)?;
+        let (statistics, _) = self.statistics.get(table)?;
+        Some(self.statement_statistics.index_advice(table, &statistics))
     }
 
     pub fn load_now(&self) -> Load {

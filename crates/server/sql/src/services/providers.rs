@@ -33,6 +33,11 @@ pub struct Views {
 
 pub trait ClusterView: Send + Sync {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>>;
+
+    /// What the live nodes report about their processes now, and what the others last did. It asks every node.
+    fn processes(&self) -> BoxFuture<'_, Vec<ProcessRow>> {
+        Box::pin(async { Vec::new() })
+    }
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>>;
 
     /// The active cluster version (`placement::version`), as far as this node knows.
@@ -114,6 +119,13 @@ pub struct NodeRow {
     pub locality: Option<String>,
     /// The problem with its disk, if there is one.
     pub disk: Option<String>,
+}
+
+pub struct ProcessRow {
+    pub node: u64,
+    pub build: String,
+    /// Microseconds since 2000.
+    pub started: i64,
 }
 
 /// An operator's request (`CALL cairn.…`).

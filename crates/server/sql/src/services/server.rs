@@ -22,7 +22,8 @@ use super::registry::Registry;
 use super::running::Running;
 use super::table_locks::TableLocks;
 use super::vector_backlogs::VectorBacklogs;
-use crate::monitor::{StatementStatistics, TableUsage};
+use crate::monitor::proto::Period;
+use crate::monitor::{EventLog, StatementStatistics, TableUsage};
 use crate::prepared::StatementCache;
 
 /// The parts that `node` provides.
@@ -61,6 +62,9 @@ pub struct Server {
     pub(crate) usage: Arc<TableUsage>,
     /// By the class of their SQLSTATE.
     pub(super) errors: Mutex<BTreeMap<String, u64>>,
+    /// The slow executions and errors since [`Server::take_period`].
+    pub(crate) period: Mutex<Period>,
+    pub(super) events: EventLog,
     pub(crate) settings: ClusterSettings,
     /// The disk space for the temporary files of all queries.
     pub(crate) spill_quota: Budget,
@@ -91,6 +95,8 @@ impl Server {
             statement_statistics: Arc::new(StatementStatistics::new(started_at)),
             usage: Arc::new(TableUsage::new(catalogs.clone())),
             errors: Mutex::default(),
+            period: Mutex::default(),
+            events: EventLog::new(config.env.clone()),
             settings: ClusterSettings::default(),
             spill_quota,
             vector_backlogs: VectorBacklogs::default(),

@@ -7,8 +7,9 @@ use catalog::Catalog;
 use sqlstate::SqlResult;
 use syntax::ast::Utility;
 
+use crate::monitor::proto::{ErrorCount, SlowExecution};
 use crate::monitor::statements::{Outcome, Run, RunPlan, StatementKey};
-use crate::monitor::{StatementKind, Totals, plans, truncated};
+use crate::monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
 use crate::services::Phase;
 use crate::statement::{Prepared, Request, ResultShape, StatementContext};
 
@@ -58,11 +59,20 @@ pub fn statement_end(cx: &StatementContext, request: Request<'_>, is_call: bool,
     let key = StatementKey { user: tracking.role, database: cx.state().database.oid, query_id };
     let rows = result.as_ref().map_or(0, |produced| produced.rows);
     let run = Run { key, text, plan, outcome, micros, rows, retries: after.retries, ended_at: now };
+    let sqlstate = result.as_ref().err().map(|error| error.state());
     if is_tracked {
         cx.server().statement_statistics.record(&run);
+        if let Some(sqlstate) = sqlstate {
+            // The error is counted when it is sent.
+            let cause = ErrorCount { sqlstate: sqlstate.to_owned(), query_id: Some(query_id), ..ErrorCount::default() };
+            cx.server().period.lock().count_error(cause);
+        }
+        if is_slow || micros >= SLOW_MICROS {
+            keep_slow(cx, &run, sqlstate);
+        }
     }
     if is_slow {
-        log_slow(cx, &run, result.as_ref().err().map(|error| error.state()));
+        log_slow(cx, &run, sqlstate);
     }
 }
 
@@ -119,6 +129,32 @@ fn identify<'a>(
     };
     let (query_id, id) = *planned.identity.get_or_init(|| (syntax::statement_id(text), plans::id(&planned.plan)));
     (query_id, Some(RunPlan { id, plan: &planned.plan, tables: &planned.tables, catalog }))
+}
+
+/// Keeps an execution with its plan for the console, if it is among the slowest of its period.
+#[cold]
+fn keep_slow(cx: &StatementContext, run: &Run<'_>, sqlstate: Option<&str>) {
+    let server = cx.server();
+    if !server.period.lock().keeps_slow(run.key.query_id, run.micros) {
+        return;
+    }
+    let text = syntax::normalize(run.text);
+    let application = cx.state().settings(|settings| settings.show("application_name")).unwrap_or_default();
+    let execution = SlowExecution {
+        node: server.config.node.0,
+        ended_ms: server.config.env.wall_ms(),
+        user: run.key.user.0,
+        database: run.key.database.0,
+        query_id: run.key.query_id,
+        text: truncated(&text, LOGGED_BYTES_MAX).to_owned(),
+        plan: run.plan.as_ref().map(|plan| plan.describe(&text, run.ended_at).text),
+        micros: run.micros,
+        rows: run.rows,
+        retries: run.retries,
+        sqlstate: sqlstate.map(str::to_owned),
+        application: truncated(&application, LOGGED_BYTES_MAX).to_owned(),
+    };
+    server.period.lock().add_slow(execution);
 }
 
 #[cold]

@@ -15,14 +15,12 @@ const DENIED_BYTES_MAX: usize = 4096;
 /// Logs a statement if and when its transaction commits.
 pub fn at_commit(cx: &StatementContext, event: Event, tag: &str, text: &str) {
     let entry = Entry::new(cx.state(), event, tag, text);
-    cx.session.block(|block| block.audit.extend(entry));
+    cx.session.block(|block| block.audit.push(entry));
 }
 
 /// Logs a statement whose effect does not depend on its transaction.
 pub fn now(cx: &StatementContext, event: Event, tag: &str, text: &str) {
-    if let Some(entry) = Entry::new(cx.state(), event, tag, text) {
-        entry.write(cx.state());
-    }
+    Entry::new(cx.state(), event, tag, text).write(cx.server().events(), cx.state());
 }
 
 /// Logs the error of a client's statement, if it is a denial.

@@ -31,7 +31,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     };
     // A change that may have been committed is logged too.
     if committed.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
-        block.audit.iter().for_each(|entry| entry.write(&session.state));
+        block.audit.iter().for_each(|entry| entry.write(session.server.events(), &session.state));
     }
     release_advisory_locks(session).await;
     if committed.is_ok() {

@@ -79,7 +79,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     // A change that may be committed later is logged now.
     if prepared.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
         let audit = session.block(|block| std::mem::take(&mut block.audit)).unwrap_or_default();
-        audit.iter().for_each(|entry| entry.write(&session.state));
+        audit.iter().for_each(|entry| entry.write(session.server.events(), &session.state));
     }
     prepared
 }

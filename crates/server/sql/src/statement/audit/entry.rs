@@ -1,9 +1,11 @@
-//! One record of the audit log, which a transaction keeps until it commits.
+//! One record of the audit log and the event log, which a transaction keeps until it commits.
 
 use std::sync::Arc;
 
 use tracing::Level;
 
+use crate::monitor::EventLog;
+use crate::monitor::proto::EventKind;
 use crate::services::SessionState;
 
 #[derive(Clone, Copy)]
@@ -22,28 +24,28 @@ pub struct Entry {
     event: Event,
     tag: String,
     role: Arc<str>,
-    statement: String,
+    /// `None` if the node writes no audit log.
+    statement: Option<String>,
+    /// The statement in the event log. Only an operator's command keeps its constants there, except for secrets.
+    summary: String,
 }
 
 impl Entry {
-    /// `None` if the node writes no audit log.
-    pub(super) fn new(state: &SessionState, event: Event, tag: &str, text: &str) -> Option<Entry> {
-        let entry = || Entry {
-            event,
-            tag: tag.to_owned(),
-            role: state.role().name,
-            statement: syntax::redact(text).into_owned(),
-        };
-        tracing::enabled!(target: "audit", Level::INFO).then(entry)
+    pub(super) fn new(state: &SessionState, event: Event, tag: &str, text: &str) -> Entry {
+        let redacted = || syntax::redact(text).into_owned();
+        let summary = if matches!(event, Event::Admin) { redacted() } else { syntax::normalize(text) };
+        let statement = tracing::enabled!(target: "audit", Level::INFO).then(redacted);
+        Entry { event, tag: tag.to_owned(), role: state.role().name, statement, summary }
     }
 
-    pub fn write(&self, state: &SessionState) {
-        let event = match self.event {
-            Event::Ddl => "ddl",
-            Event::Role => "role",
-            Event::Privilege => "privilege",
-            Event::Admin => "admin",
+    pub fn write(&self, events: &EventLog, state: &SessionState) {
+        let (event, kind) = match self.event {
+            Event::Ddl => ("ddl", EventKind::Schema),
+            Event::Role => ("role", EventKind::Access),
+            Event::Privilege => ("privilege", EventKind::Access),
+            Event::Admin => ("admin", EventKind::Operation),
         };
+        events.record(kind, false, &format!("{} on {}: {}", state.user.name, state.database.name, self.summary));
         tracing::info!(
             target: "audit",
             event,
@@ -51,7 +53,7 @@ impl Entry {
             role = &*self.role,
             database = &*state.database.name,
             session = state.id,
-            statement = self.statement,
+            statement = self.statement.as_deref(),
             "{}",
             self.tag
         );

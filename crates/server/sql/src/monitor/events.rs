@@ -1,0 +1,50 @@
+//! The event log of one node: what has changed, for an operator who looks for the cause of trouble.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use env::Env;
+use env::sync::Mutex;
+
+use super::proto::{Event, EventKind};
+use super::truncated;
+
+/// Of each kind, so that a flood of schema changes does not displace the rare events.
+const EVENTS_MAX: usize = 200;
+const TEXT_BYTES_MAX: usize = 512;
+
+pub struct EventLog {
+    env: Env,
+    /// By kind, oldest first.
+    events: Mutex<BTreeMap<i32, VecDeque<Event>>>,
+}
+
+impl EventLog {
+    pub(crate) fn new(env: Env) -> EventLog {
+        EventLog { env, events: Mutex::default() }
+    }
+
+    /// Members of `pg_monitor` can read `text`, so it must have no secrets.
+    pub fn record(&self, kind: EventKind, is_warning: bool, text: &str) {
+        let (at_ms, text) = (self.env.wall_ms(), truncated(text, TEXT_BYTES_MAX).to_owned());
+        let mut events = self.events.lock();
+        let sequence = events.values().filter_map(VecDeque::back).map(|last| last.sequence + 1).max().unwrap_or(0);
+        let of_kind = events.entry(i32::from(kind)).or_default();
+        if of_kind.len() >= EVENTS_MAX {
+            of_kind.pop_front();
+        }
+        of_kind.push_back(Event { sequence, at_ms, kind: kind.into(), is_warning, text });
+    }
+
+    /// Takes the events of earlier processes, oldest first, before this one records any.
+    pub fn restore(&self, stored: Vec<Event>) {
+        let mut events = self.events.lock();
+        assert!(events.is_empty(), "events are restored before the first is recorded");
+        for event in stored {
+            events.entry(event.kind).or_default().push_back(event);
+        }
+    }
+
+    pub fn list(&self) -> Vec<Event> {
+        self.events.lock().values().flatten().cloned().collect()
+    }
+}

@@ -1,0 +1,101 @@
+//! The health checks of background work: backups, other jobs, and replication slots. `node` adds those of machines.
+
+mod job_checks;
+mod problem;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use backup::{BackupDetails, SCHEDULE};
+use changes::publish::Slot;
+use env::BoxFuture;
+use executor::incremental::Progress;
+use jobs::{INCREMENTAL_VIEW, Job};
+use keyspace::Timestamp;
+use prost::Message;
+use sqlstate::SqlResult;
+use types::Oid;
+
+use self::job_checks::{JobChecks, Unclaimed};
+pub use self::problem::{Check, Problem, brief};
+use super::Server;
+
+#[derive(Clone, Default)]
+pub struct BackgroundHealth {
+    pub problems: Vec<Problem>,
+    /// When the last successful backup ended, in Unix milliseconds; 0 if there is none.
+    pub last_backup_ms: u64,
+    /// Of the slowest change feed, and of the slowest incremental view.
+    pub feed_lag: Duration,
+    pub view_lag: Duration,
+    /// The owners of protections that work as they should, however old their history is.
+    pub sound_owners: BTreeSet<String>,
+    unclaimed: Unclaimed,
+}
+
+impl Server {
+    /// Reads the jobs and slots of the cluster. `previous` is the result of the last call.
+    pub fn background_health<'a>(
+        &'a self,
+        previous: &'a BackgroundHealth,
+    ) -> BoxFuture<'a, SqlResult<BackgroundHealth>> {
+        Box::pin(async move {
+            let Some(service) = self.views().jobs.get() else { return Ok(BackgroundHealth::default()) };
+            let (slots, now) = changes::publish::list(&service.changes).await?;
+            let retention = if slots.is_empty() { Duration::ZERO } else { self.change_stream_retention().await? };
+            let jobs = service.jobs.list().await?;
+            let (mut intervals_ms, mut positions) = (BTreeMap::<u64, u64>::new(), BTreeMap::<u64, Timestamp>::new());
+            for job in &jobs {
+                match job.kind.as_str() {
+                    _ if job.is_finished() => {}
+                    SCHEDULE => {
+                        let details = BackupDetails::decode(service.jobs.details_of(SCHEDULE, job.id).await?);
+                        intervals_ms.extend(details.ok().and_then(|it| Some((job.id, it.options.every_ms?))));
+                    }
+                    changes::feed::JOB_KIND => positions.extend(changes::feed::position(job).map(|at| (job.id, at))),
+                    INCREMENTAL_VIEW => {
+                        let position = self.view_position(job, now).await?;
+                        positions.extend(position.map(|at| (job.id, at)));
+                    }
+                    _ => {}
+                }
+            }
+            let checks = JobChecks { jobs: &jobs, intervals_ms, positions, now_ms: now.unix_ms() };
+            let unclaimed = checks.unclaimed(&previous.unclaimed);
+            let (mut problems, mut sound_owners) = (checks.problems(&unclaimed), checks.sound_owners());
+            for slot in &slots {
+                match slot_problem(slot, now, retention) {
+                    Some(problem) => problems.push(problem),
+                    None => sound_owners.extend([slot.protection()]),
+                }
+            }
+            Ok(BackgroundHealth {
+                problems,
+                last_backup_ms: checks.last_backup_ms(None).unwrap_or(0),
+                feed_lag: checks.longest_lag(Check::Feed),
+                view_lag: checks.longest_lag(Check::View),
+                sound_owners,
+                unclaimed,
+            })
+        })
+    }
+
+    /// The timestamp as of which the view of a job equals its query.
+    async fn view_position(&self, job: &Job, now: Timestamp) -> SqlResult<Option<Timestamp>> {
+        let (catalog, oid) = (self.catalogs.newest().unwrap_or_default(), Oid(job.subject.unwrap_or(0) as u32));
+        let Some(view) = catalog.table(oid).filter(|view| view.is_maintained()) else { return Ok(None) };
+        Ok(Progress::read_at(&self.config.txn, now, view).await?.map(|progress| progress.at))
+    }
+}
+
+fn slot_problem(slot: &Slot, now: Timestamp, retention: Duration) -> Option<Problem> {
+    let name = &slot.name;
+    let text = if slot.is_lost {
+        format!("Replication slot {name} has lost its history, and must be dropped.")
+    } else if slot.is_far_behind(now, retention) {
+        format!("Replication slot {name} is {} behind.", brief(slot.lag(now)))
+    } else {
+        return None;
+    };
+    Some(Problem { check: Check::Slot, subject: name.clone(), text })
+}

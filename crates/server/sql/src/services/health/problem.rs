@@ -1,0 +1,58 @@
+//! What a health check reports.
+
+use std::time::Duration;
+
+/// Something that can fail without an error at any client. Each has a series of `cairn_health_problems`, and an alert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Check {
+    Disk,
+    Backup,
+    BackupAge,
+    Clock,
+    Feed,
+    Slot,
+    Subscription,
+    View,
+    Job,
+    History,
+}
+
+impl Check {
+    pub const ALL: [Check; 10] = {
+        use Check::*;
+        [Disk, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History]
+    };
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Check::Disk => "disk",
+            Check::Backup => "backup",
+            Check::BackupAge => "backup_age",
+            Check::Clock => "clock",
+            Check::Feed => "feed",
+            Check::Slot => "slot",
+            Check::Subscription => "subscription",
+            Check::View => "view",
+            Check::Job => "job",
+            Check::History => "history",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Problem {
+    pub check: Check,
+    /// Identifies the problem within its check for as long as it lasts, while the figures in `text` change. It is not shown.
+    pub subject: String,
+    /// A sentence. It has no error message or URL, because roles that may not read those see it.
+    pub text: String,
+}
+
+/// A duration in its largest fitting unit.
+pub fn brief(duration: Duration) -> String {
+    match duration.as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
+}
