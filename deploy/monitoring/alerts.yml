@@ -76,7 +76,57 @@ groups:
         expr: cairn_sql_oldest_transaction_seconds > 3600
         labels: { severity: warning }
         annotations: { summary: "A transaction on {{ $labels.instance }} has been open for over an hour." }
-      - alert: CairnReplicationSlotBehind
-        expr: max(cairn_replication_slot_lag_seconds) > 3600
+
+  # Every node checks the whole cluster. `cairn status` names the problem.
+  - name: cairn-health
+    rules:
+      - alert: CairnBackupFailing
+        expr: max by (job) (cairn_health_problems{check="backup"}) > 0
+        for: 15s
+        labels: { severity: critical }
+        annotations: { summary: "Backups fail." }
+      - alert: CairnBackupOverdue
+        expr: max by (job) (cairn_health_problems{check="backup_age"}) > 0
+        for: 15s
+        labels: { severity: critical }
+        annotations: { summary: "A backup schedule has missed two backups." }
+      - alert: CairnJobFailing
+        expr: max by (job) (cairn_health_problems{check="job"}) > 0
+        for: 15s
         labels: { severity: warning }
-        annotations: { summary: "A replication slot is over an hour behind." }
+        annotations: { summary: "A job fails, or no node runs it." }
+      - alert: CairnChangefeedStalled
+        expr: max by (job) (cairn_health_problems{check="feed"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "A change feed does not deliver." }
+      - alert: CairnViewStalled
+        expr: max by (job) (cairn_health_problems{check="view"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "An incremental view does not advance." }
+      - alert: CairnSubscriptionFailing
+        expr: max by (job) (cairn_health_problems{check="subscription"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "A subscription does not apply changes." }
+      - alert: CairnReplicationSlotBehind
+        expr: max by (job) (cairn_health_problems{check="slot"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "A replication slot is far behind, or has lost its history." }
+      - alert: CairnHistoryHeld
+        expr: max by (job) (cairn_health_problems{check="history"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "Old row versions cannot be collected." }
+      - alert: CairnClockOffset
+        expr: max by (job) (cairn_health_problems{check="clock"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "The clock of a node is wrong." }
+      - alert: CairnDiskFilling
+        expr: max by (job) (cairn_health_problems{check="disk"}) > 0
+        for: 15s
+        labels: { severity: critical }
+        annotations: { summary: "The disk of a node is nearly full." }

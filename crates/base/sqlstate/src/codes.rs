@@ -13,6 +13,11 @@ pub fn codes_named(name: &str) -> impl Iterator<Item = &'static str> {
     CONDITIONS.iter().filter(move |condition| condition.1 == name).map(|condition| condition.0)
 }
 
+/// The condition name of a code, if PostgreSQL defines one.
+pub fn condition_name(code: &str) -> Option<&'static str> {
+    CONDITIONS.iter().find(|condition| condition.0 == code).map(|condition| condition.1)
+}
+
 conditions! {
     "00000" SUCCESSFUL_COMPLETION "successful_completion",
     "01000" WARNING "warning",

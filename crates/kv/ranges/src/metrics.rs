@@ -1,5 +1,6 @@
 //! The metrics of a store.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::{Counter, Gauge, Histogram, Metrics};
@@ -7,6 +8,8 @@ use env::{Counter, Gauge, Histogram, Metrics};
 /// The metrics of the log loop and the request path.
 pub struct StoreMetrics {
     sync_seconds: Histogram,
+    syncs: AtomicU64,
+    sync_micros: AtomicU64,
     pub entries_synced: Counter,
     pub entries_applied: Counter,
     pub entries_applied_serially: Counter,
@@ -21,6 +24,8 @@ impl StoreMetrics {
     pub fn new(metrics: &Metrics) -> StoreMetrics {
         StoreMetrics {
             sync_seconds: metrics.seconds("log_sync_seconds", "Time one sync of the raft log took"),
+            syncs: AtomicU64::new(0),
+            sync_micros: AtomicU64::new(0),
             entries_synced: metrics.counter("log_entries_synced", "Raft log entries written and synced"),
             entries_applied: metrics.counter("log_entries_applied", "Raft log entries applied"),
             entries_applied_serially: metrics
@@ -39,5 +44,11 @@ impl StoreMetrics {
 
     pub fn note_sync(&self, took: Duration) {
         self.sync_seconds.observe(took.as_secs_f64());
+        self.syncs.fetch_add(1, Ordering::Relaxed);
+        self.sync_micros.fetch_add(took.as_micros() as u64, Ordering::Relaxed);
+    }
+
+    pub fn sync_totals(&self) -> (u64, u64) {
+        (self.syncs.load(Ordering::Relaxed), self.sync_micros.load(Ordering::Relaxed))
     }
 }

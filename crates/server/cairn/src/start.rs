@@ -26,6 +26,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let file = File::of(&arguments)?;
     let mut settings = Settings::resolve(arguments.clone(), file.clone())?;
     let audit_log = logs::init(settings.audit_log.as_deref())?;
+    tracing::info!(build = settings.config.build.as_str(), "starting");
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
     memory_limit::enforce(settings.memory)?;
     let runtime = env::node_runtime(settings.listeners.max_connections)?;

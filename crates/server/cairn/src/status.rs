@@ -11,8 +11,8 @@ const RANGES_MAX: usize = 20;
 
 /// Report whether the cluster is healthy, and how many nodes it can lose
 ///
-/// Exits with 1 if no node responds or any range has no quorum. On a secure node it logs in like `cairn sql`, or with the
-/// node's own certificate from --certs-dir.
+/// Exits with 1 if no node responds, any range has no quorum, or a health check finds a problem. On a secure node it logs in
+/// like `cairn sql`, or with the node's own certificate from --certs-dir.
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Output format
@@ -29,8 +29,12 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Format::Json => println!("{body}"),
         Format::Table => print_tables(&status),
     }
+    let problems = status["problems"].as_array().into_iter().flatten();
+    let mut failing: Vec<&str> = problems.filter_map(|problem| problem["check"].as_str()).collect();
+    failing.dedup();
     match status["has_quorum"].as_bool() {
         Some(false) => Err(Failure::new("the cluster, or a part of it, has no quorum")),
+        _ if !failing.is_empty() => Err(Failure::new(format!("health checks fail: {}", failing.join(", ")))),
         // Older nodes do not report it.
         Some(true) | None => Ok(()),
     }
@@ -43,6 +47,10 @@ fn print_tables(status: &Value) {
     }
     if let Some(history) = status["history"].as_str() {
         println!("{history}");
+    }
+    if let Some(problems) = status["problems"].as_array().filter(|problems| !problems.is_empty()) {
+        println!("\nProblems\n{}", render(problems));
+        println!("`cairn job ls` has the errors of jobs, and docs/operations/monitoring.md says what to do.");
     }
     for (title, list, rows_max) in [("Nodes", &status["nodes"], usize::MAX), ("Ranges", &status["ranges"], RANGES_MAX)]
     {

@@ -91,7 +91,22 @@ pub enum Call {
     },
     /// The hot keys of the heatmap, without the ranges that hold them.
     HotKeys {},
+    /// The build, capacities and resources of every node, or of one, over the last `seconds`.
+    Nodes {
+        seconds: u64,
+        node: Option<u64>,
+    },
+    /// The statements, slow executions and errors of the `seconds` up to `until_ms`, or up to now.
+    Period {
+        seconds: u64,
+        until_ms: Option<u64>,
+    },
+    Events {},
     Tables {},
+    /// The definition of the table with this OID, and the indexes that its statements lack.
+    Definition {
+        table: u32,
+    },
     /// One page of the ranges, in key order. `table` is an OID.
     Ranges {
         table: Option<u32>,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Host, Knobs, Os};
+use external::ExternalDir;
 use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::Versions;
@@ -41,6 +42,7 @@ pub struct Cluster {
     versions: Versions,
     /// The locality of nodes started from now on.
     locality: Locality,
+    external_dir: Option<ExternalDir>,
 }
 
 /// After this time the wait for replicas logs what it sees.
@@ -80,8 +82,16 @@ impl Cluster {
     ) -> Result<Cluster, NodeError> {
         let env = Env::new(host.clone(), options.knobs.clone());
         let network = InProcessNetwork::new(scheduler(&env));
-        let mut cluster =
-            Cluster { options, host, env, network, seats: Vec::new(), versions, locality: Locality::default() };
+        let mut cluster = Cluster {
+            options,
+            host,
+            env,
+            network,
+            seats: Vec::new(),
+            versions,
+            locality: Locality::default(),
+            external_dir: None,
+        };
         for _ in 0..cluster.options.nodes {
             cluster.grow().await?;
         }
@@ -106,6 +116,11 @@ impl Cluster {
     /// Sets the locality of the nodes that are started from now on.
     pub fn set_locality(&mut self, locality: Locality) {
         self.locality = locality;
+    }
+
+    /// Sets where the `file:` URLs of the nodes that are started from now on lead.
+    pub fn set_external_dir(&mut self, external_dir: ExternalDir) {
+        self.external_dir = Some(external_dir);
     }
 
     pub fn len(&self) -> usize {
@@ -194,8 +209,8 @@ impl Cluster {
         let seeds: Vec<String> =
             self.seats[..index].iter().filter(|seat| seat.node.is_some()).map(|seat| seat.address.clone()).collect();
         let formation = if seeds.is_empty() { Formation::Alone } else { Formation::Join(seeds) };
-        let (locality, versions) = (self.locality.clone(), self.versions);
-        let config = NodeConfig { addresses, locality, formation, versions, ..NodeConfig::default() };
+        let (locality, versions, external_dir) = (self.locality.clone(), self.versions, self.external_dir.clone());
+        let config = NodeConfig { addresses, locality, formation, versions, external_dir, ..NodeConfig::default() };
         // Metrics are each node's own.
         let env = Env::new(self.host.clone(), self.options.knobs.clone());
         let transport: Arc<dyn Transport> = self.network.endpoint(&seat.address);

@@ -28,6 +28,10 @@ pub struct NodeConfig {
     pub pinned_memory_bytes: usize,
     /// Shown to clients behind `server_version`.
     pub version: String,
+    /// The version and the commit, for operators.
+    pub build: String,
+    /// True if the node samples the processor and memory of its process, which a simulation must not.
+    pub measures_process: bool,
     /// The cluster versions that this build supports. Tests use it to simulate other builds.
     pub versions: Versions,
     /// Where `file:` URLs of backups and imports point. Without it they are refused.
@@ -89,6 +93,8 @@ impl Default for NodeConfig {
             sql_memory_bytes: memory.sql_bytes,
             pinned_memory_bytes: memory.lock_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            build: env!("CARGO_PKG_VERSION").to_owned(),
+            measures_process: false,
             versions: VERSIONS,
             external_dir: None,
             directories: Directories::default(),

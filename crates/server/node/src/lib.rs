@@ -17,6 +17,7 @@
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]
 
+mod checks;
 mod cluster;
 mod config;
 mod directory;
@@ -39,7 +40,7 @@ mod relay;
 mod service;
 mod status;
 mod system_range;
-mod traffic;
+mod timeline;
 
 pub use cluster::{Cluster, ClusterOptions, Disk};
 pub use config::{Addresses, Formation, NodeConfig};

@@ -171,7 +171,7 @@ impl Listeners {
             }
         });
 
-        let config = NodeConfig { addresses, ..config };
+        let config = NodeConfig { addresses, measures_process: true, ..config };
         let transport: Arc<dyn Transport> = Arc::new(network);
         form::check_directory(&config, &env, &*home, &load_peers(&*engine)?, &transport).await?;
         let node = Node::start(config, env.clone(), engine, home.clone(), transport).await?;

@@ -3,7 +3,6 @@
 mod exposition;
 mod health;
 mod metrics;
-mod process;
 mod report;
 mod settings;
 mod start;
@@ -21,10 +20,12 @@ use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::NodeInfo;
 use rpc::{KvResult, Transport};
+use sql::monitor::proto::EventKind;
 use storage::Engine;
 use tokio::sync::watch;
 use txn::TxnClient;
 
+use crate::checks::Checks;
 use crate::directory::StoreClusterAccess;
 use crate::form::Place;
 use crate::heartbeat::Contact;
@@ -32,7 +33,7 @@ use crate::maintenance::collect_now::Steps;
 use crate::maintenance::history::History;
 use crate::maintenance::merges::Merges;
 use crate::quorum::Quorums;
-use crate::traffic::Traffic;
+use crate::timeline::{Collector, Traffic};
 
 /// Time a stopping node gives its leaders to move.
 const HAND_OVER: Duration = Duration::from_secs(3);
@@ -63,6 +64,8 @@ struct Inner {
     history: History,
     collection_steps: Arc<Steps>,
     traffic: Arc<Traffic>,
+    timeline: Arc<Collector>,
+    checks: Checks,
     stage: Mutex<Stage>,
     ready: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
@@ -178,7 +181,9 @@ impl Node {
         if left > 0 {
             tracing::info!(ranges = left, "some leaders could not be transferred");
         }
+        self.0.sql.events().record(EventKind::Node, false, &format!("Node {} has stopped.", self.id()));
         self.0.placement.stop();
+        self.0.timeline.own.save().await;
         self.0.store.stop().await;
         self.break_cycles();
     }

@@ -12,7 +12,7 @@ use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Respon
 use crate::maintenance::collect_now::Steps;
 use crate::rediscovery::Greeters;
 use crate::relay::{self, Passed};
-use crate::traffic::Traffic;
+use crate::timeline::{self, Collector, Traffic};
 
 /// Serves the process's requests: only a few until it has found its cluster.
 #[derive(Default)]
@@ -30,6 +30,7 @@ pub struct Membership {
     pub txn: txn::TxnClient,
     pub sql: Arc<sql::session::Server>,
     pub traffic: Arc<Traffic>,
+    pub timeline: Arc<Collector>,
     pub collection_steps: Arc<Steps>,
     /// The direct network, for relayed requests.
     pub network: Arc<dyn Network>,
@@ -135,6 +136,9 @@ impl Membership {
             }
             ClusterRequest::MayHoldLocks { txn } => {
                 Ok(ClusterReply::MayHoldLocks { may: self.txn.may_hold_locks(txn) })
+            }
+            ClusterRequest::Sessions { question } if question.first() == Some(&timeline::FORMAT) => {
+                Ok(ClusterReply::Sessions { answer: Box::pin(self.timeline.serve(&question[1..])).await })
             }
             ClusterRequest::Sessions { question } => {
                 Ok(ClusterReply::Sessions { answer: self.sql.answer(question).await })

@@ -11,6 +11,7 @@ use keyspace::{Locality, NodeId, SYSTEM_RANGE, Span, TableId, encoding};
 use rpc::cluster::{ClusterState, NodeInfo, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
+use sql::services::health::Problem;
 
 pub use self::overview::placement;
 use crate::status::key_labels::KeyLabels;
@@ -25,6 +26,8 @@ pub struct StatusInput<'a> {
     pub low_disks: &'a [(NodeId, u64)],
     /// Sentences about what keeps old row versions.
     pub history: Option<String>,
+    /// What the health checks have found, ordered by check.
+    pub problems: &'a [Problem],
     /// True if an offline recovery has excluded nodes.
     pub is_recovered: bool,
     pub silence: Option<Duration>,
@@ -64,6 +67,7 @@ impl StatusInput<'_> {
         json!({
             "summary": self.summary(),
             "has_quorum": self.has_quorum(),
+            "problems": self.problem_rows(),
             "node": self.node.0,
             "history": self.history,
             "cluster_version": Some(self.version).filter(|version| *version > 0),
@@ -114,7 +118,6 @@ impl StatusInput<'_> {
         if let Some(why) = &self.not_ready {
             return format!("Not ready: {why}.");
         }
-        let low: Vec<String> = self.low_disks.iter().map(|(node, _)| node.to_string()).collect();
         let note = |info: &NodeInfo| {
             let stuck = self.modes.iter().find(|status| status.node == info.node)?.why_it_stays.as_ref();
             let stuck = stuck.map_or_else(String::new, |why| format!(", but its replicas cannot move: {why}"));
@@ -124,7 +127,7 @@ impl StatusInput<'_> {
         if self.is_recovered && self.cluster_state.ranges.iter().any(has_no_redundancy) {
             modes.push_str(" Some ranges have had fewer than three voters since the recovery.");
         }
-        let health = match (dead.is_empty(), low.is_empty() && modes.is_empty()) {
+        let health = match (dead.is_empty(), self.problems.is_empty() && modes.is_empty()) {
             (true, true) => "Healthy".to_owned(),
             (true, false) => "Working".to_owned(),
             (false, _) => format!("Working without {dead}"),
@@ -141,12 +144,21 @@ impl StatusInput<'_> {
             1 => "Can lose 1 more node without losing data or availability.".to_owned(),
             more => format!("Can lose {more} more nodes without losing data or availability."),
         };
-        let disks = match &low[..] {
-            [] => String::new(),
-            [one] => format!(" The disk of {one} is nearly full."),
-            several => format!(" The disks of {} are nearly full.", several.join(", ")),
+        format!("{health}. {input}{}{modes}", self.problem_sentences())
+    }
+
+    /// The first problem of each check, so that many of one kind do not hide the others.
+    fn problem_sentences(&self) -> String {
+        let of_checks = self.problems.chunk_by(|a, b| a.check == b.check);
+        let sentences = |same: &[Problem]| match same.len() - 1 {
+            0 => format!(" {}", same[0].text),
+            more => format!(" {} Problems of the same kind: {more} more.", same[0].text),
         };
-        format!("{health}. {input}{disks}{modes}")
+        of_checks.map(sentences).collect()
+    }
+
+    fn problem_rows(&self) -> Vec<Value> {
+        self.problems.iter().map(|problem| json!({ "check": problem.check.name(), "problem": problem.text })).collect()
     }
 
     /// The state of a live node that an operator has taken out of service.
@@ -253,6 +265,7 @@ mod tests {
             modes: &[],
             localities: &[],
             low_disks: &low_disks,
+            problems: crate::checks::machines::full_disks(&low_disks).as_slice(),
             history: None,
             is_recovered: false,
             silence,
@@ -279,6 +292,7 @@ mod tests {
             modes: &[],
             localities: &[],
             low_disks: &[(NodeId(2), 100 << 20)],
+            problems: &[],
             history: None,
             is_recovered: false,
             silence,

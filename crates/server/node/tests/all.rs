@@ -11,6 +11,7 @@ mod formation;
 mod forwarding;
 mod fuzz_targets;
 mod healing;
+mod health;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;

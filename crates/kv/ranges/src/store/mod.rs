@@ -118,6 +118,11 @@ impl Store {
         self.shared.replicas_catching_up.load(Ordering::Relaxed)
     }
 
+    /// The number of syncs of the Raft log, and their time in microseconds.
+    pub fn sync_totals(&self) -> (u64, u64) {
+        self.shared.metrics.sync_totals()
+    }
+
     /// The free bytes on this node's disk, if it is low.
     pub fn low_disk(&self) -> Option<u64> {
         self.shared.disk_space.low()

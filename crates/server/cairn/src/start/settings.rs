@@ -284,6 +284,7 @@ impl Settings {
                 .map_or(defaults.join_timeout, Duration::from_secs),
             cache_bytes: memory.cache_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            build: crate::VERSION.to_owned(),
             external_dir: arguments.external_dir.or(file.external_dir).map(ExternalDir::Folder),
             directories: Directories {
                 extensions: arguments.extension_dir.or(file.extension_dir),

@@ -1,7 +1,9 @@
 //! The node's side of the HTTP port: the contents of the pages, and who may see them.
 
 mod charts;
+mod definition;
 mod editor;
+mod history;
 mod login;
 mod tables;
 mod views;
@@ -127,6 +129,10 @@ impl Pages {
             Call::Throughput { seconds } => charts::throughput(node, seconds).await,
             Call::Heatmap { seconds } => charts::heatmap(node, role()?, seconds).await,
             Call::HotKeys {} => charts::hot_keys(node, role()?).await,
+            Call::Nodes { seconds, node: wanted } => charts::nodes(node, seconds, wanted).await,
+            Call::Period { seconds, until_ms } => history::period(node, role()?, seconds, until_ms).await,
+            Call::Events {} => history::events(node, role()?).await,
+            Call::Definition { table } => definition::read(node, role()?, table).await?,
             Call::Tables {} => tables::list(node, role()?).await,
             Call::Ranges { table, range, offset } => tables::ranges(node, role()?, table, range, offset).await,
             Call::View { name, queryid } => views::read(node, role()?, &name, queryid.as_deref()).await?,

@@ -16,6 +16,7 @@ use rpc::range::{AdminRequest, RangeBody};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Retention};
 use sql::SqlResult;
+use sql::services::health::brief;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError, TxnResult};
 
@@ -165,12 +166,4 @@ pub fn name_holders(retention: &Retention, up_to: Timestamp) -> Option<String> {
         named.push(format!("{} more", holders.len() - named.len()));
     }
     (!named.is_empty()).then(|| format!("Old row versions are held by {}.", named.join("; ")))
-}
-
-fn brief(duration: Duration) -> String {
-    match duration.as_secs() {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ 120..7200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3600),
-    }
 }

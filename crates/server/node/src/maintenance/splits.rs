@@ -25,7 +25,7 @@ use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 use txn::TxnClient;
 
-use crate::traffic::Traffic;
+use crate::timeline::Traffic;
 
 pub struct Splits {
     pub env: Env,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use keyspace::{NodeId, RangeId};
 use rpc::cluster::RangeSummary;
+use sql::monitor::proto::EventKind;
 
 use super::Node;
 use crate::quorum::{Replication, has_majority, name_ranges, voters};
@@ -78,7 +79,7 @@ impl Node {
         Ok(())
     }
 
-    /// Completes the arrival even if no client asks for it, and logs when a quorum is lost or back.
+    /// Completes the arrival even if no client asks for it, runs the health checks, and logs when a quorum is lost or back.
     pub(super) async fn watch_health(self) {
         let watch = async {
             self.until_ready().await;
@@ -87,8 +88,14 @@ impl Node {
                 self.0.env.sleep(2 * self.0.env.knobs().node_heartbeat).await;
                 let lost = self.lost_quorum();
                 match &lost {
-                    Some(why) if !was_lost => tracing::error!(why, "a quorum is lost"),
-                    None if was_lost => tracing::info!("this node no longer sees a lost quorum"),
+                    Some(why) if !was_lost => {
+                        tracing::error!(why, "a quorum is lost");
+                        self.0.sql.events().record(EventKind::Health, true, &format!("A quorum is lost: {why}."));
+                    }
+                    None if was_lost => {
+                        tracing::info!("this node no longer sees a lost quorum");
+                        self.0.sql.events().record(EventKind::Health, false, "The quorum is back.");
+                    }
                     Some(_) | None => {}
                 }
                 was_lost = lost.is_some();
@@ -97,11 +104,16 @@ impl Node {
                 }
             }
         };
+        let check = async {
+            self.until_ready().await;
+            self.0.checks.run().await;
+        };
         let mut stopping = self.0.stopping.subscribe();
         tokio::select! {
             biased;
             _stopped = stopping.wait_for(|stopping| *stopping) => {}
             () = watch => {}
+            () = check => {}
         }
     }
 

@@ -4,12 +4,15 @@
 use rpc::cluster::{ClusterState, RangeSummary};
 use rpc::range::ReplicaRole;
 use sql::monitor::StatementKind;
+use sql::services::health::Check;
 use sql::session::Server;
 use storage::{Engine, Family};
 
+use super::Node;
 use super::exposition::Exposition;
-use super::{Node, process};
+use crate::checks::Findings;
 use crate::status::{has_no_redundancy, missing};
+use crate::timeline::process;
 
 /// Name, help and RocksDB's property. They are summed over the column families.
 const OF_FAMILIES: [(&str, &str, &str); 5] = [
@@ -41,7 +44,7 @@ impl Node {
         let engine = self.0.engine.clone();
         let read_files = move || {
             let mut out = Exposition::default();
-            process::expose(&mut out);
+            expose_process(&mut out);
             expose_storage(&*engine, &mut out);
             out
         };
@@ -54,12 +57,37 @@ impl Node {
         let pinned = self.0.txn.pinned_memory().used_bytes();
         out.gauge("lock_memory_bytes", "Memory that row locks and foreign key actions hold", pinned);
         self.expose_replicas(&mut out);
+        self.expose_health(&mut out);
         if let Some(cluster_state) = self.0.placement.cluster_state() {
             expose_cluster(&cluster_state, !self.0.store.lost_nodes().is_empty(), &mut out);
             let help = "The largest difference between a node's wall clock and the cluster's time";
             out.gauge("cluster_clock_offset_seconds", help, self.0.placement.clock_offset().as_secs_f64());
         }
         out.followed_by(&self.0.env.metrics().render())
+    }
+
+    fn expose_health(&self, out: &mut Exposition) {
+        let problems = self.0.checks.problems();
+        let count = |check: Check| (check.name(), problems.iter().filter(|it| it.check == check).count() as u64);
+        let help = "Problems that the health checks find in the cluster, by `check`";
+        out.gauges("health_problems", help, "check", Check::ALL.map(count));
+        let Findings { background, history_age, .. } = self.0.checks.findings();
+        let help = "When the last successful backup ended, in Unix seconds; 0 if there is none";
+        out.gauge("backup_last_success_timestamp_seconds", help, background.last_backup_ms / 1000);
+        let help = "How far the slowest change feed is behind";
+        out.gauge("changefeed_lag_seconds", help, background.feed_lag.as_secs_f64());
+        let help = "How far the slowest incremental view is behind";
+        out.gauge("incremental_view_lag_seconds", help, background.view_lag.as_secs_f64());
+        let help = "The age of the oldest row versions that must be kept";
+        out.gauge("gc_threshold_age_seconds", help, history_age.as_secs());
+        let help = "The last round trip to the slowest peer that responds";
+        out.gauge(
+            "peer_round_trip_seconds",
+            help,
+            self.0.timeline.own.slowest_round_trip().unwrap_or_default().as_secs_f64(),
+        );
+        let help = "Always 1, with the version and commit of this node as `build`";
+        out.gauges("build_info", help, "build", [(self.0.timeline.own.vitals().build, 1)]);
     }
 
     fn expose_replicas(&self, out: &mut Exposition) {
@@ -83,6 +111,24 @@ impl Node {
             "Waits of one transaction for another in the ranges that this node leads",
             store.wait_edges().len(),
         );
+    }
+}
+
+/// A figure that cannot be read is left out.
+fn expose_process(out: &mut Exposition) {
+    if let Some(bytes) = process::resident_bytes() {
+        out.gauge("process_resident_memory_bytes", "Memory of the process that is in RAM", bytes);
+    }
+    let help = "Memory of the machine, or the container's limit if it is lower";
+    out.gauge("process_memory_limit_bytes", help, storage::memory_bytes());
+    if let Some(seconds) = process::cpu_seconds() {
+        out.counter("process_cpu_seconds", "Processor time of the process, in user and kernel mode", seconds);
+    }
+    if let Some(count) = process::open_files() {
+        out.gauge("process_open_fds", "Open files and sockets", count);
+    }
+    if let Some(count) = process::open_files_limit() {
+        out.gauge("process_max_fds", "The limit on open files and sockets", count);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::future::{join_all, join3};
+use futures::future::{join_all, join4};
 use keyspace::Timestamp;
 use keyspace::cluster_version::{V6, V8};
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
@@ -13,7 +13,7 @@ use super::Node;
 use crate::maintenance::history::name_holders;
 use crate::status::StatusInput;
 use crate::status::key_labels::KeyLabels;
-use crate::traffic::Traffic;
+use crate::timeline::{Collector, Traffic};
 
 /// After this many heartbeats without a response, pages stop waiting for the system range's leader.
 const MISSED_HEARTBEATS_MAX: u32 = 4;
@@ -35,12 +35,13 @@ impl Node {
     /// Like [`Node::status`], with only those column values in keys that `role` may read.
     pub(crate) async fn status_for(&self, role: Option<Oid>) -> Value {
         let catalog = self.0.sql.catalogs().newest().unwrap_or_default();
-        self.with_status_input(|input| input.to_json(&KeyLabels::new(&catalog, role))).await
+        self.with_status_input(true, |input| input.to_json(&KeyLabels::new(&catalog, role))).await
     }
 
     /// The status for the console's first page.
     pub(crate) async fn overview(&self) -> Value {
-        self.with_status_input(|input| input.overview()).await
+        let is_unchecked = !self.0.checks.findings().is_known;
+        self.with_status_input(is_unchecked, |input| input.overview()).await
     }
 
     /// The cluster's state from the system range's leader, if it responds promptly. Only the leader knows all ranges and the
@@ -52,6 +53,14 @@ impl Node {
         };
         cluster_state.ranges.sort_by(|a, b| a.descriptor.span.start.cmp(&b.descriptor.span.start));
         cluster_state
+    }
+
+    pub(crate) fn timeline(&self) -> &Collector {
+        &self.0.timeline
+    }
+
+    pub(crate) fn traffic(&self) -> &Traffic {
+        &self.0.traffic
     }
 
     /// The traffic of the cluster, with the latest samples of the nodes that respond.
@@ -115,10 +124,20 @@ impl Node {
         Some(format!("{} `cairn range collect-garbage` frees what is not held.", self.0.history.explain(&retention)))
     }
 
-    async fn with_status_input(&self, render: impl FnOnce(&StatusInput<'_>) -> Value) -> Value {
-        let (cluster_state, modes, history) =
-            join3(self.checked_cluster_state(), self.ask_leader(|| ClusterRequest::NodeModes), self.history_note())
-                .await;
+    /// Unless it `checks_now`, the problems are those of the last round of checks.
+    async fn with_status_input(&self, checks_now: bool, render: impl FnOnce(&StatusInput<'_>) -> Value) -> Value {
+        let check = async {
+            if checks_now && self.hears_leader() && self.gateway().is_some() {
+                self.0.checks.refresh(self.0.env.knobs().rpc_timeout).await;
+            }
+        };
+        let (cluster_state, modes, history, ()) = join4(
+            self.checked_cluster_state(),
+            self.ask_leader(|| ClusterRequest::NodeModes),
+            self.history_note(),
+            check,
+        )
+        .await;
         let modes = if let Some(ClusterReply::NodeModes { modes }) = modes { modes } else { Vec::new() };
         render(&StatusInput {
             cluster_state: &cluster_state,
@@ -126,6 +145,7 @@ impl Node {
             localities: &self.0.contact.localities(),
             low_disks: &self.0.contact.low_disks(),
             history,
+            problems: &self.0.checks.problems(),
             is_recovered: !self.0.store.lost_nodes().is_empty(),
             silence: self.silence(),
             expiry: self.0.env.knobs().node_expiry,

@@ -10,6 +10,7 @@ use ranges::{Store, StoreConfig};
 use rpc::cluster::NodeInfo;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{Network, Transport};
+use sql::monitor::proto::EventKind;
 use sql::session::{Server, ServerConfig};
 use storage::Engine;
 use tokio::sync::watch;
@@ -17,6 +18,7 @@ use txn::TxnClient;
 
 use super::health::Arrival;
 use super::{Inner, Node, Stage};
+use crate::checks::Checks;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
 use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
@@ -36,7 +38,7 @@ use crate::relay::RelayingTransport;
 use crate::service::{Membership, NodeService};
 use crate::status::view::ClusterSight;
 use crate::system_range::LocalSystemRange;
-use crate::traffic::Traffic;
+use crate::timeline::{Collector, Meters, Recorder, Traffic};
 use crate::{Formation, Home, NodeConfig, NodeError};
 
 /// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
@@ -107,6 +109,7 @@ impl Node {
             contact: contact.clone(),
             merges: merges.clone(),
             quorums: self.0.quorums.clone(),
+            timeline: Arc::downgrade(&self.0.timeline),
         }));
         service.begin(Membership {
             cluster: place.cluster,
@@ -117,6 +120,7 @@ impl Node {
             txn: txn.clone(),
             sql: sql.clone(),
             traffic: traffic.clone(),
+            timeline: self.0.timeline.clone(),
             collection_steps: self.0.collection_steps.clone(),
             network: direct,
             refusal: env.knobs().node_expiry,
@@ -180,7 +184,7 @@ impl Node {
             placement: placement.clone(),
             traffic: self.0.traffic.clone(),
         };
-        env.spawn("traffic", self.0.traffic.clone().run(sql.clone(), stopping.subscribe()));
+        env.spawn("timeline", self.0.timeline.own.clone().run(stopping.subscribe()));
         env.spawn("splits", splits.run(stopping.subscribe()));
         env.spawn("merges", merges.clone().run(stopping.subscribe()));
         let rules = TableRules {
@@ -245,6 +249,16 @@ impl Parts {
         Ok((store, failure))
     }
 
+    fn open_timeline(&self, node: NodeId, peers: &Peers, history: &History, traffic: Arc<Traffic>) -> Arc<Collector> {
+        let (History { env, store, txn, sql, .. }, config) = (history.clone(), &self.config);
+        let meters =
+            Meters { env, engine: self.engine.clone(), store, txn, sql, measures_process: config.measures_process };
+        let recorder = Arc::new(Recorder::open(meters, traffic, config));
+        let started = format!("Node {node} has started with build {}.", config.build);
+        history.sql.events().record(EventKind::Node, false, &started);
+        Arc::new(Collector::new(self.env.clone(), node, peers.clone(), self.transport.clone(), recorder))
+    }
+
     fn assemble(&self, place: Place, info: NodeInfo, peers: Peers, store: Store, failure: Failure) -> Inner {
         let Parts { config, env, home, transport, version, memory, .. } = self;
         let network: Arc<dyn Network> = transport.clone();
@@ -302,11 +316,15 @@ impl Parts {
             contact: contact.clone(),
             sql: sql.clone(),
         };
+        let traffic = Arc::new(Traffic::new(env.clone(), place.node));
+        let timeline = self.open_timeline(place.node, &peers, &history, traffic.clone());
         Inner {
             env: env.clone(),
+            checks: Checks::new(history.clone(), peers.clone(), timeline.clone()),
+            timeline,
             history,
             collection_steps: Arc::default(),
-            traffic: Arc::new(Traffic::new(env.clone(), place.node)),
+            traffic,
             arrival: Mutex::new(Arrival::new(place.founder || !place.nodes.is_empty())),
             place,
             info,

@@ -1,7 +1,7 @@
 //! The content of `cairn.nodes` and `cairn.ranges`: the cluster as the system range's leader sees it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use env::{BoxFuture, Env};
@@ -15,7 +15,7 @@ use rpc::cluster::{
 };
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request, Response};
-use sql::services::providers::{ClusterView, NodeRow, Operation, PlacementRow, RangeRow, WaitRow};
+use sql::services::providers::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
 use sql::{SqlError, SqlResult};
 use txn::TxnClient;
 
@@ -23,6 +23,7 @@ use crate::heartbeat::Contact;
 use crate::maintenance::merges::Merges;
 use crate::quorum::Quorums;
 use crate::status::{missing, nearly_full};
+use crate::timeline::{Collector, Probe};
 
 pub struct ClusterSight {
     pub env: Env,
@@ -36,6 +37,8 @@ pub struct ClusterSight {
     pub contact: Arc<Contact>,
     pub merges: Merges,
     pub quorums: Arc<Quorums>,
+    /// Weak, because the timeline holds the SQL server, which holds this view.
+    pub timeline: Weak<Collector>,
 }
 
 impl ClusterSight {
@@ -130,6 +133,18 @@ impl ClusterView for ClusterSight {
                 NodeRow { disk, ..node_row(info, localities.get(&info.node), mode, &cluster_state.ranges) }
             };
             Ok(cluster_state.nodes.iter().map(row).collect())
+        })
+    }
+
+    fn processes(&self) -> BoxFuture<'_, Vec<ProcessRow>> {
+        Box::pin(async move {
+            let Some(timeline) = self.timeline.upgrade() else { return Vec::new() };
+            timeline.probe(self.env.knobs().node_heartbeat).await;
+            let row = |(node, Probe { vitals, .. }): (NodeId, Probe)| {
+                let started = (vitals.started_ms.cast_signed() - EPOCH_MS) * 1000;
+                ProcessRow { node: node.0, build: vitals.build, started }
+            };
+            timeline.probes().into_iter().map(row).collect::<Vec<ProcessRow>>()
         })
     }
 

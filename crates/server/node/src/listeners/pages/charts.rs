@@ -1,13 +1,14 @@
 //! The console's charts and its key heatmap as JSON.
 
 use keyspace::Span;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use sql::monitor::proto::Gauge;
 
 use super::login::Viewer;
 use super::tables::overlapping;
 use crate::Node;
 use crate::status::key_labels::KeyLabels;
-use crate::traffic::Totals;
+use crate::timeline::{Totals, gauges};
 
 /// The time over which the rates of hot keys are averaged.
 const HOT_KEYS_SECONDS: u64 = 20;
@@ -31,6 +32,39 @@ pub async fn throughput(node: &Node, seconds: u64) -> Value {
         "p99_ms": series(|totals| totals.latency_ms(99.0)),
         "nodes": nodes.collect::<Vec<_>>(),
     })
+}
+
+/// The nodes that have ever responded, or the `wanted` one.
+pub async fn nodes(node: &Node, seconds: u64, wanted: Option<u64>) -> Value {
+    let (timeline, columns) = (node.timeline(), node.traffic().columns(seconds));
+    let (resources, ()) =
+        tokio::join!(timeline.resources(columns.start_ms), timeline.probe(node.env().knobs().rpc_timeout));
+    let probes = timeline.probes().into_iter().filter(|(id, _)| wanted.is_none_or(|wanted| wanted == id.0));
+    let rows = probes.map(|(id, probe)| {
+        let (vitals, samples) = (probe.vitals, resources.get(&id).map_or(&[][..], Vec::as_slice));
+        let series = |gauge: Gauge| {
+            let means: Vec<Option<f64>> = columns.means(samples, gauge).into_iter().map(|it| it.map(rounded)).collect();
+            (gauge.as_str_name().trim_start_matches("GAUGE_").to_lowercase(), json!(means))
+        };
+        let series: Map<String, Value> = gauges().map(series).collect();
+        let round_trips: Vec<Value> =
+            vitals.round_trips.iter().map(|it| json!({ "peer": it.peer, "micros": it.micros })).collect();
+        json!({
+            "node": id.0,
+            "build": vitals.build,
+            "uptime_ms": vitals.wall_ms.saturating_sub(vitals.started_ms),
+            "cores": vitals.cores,
+            "memory_bytes": vitals.memory_bytes,
+            "sql_memory_bytes": vitals.sql_memory_bytes,
+            "lock_memory_bytes": vitals.lock_memory_bytes,
+            "cache_bytes": vitals.cache_bytes,
+            "disk_bytes": vitals.disk_bytes,
+            "disk_free_bytes": vitals.disk_free_bytes,
+            "round_trips": round_trips,
+            "series": series,
+        })
+    });
+    json!({ "start_ms": columns.start_ms, "step_ms": columns.step_ms, "rows": rows.collect::<Vec<_>>() })
 }
 
 pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {

@@ -10,7 +10,7 @@ use super::login::Viewer;
 use crate::Node;
 
 /// The views that need the system range's leader, or the data of a range.
-const NEED_QUORUM: [&str; 3] = ["jobs", "nodes", "ranges"];
+const NEED_QUORUM: [&str; 5] = ["branches", "incremental_views", "jobs", "nodes", "ranges"];
 
 /// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
 const EPOCH_MS: i64 = 946_684_800_000;

@@ -1,11 +1,7 @@
 //! The samples of one node. Older ones are merged into longer intervals, so a day takes about 600 of them.
 
-use rpc::cluster::TrafficSample;
-
-use super::SAMPLE_MS;
-use super::keys::KeyCounts;
-
-const MINUTE_MS: u64 = 60_000;
+pub const SAMPLE_MS: u64 = 2_000;
+pub const MINUTE_MS: u64 = 60_000;
 pub const RETENTION_MS: u64 = 24 * 60 * MINUTE_MS;
 
 /// The length of the intervals up to an age.
@@ -17,24 +13,39 @@ pub fn resolution_ms(age_ms: u64) -> u64 {
     }
 }
 
+/// What was measured in an interval of wall-clock time.
+pub trait Sample {
+    fn start_ms(&self) -> u64;
+
+    fn end_ms(&self) -> u64;
+
+    /// Extends this sample by the one that follows it.
+    fn absorb(&mut self, later: &Self);
+
+    /// The length of the intervals into which samples of this age are merged.
+    fn step_ms(age_ms: u64) -> u64 {
+        resolution_ms(age_ms)
+    }
+}
+
 /// In the order of time, without overlaps.
 #[derive(Default)]
-pub struct History(Vec<TrafficSample>);
+pub struct History<S>(Vec<S>);
 
-impl History {
+impl<S: Sample> History<S> {
     pub fn end_ms(&self) -> u64 {
-        self.0.last().map_or(0, |sample| sample.end_ms)
+        self.0.last().map_or(0, S::end_ms)
     }
 
-    pub fn after(&self, after_ms: u64) -> &[TrafficSample] {
-        &self.0[self.0.partition_point(|sample| sample.end_ms <= after_ms)..]
+    pub fn after(&self, after_ms: u64) -> &[S] {
+        &self.0[self.0.partition_point(|sample| sample.end_ms() <= after_ms)..]
     }
 
     /// Appends `samples`, which replace the known ones that they overlap.
-    pub fn extend(&mut self, samples: Vec<TrafficSample>) {
+    pub fn extend(&mut self, samples: Vec<S>) {
         let Some(first) = samples.first() else { return };
         let minute_before = self.end_ms() / MINUTE_MS;
-        self.0.truncate(self.0.partition_point(|sample| sample.end_ms <= first.start_ms));
+        self.0.truncate(self.0.partition_point(|sample| sample.end_ms() <= first.start_ms()));
         self.0.extend(samples);
         if self.end_ms() / MINUTE_MS != minute_before {
             self.compact();
@@ -43,33 +54,23 @@ impl History {
 
     fn compact(&mut self) {
         let now_ms = self.end_ms();
-        let age_ms = |sample: &TrafficSample| now_ms.saturating_sub(sample.end_ms);
+        let age_ms = |sample: &S| now_ms.saturating_sub(sample.end_ms());
         self.0.retain(|sample| age_ms(sample) < RETENTION_MS);
         self.0.dedup_by(|later, earlier| {
-            let step_ms = resolution_ms(age_ms(later));
-            let is_one_interval = earlier.start_ms / step_ms == later.start_ms / step_ms;
+            let step_ms = S::step_ms(age_ms(later));
+            let is_one_interval = earlier.start_ms() / step_ms == later.start_ms() / step_ms;
             if is_one_interval {
-                merge(earlier, later);
+                earlier.absorb(later);
             }
             is_one_interval
         });
     }
 }
 
-fn merge(earlier: &mut TrafficSample, later: &TrafficSample) {
-    (earlier.end_ms, earlier.sessions) = (later.end_ms, later.sessions);
-    earlier.statements += later.statements;
-    earlier.errors += later.errors;
-    earlier.latency.resize(earlier.latency.len().max(later.latency.len()), 0);
-    earlier.latency.iter_mut().zip(&later.latency).for_each(|(sum, count)| *sum += count);
-    let mut keys = KeyCounts::default();
-    keys.add_sample(earlier);
-    keys.add_sample(later);
-    (earlier.segments, earlier.hot_keys) = keys.finish();
-}
-
 #[cfg(test)]
 mod tests {
+    use rpc::cluster::TrafficSample;
+
     use super::*;
 
     fn sample(start_ms: u64, end_ms: u64) -> TrafficSample {
@@ -78,7 +79,7 @@ mod tests {
 
     #[test]
     fn old_samples_are_merged_and_then_dropped() {
-        let (mut history, a_day) = (History::default(), RETENTION_MS / SAMPLE_MS);
+        let (mut history, a_day) = (History::<TrafficSample>::default(), RETENTION_MS / SAMPLE_MS);
         for number in 0..a_day + 3_000 {
             history.extend(vec![sample(number * SAMPLE_MS, (number + 1) * SAMPLE_MS)]);
         }

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use keyspace::{Key, NodeId, Span};
 use rpc::cluster::TrafficSample;
 use sql::monitor::Latency;
+use sql::monitor::proto::{Gauge, ResourceSample};
 
+use super::history::Sample;
 use super::keys::{KeyCounts, index_prefix};
 
 /// The time over which the current rates of keys are averaged.
@@ -30,10 +32,23 @@ impl Columns {
         self.end_ms.saturating_sub(self.start_ms).div_ceil(self.step_ms) as usize
     }
 
+    /// The mean of a gauge in each column in which it is known.
+    pub fn means(self, samples: &[ResourceSample], gauge: Gauge) -> Vec<Option<f64>> {
+        let mut sums = vec![(0.0_f64, 0.0_f64); self.len()];
+        for sample in samples {
+            let Some(value) = sample.values.get(gauge as usize).filter(|value| value.is_finite()) else { continue };
+            for (column, weight) in self.weights(sample) {
+                let share = weight * (sample.end_ms - sample.start_ms) as f64;
+                sums[column] = (sums[column].0 + share * f64::from(*value), sums[column].1 + share);
+            }
+        }
+        sums.into_iter().map(|(sum, shares)| (shares > 0.0).then_some(sum / shares)).collect()
+    }
+
     /// The columns that a sample overlaps, each with the factor that turns its counts into rates per second there.
-    fn weights(self, sample: &TrafficSample) -> impl Iterator<Item = (usize, f64)> {
-        let (from, to) = (sample.start_ms.max(self.start_ms), sample.end_ms.min(self.end_ms));
-        let seconds = sample.end_ms.saturating_sub(sample.start_ms) as f64 / 1000.0;
+    fn weights(self, sample: &impl Sample) -> impl Iterator<Item = (usize, f64)> {
+        let (from, to) = (sample.start_ms().max(self.start_ms), sample.end_ms().min(self.end_ms));
+        let seconds = sample.end_ms().saturating_sub(sample.start_ms()) as f64 / 1000.0;
         let column_at = move |at_ms: u64| (at_ms - self.start_ms) / self.step_ms;
         let overlapped = if from < to { column_at(from)..column_at(to - 1) + 1 } else { 0..0 };
         overlapped.map(move |column| {
@@ -87,7 +102,7 @@ impl Throughput {
     pub(super) fn of(columns: Columns, samples: &[(NodeId, &TrafficSample)]) -> Throughput {
         let (mut totals, mut nodes) = (vec![None::<Totals>; columns.len()], BTreeMap::<NodeId, Activity>::new());
         for (node, sample) in samples {
-            for (column, weight) in columns.weights(sample) {
+            for (column, weight) in columns.weights(*sample) {
                 let sums = totals[column].get_or_insert_default();
                 sums.statements += sample.statements as f64 * weight;
                 sums.errors += sample.errors as f64 * weight;

@@ -1,15 +1,6 @@
-//! A day of the node's traffic, in memory: statements, their latency, and the load on the key space.
-//!
-//! Each node samples itself every [`SAMPLE_MS`]. The node that serves a console fetches the new samples of the others,
-//! and keeps them, so the history of a node stays in the charts after the node has died. Nothing here needs a quorum.
-
-mod history;
-mod keys;
-mod series;
+//! The traffic of the nodes: statements, their latency, and the load on the key space.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
 use env::Env;
 use env::sync::Mutex;
@@ -18,21 +9,40 @@ use keyspace::{Key, NodeId};
 use ranges::replica::load::Window;
 use rpc::cluster::{ClusterReply, ClusterRequest, TrafficSample};
 use rpc::{Network, Request, Response};
-use sql::session::Server;
-use tokio::sync::watch;
+use sql::monitor::Totals;
 
-use self::history::History;
-use self::keys::KeyCounts;
-pub use self::series::{Columns, Heatmap, Throughput, Totals};
+use super::history::{self, History, SAMPLE_MS, Sample};
+use super::keys::KeyCounts;
+use super::series::{Columns, Heatmap, Throughput};
 
-const SAMPLE_MS: u64 = 2_000;
+impl Sample for TrafficSample {
+    fn start_ms(&self) -> u64 {
+        self.start_ms
+    }
+
+    fn end_ms(&self) -> u64 {
+        self.end_ms
+    }
+
+    fn absorb(&mut self, later: &TrafficSample) {
+        (self.end_ms, self.sessions) = (later.end_ms, later.sessions);
+        self.statements += later.statements;
+        self.errors += later.errors;
+        self.latency.resize(self.latency.len().max(later.latency.len()), 0);
+        self.latency.iter_mut().zip(&later.latency).for_each(|(sum, count)| *sum += count);
+        let mut keys = KeyCounts::default();
+        keys.add_sample(self);
+        keys.add_sample(later);
+        (self.segments, self.hot_keys) = keys.finish();
+    }
+}
 
 pub struct Traffic {
     env: Env,
     node: NodeId,
     /// The load since the last sample.
     keys: Mutex<KeyCounts>,
-    histories: Mutex<BTreeMap<NodeId, History>>,
+    histories: Mutex<BTreeMap<NodeId, History<TrafficSample>>>,
 }
 
 impl Traffic {
@@ -45,35 +55,26 @@ impl Traffic {
         self.keys.lock().add(range_start, window);
     }
 
-    pub async fn run(self: Arc<Traffic>, sql: Arc<Server>, mut stopping: watch::Receiver<bool>) {
-        let boundary = |wall_ms: u64| (wall_ms + SAMPLE_MS / 4) / SAMPLE_MS * SAMPLE_MS;
-        let (mut start_ms, mut before) = (boundary(self.env.wall_ms()), sql.totals());
-        loop {
-            let pause = (start_ms + SAMPLE_MS).saturating_sub(self.env.wall_ms()).clamp(1, 2 * SAMPLE_MS);
-            tokio::select! {
-                biased;
-                _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = self.env.sleep(Duration::from_millis(pause)) => {}
-            }
-            let (end_ms, totals) = (boundary(self.env.wall_ms()), sql.totals());
-            let buckets = totals.latency.buckets.iter().zip(&before.latency.buckets);
-            let mut latency: Vec<u64> = buckets.map(|(now, before)| now.saturating_sub(*before)).collect();
-            latency.truncate(latency.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1));
-            let (segments, hot_keys) = std::mem::take(&mut *self.keys.lock()).finish();
-            let sample = TrafficSample {
-                // The wall clock may have been set back.
-                start_ms: start_ms.min(end_ms.saturating_sub(SAMPLE_MS)),
-                end_ms,
-                statements: totals.statements().saturating_sub(before.statements()),
-                errors: totals.errors.saturating_sub(before.errors),
-                latency,
-                sessions: sql.session_count() as u64,
-                segments,
-                hot_keys,
-            };
-            self.histories.lock().entry(self.node).or_default().extend(vec![sample]);
-            (start_ms, before) = (end_ms, totals);
-        }
+    /// Samples an interval in which this node's totals have grown from `before` to `totals`.
+    pub(super) fn sample(&self, start_ms: u64, end_ms: u64, before: &Totals, totals: &Totals, sessions: usize) {
+        let buckets = totals.latency.buckets.iter().zip(&before.latency.buckets);
+        let mut latency: Vec<u64> = buckets.map(|(now, before)| now.saturating_sub(*before)).collect();
+        latency.truncate(latency.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1));
+        let (segments, hot_keys) = std::mem::take(&mut *self.keys.lock()).finish();
+        self.add_own(vec![TrafficSample {
+            start_ms,
+            end_ms,
+            statements: totals.statements().saturating_sub(before.statements()),
+            errors: totals.errors.saturating_sub(before.errors),
+            latency,
+            sessions: sessions as u64,
+            segments,
+            hot_keys,
+        }]);
+    }
+
+    pub(super) fn add_own(&self, samples: Vec<TrafficSample>) {
+        self.histories.lock().entry(self.node).or_default().extend(samples);
     }
 
     /// This node's samples that end after `after_ms`.
@@ -111,7 +112,7 @@ impl Traffic {
     }
 }
 
-fn samples_in(histories: &BTreeMap<NodeId, History>, columns: Columns) -> Vec<(NodeId, &TrafficSample)> {
+fn samples_in(histories: &BTreeMap<NodeId, History<TrafficSample>>, columns: Columns) -> Vec<(NodeId, &TrafficSample)> {
     let of_nodes = histories.iter().map(|(node, history)| (*node, history.after(columns.start_ms)));
     of_nodes.flat_map(|(node, samples)| samples.iter().map(move |sample| (node, sample))).collect()
 }

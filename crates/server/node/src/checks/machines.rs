@@ -1,0 +1,49 @@
+//! The health checks of the nodes' disks and clocks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use keyspace::NodeId;
+use sql::services::health::{Check, Problem, brief};
+
+use crate::timeline::Probe;
+
+/// The oracle ignores a clock that is further off.
+const CLOCK_OFFSET_MAX_MS: u64 = 1000;
+/// Less than a tenth of a disk is enough if it is more than this, and than the store.
+const AMPLE_BYTES: u64 = 1 << 30;
+
+/// `low` has the nodes that are down to their disk reserve.
+pub fn full_disks(low: &[(NodeId, u64)]) -> Option<Problem> {
+    let names: Vec<String> = low.iter().map(|(node, _)| node.to_string()).collect();
+    let text = match &names[..] {
+        [] => return None,
+        [one] => format!("The disk of {one} is nearly full."),
+        several => format!("The disks of {} are nearly full.", several.join(", ")),
+    };
+    Some(Problem { check: Check::Disk, subject: names.concat() + " full", text })
+}
+
+/// A warning while there is still time to add space.
+pub fn filling_disk(node: NodeId, Probe { vitals, .. }: &Probe) -> Option<Problem> {
+    let free = vitals.disk_free_bytes;
+    (free < (vitals.disk_bytes / 10).min(vitals.store_bytes.max(AMPLE_BYTES))).then(|| Problem {
+        check: Check::Disk,
+        subject: node.to_string(),
+        text: format!("The disk of {node} has only {} MiB free.", free >> 20),
+    })
+}
+
+/// The clocks that differ from the median, so that every node blames the same ones.
+pub fn wrong_clocks(probes: &BTreeMap<NodeId, Probe>) -> Vec<Problem> {
+    let mut offsets: Vec<(i64, NodeId)> =
+        probes.iter().filter_map(|(node, probe)| Some((probe.clock_offset_ms?, *node))).collect();
+    offsets.sort_unstable();
+    let Some(&(median, _)) = offsets.get(offsets.len() / 2) else { return Vec::new() };
+    let problem = |(offset, node): (i64, NodeId)| {
+        let distance = brief(Duration::from_millis(offset.abs_diff(median)));
+        let text = format!("The clock of {node} is {distance} {}.", if offset > median { "ahead" } else { "behind" });
+        Problem { check: Check::Clock, subject: node.to_string(), text }
+    };
+    offsets.into_iter().filter(|(offset, _)| offset.abs_diff(median) > CLOCK_OFFSET_MAX_MS).map(problem).collect()
+}

@@ -1,0 +1,140 @@
+//! Looks for everything that can fail without an error at any client.
+//!
+//! Every node checks the whole cluster, so any node can be asked or scraped. The health sentence, the exit code of
+//! `cairn status`, `cairn_health_problems` and the event log all come from the one list of [`Checks::problems`].
+
+pub mod machines;
+mod transitions;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::sync::Mutex;
+use futures::future::join;
+use keyspace::Timestamp;
+use placement::Peers;
+use rpc::retention::Retention;
+use sql::monitor::proto::EventKind;
+use sql::services::health::{BackgroundHealth, Check, Problem};
+
+use self::transitions::Conditions;
+use crate::maintenance::history::{History, name_holders};
+use crate::timeline::Collector;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+/// After so many rounds in a row that could not read the jobs, that is a problem itself.
+const FAILED_ROUNDS_MAX: u32 = 3;
+
+pub struct Checks {
+    history: History,
+    peers: Peers,
+    timeline: Arc<Collector>,
+    findings: Mutex<Findings>,
+}
+
+/// The results of the checks that need a quorum. They stay as they are while there is none.
+#[derive(Clone, Default)]
+pub struct Findings {
+    pub background: BackgroundHealth,
+    /// The age of the oldest GC threshold.
+    pub history_age: Duration,
+    /// False until the first round has succeeded.
+    pub is_known: bool,
+    held_history: Option<Problem>,
+    failed_rounds: u32,
+}
+
+impl Checks {
+    pub fn new(history: History, peers: Peers, timeline: Arc<Collector>) -> Checks {
+        Checks { history, peers, timeline, findings: Mutex::default() }
+    }
+
+    /// Runs until it is dropped. Only the leader of the system range records events, so that each is in the log once.
+    pub async fn run(&self) {
+        let History { env, sql, contact, .. } = &self.history;
+        let (mut before, mut version) = (Conditions::new(), contact.version());
+        loop {
+            env.sleep(INTERVAL).await;
+            if !self.refresh(INTERVAL / 2).await && !contact.is_overdue(env) {
+                self.findings.lock().failed_rounds += 1;
+            }
+            let (now, new_version) = (self.conditions(), contact.version());
+            if self.history.leads_system_range() {
+                transitions::record(sql.events(), &before, &now);
+                if version > 0 && new_version > version {
+                    sql.events().record(EventKind::Node, false, &format!("The cluster version is now {new_version}."));
+                }
+            }
+            (before, version) = (now, new_version);
+        }
+    }
+
+    /// Runs all checks. Returns false if those that need a quorum have not finished within `limit`.
+    pub async fn refresh(&self, limit: Duration) -> bool {
+        let env = &self.history.env;
+        let probing = self.timeline.probe(env.knobs().node_heartbeat);
+        let ((), found) = join(probing, env.timeout(limit, Box::pin(self.find()))).await;
+        let Some(found) = found.flatten() else { return false };
+        *self.findings.lock() = found;
+        true
+    }
+
+    async fn find(&self) -> Option<Findings> {
+        let (sql, previous) = (&self.history.sql, self.findings());
+        // A job or slot exists before its protection, so the protections are listed first.
+        let retention = self.history.retention().await.ok()?;
+        let background = sql.background_health(&previous.background).await;
+        let background = background.inspect_err(|error| tracing::debug!(%error, "could not check the jobs")).ok()?;
+        let age_ms = match retention.common_threshold().unix_ms() {
+            0 => 0,
+            threshold_ms => Timestamp(retention.now).unix_ms().saturating_sub(threshold_ms),
+        };
+        Some(Findings {
+            held_history: held_history(retention, sql.history_retention(), &background),
+            history_age: Duration::from_millis(age_ms),
+            background,
+            is_known: true,
+            failed_rounds: 0,
+        })
+    }
+
+    pub fn findings(&self) -> Findings {
+        self.findings.lock().clone()
+    }
+
+    /// The most urgent come first. It sends no message.
+    pub fn problems(&self) -> Vec<Problem> {
+        let Findings { background, held_history, failed_rounds, .. } = self.findings();
+        let (mut problems, mut probes) = (background.problems, self.timeline.probes());
+        let (live, low) = (self.timeline.live_nodes(), self.history.contact.low_disks());
+        probes.retain(|node, _| live.contains(node));
+        problems
+            .extend(held_history.into_iter().chain(machines::full_disks(&low)).chain(machines::wrong_clocks(&probes)));
+        probes.retain(|node, _| low.iter().all(|(full, _)| full != node));
+        problems.extend(probes.iter().filter_map(|(node, probe)| machines::filling_disk(*node, probe)));
+        if failed_rounds >= FAILED_ROUNDS_MAX {
+            let text = "The jobs and replication slots cannot be checked.".to_owned();
+            problems.push(Problem { check: Check::Job, subject: String::new(), text });
+        }
+        problems.sort();
+        problems
+    }
+
+    fn conditions(&self) -> Conditions {
+        let dead = self.peers.list().into_iter().filter(|info| !info.live);
+        let dead = dead.map(|info| (info.node.to_string(), format!("Node {} does not respond.", info.node)));
+        let problems = self.problems().into_iter();
+        problems.map(|it| (format!("{} {}", it.check.name(), it.subject), it.text)).chain(dead).collect()
+    }
+}
+
+/// Names what keeps history for much longer than `configured`, except for the holds that are meant to.
+fn held_history(mut retention: Retention, configured: Duration, background: &BackgroundHealth) -> Option<Problem> {
+    let tolerated = configured + (5 * configured).clamp(Duration::from_secs(30), Duration::from_secs(3600));
+    let up_to_ms = Timestamp(retention.now).unix_ms().checked_sub(tolerated.as_millis() as u64)?;
+    retention
+        .holds
+        .retain(|it| !jobs::is_lasting_protection(&it.owner) && !background.sound_owners.contains(&it.owner));
+    let text = name_holders(&retention, Timestamp::new(up_to_ms, 0))?;
+    Some(Problem { check: Check::History, subject: String::new(), text })
+}
