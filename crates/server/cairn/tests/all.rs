@@ -43,6 +43,7 @@ mod retention;
 mod scaling;
 mod secure_cluster;
 mod shell;
+mod slowness;
 mod slt;
 mod slt_runner;
 mod subscription;

@@ -14,10 +14,10 @@ const ENTER: &str = "\u{e007}";
 const CONTROL: &str = "\u{e009}";
 
 /// A psql that has been sent a script and stays connected.
-struct Client(Child);
+pub struct Client(Child);
 
 impl Client {
-    fn start(node: &Node, script: &str) -> Client {
+    pub fn start(node: &Node, script: &str) -> Client {
         let mut command = Command::new("psql");
         command.args(["-Xq", &node.url]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn().expect("psql starts");
@@ -55,6 +55,8 @@ fn trouble_is_found_in_two_clicks_and_the_pages_outlive_the_quorum() {
     find_the_slow_statement(&browser);
     find_and_cancel_the_blocked_session(&browser);
     use_the_editor(&browser);
+    browser.click("nav a", "Branches");
+    browser.sees(".empty", "No database is a branch");
     visit_pages(&browser, "No backup has run", "");
 
     drop(others);
@@ -110,6 +112,9 @@ fn run(browser: &Browser, text: &str) {
 fn visit_pages(browser: &Browser, jobs: &str, banner: &str) {
     for (page, selector, text) in [
         ("Overview", "td", "n3"),
+        ("Nodes", "td", env!("CARGO_PKG_VERSION")),
+        ("Errors", "td", "42P01"),
+        ("Events", "td", MARKUP),
         ("Statements", "td", MARKUP),
         ("Sessions", "h2", "Who blocks whom"),
         ("Heatmap", ".heatmap h3", MARKUP),

@@ -12,7 +12,8 @@
  */
 /**
  * @typedef {{summary: string, has_quorum: boolean, node: number, nodes: ClusterNode[], ranges: number,
- *   unavailable: number, degraded: number, size_bytes: number, placement: Placement[], warnings: string[]}} Cluster
+ *   unavailable: number, degraded: number, size_bytes: number, placement: Placement[], warnings: string[],
+ *   problems: {check: string, problem: string}[]}} Cluster
  */
 /** @typedef {{start_ms: number, step_ms: number}} Columns */
 /** @typedef {(number | null)[]} Series */
@@ -35,8 +36,43 @@
 /** @typedef {{total: number, page_length: number, rows: Range[]}} Ranges */
 /** @typedef {{queryid: string, database_name: string, user_name: string, calls: string, total_ms: number, mean_ms: number}} Counted */
 /**
- * @typedef {Counted & {query: string, errors: string, retries: string, rows: string, p99_ms: number, max_ms: number,
- *   last_run: number, table_ids: number[], plans: string}} Statement
+ * @typedef {Counted & {query: string, errors: string, retries: string, rows: string, p99_ms: number, max_ms?: number,
+ *   last_run?: number, table_ids: number[], plans?: string}} Statement
+ */
+/**
+ * @typedef {{queryid: string, database_name: string, user_name: string, query: string, plan: string | null,
+ *   node: number, ended: number, duration_ms: number, rows: number, retries: number, sqlstate: string | null,
+ *   application: string}} Execution
+ */
+/** @typedef {{sqlstate: string, name: string | null, count: number, last: number, queryid: string | null}} ErrorCount */
+/** @typedef {{nodes: number[], statements: Statement[], slow: Execution[], errors: ErrorCount[]}} Period */
+/** @typedef {{at: number, node: number, kind: string, is_warning: boolean, text: string}} LogEvent */
+/**
+ * @typedef {"cpu" | "machine_cpu" | "delay_ms" | "resident_bytes" | "sql_bytes" | "lock_bytes" | "cache_bytes"
+ *   | "memtable_bytes" | "spilled_bytes" | "disk_free_bytes" | "sync_ms" | "write_stall" | "round_trip_ms"} Gauge
+ */
+/**
+ * @typedef {{node: number, build: string, uptime_ms: number, cores: number, memory_bytes: number,
+ *   sql_memory_bytes: number, lock_memory_bytes: number, cache_bytes: number, disk_bytes: number,
+ *   disk_free_bytes: number, round_trips: {peer: number, micros: number | null}[],
+ *   series: Record<Gauge, Series>}} Machine
+ */
+/** @typedef {Columns & {rows: Machine[]}} Machines */
+/**
+ * @typedef {{definition: string, statement: string, calls: number, total_ms: number, rows_read: number,
+ *   rows_needed: number}} Advice
+ */
+/**
+ * @typedef {{columns: {name: string, type: string, not_null: boolean, default: string | null}[],
+ *   parts: {name: string, definition: string | null}[], advice: Advice[]}} Definition
+ */
+/**
+ * @typedef {{name: string, parent: string | null, owner: string, as_of: number, state: string,
+ *   shared_tables: string, stored_bytes: string, shared_bytes: string}} Branch
+ */
+/**
+ * @typedef {{database: string, schema: string, name: string, state: string, lag_seconds: number | null,
+ *   error: string | null}} IncrementalView
  */
 /** @typedef {Counted & {plan: string, first_seen: number, last_seen: number}} Plan */
 /**
@@ -63,9 +99,13 @@
 /**
  * @typedef {{hello: {user: string | null, is_open: boolean}, login: {token: string}, logout: object, user: User,
  *   cluster: Cluster, throughput: Throughput, heatmap: Heatmap, tables: {rows: Table[]}, ranges: Ranges,
- *   hot_keys: HotKeys, view: {rows: unknown[]}, sql: Outcome}} Responses
+ *   hot_keys: HotKeys, view: {rows: unknown[]}, sql: Outcome, nodes: Machines, period: Period,
+ *   events: {nodes: number[], rows: LogEvent[]}, definition: Definition}} Responses
  */
-/** @typedef {{statements: Statement, statement_plans: Plan, sessions: Session, jobs: Job, placement_log: Move}} Views */
+/**
+ * @typedef {{statements: Statement, statement_plans: Plan, sessions: Session, jobs: Job, placement_log: Move,
+ *   branches: Branch, incremental_views: IncrementalView}} Views
+ */
 
 /** A node that takes longer to respond counts as unreachable. */
 const TIMEOUT_MS = 10_000;
@@ -135,8 +175,8 @@ export function read(name, fields = {}, maxAgeMs = 0) {
  * @param {string} [queryid]
  */
 export async function view(name, queryid) {
-  // The statistics of statements can be megabytes.
-  const { rows } = await read("view", { name, queryid }, name === "statements" ? 3000 : 0);
+  // The statistics of statements can be megabytes, and the sizes of branches are measured.
+  const { rows } = await read("view", { name, queryid }, ["statements", "branches"].includes(name) ? 3000 : 0);
   return /** @type {Views[Name][]} */ (rows);
 }
 

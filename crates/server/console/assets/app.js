@@ -8,9 +8,13 @@ import { h, update } from "./dom.js";
 import { sentence } from "./format.js";
 import { healthBanner, toneOf, unreachableBanner } from "./health.js";
 import { identify, logOut } from "./login.js";
+import { branches } from "./pages/branches.js";
 import { editor } from "./pages/editor.js";
+import { errors } from "./pages/errors.js";
+import { events } from "./pages/events.js";
 import { heatmap } from "./pages/heatmap.js";
 import { jobs } from "./pages/jobs.js";
+import { nodes } from "./pages/nodes.js";
 import { overview } from "./pages/overview.js";
 import { ranges } from "./pages/ranges.js";
 import { sessions } from "./pages/sessions.js";
@@ -29,11 +33,15 @@ const monitors = (/** @type {User} */ user) => user.may_monitor;
 /** @type {[Entry, ...Entry[]]} */
 const PAGES = [
   { name: "overview", title: "Overview", load: overview, isFor: monitors },
+  { name: "nodes", title: "Nodes", load: nodes, isFor: monitors },
   { name: "statements", title: "Statements", load: statements, isFor: monitors },
+  { name: "errors", title: "Errors", load: errors, isFor: monitors },
   { name: "sessions", title: "Sessions", load: sessions, isFor: monitors },
   { name: "heatmap", title: "Heatmap", load: heatmap, isFor: monitors },
   { name: "tables", title: "Tables", load: tables, isFor: monitors },
   { name: "ranges", title: "Ranges", load: ranges, isFor: monitors },
+  { name: "branches", title: "Branches", load: branches, isFor: monitors },
+  { name: "events", title: "Events", load: events, isFor: monitors },
   { name: "jobs", title: "Jobs", load: jobs, isFor: (user) => user.is_superuser },
   { name: "sql", title: "SQL", load: editor, isFor: () => true },
 ];
@@ -150,7 +158,11 @@ function draw() {
     h("header", {}, h("h1", {}, trail, title), h("div.controls", {}, content?.controls)),
     isReachable ? isNoteworthy && cluster && healthBanner(cluster) : unreachableBanner(cluster),
     problem && h("section.card", { role: "alert" }, empty(problem)),
-    h("div.stack", { class: (problem || !isReachable) && "stale" }, content?.body),
+    h(
+      "div.stack",
+      { class: (problem || !isReachable) && "stale" },
+      content?.body ?? (!problem && isReachable && empty("Loading…")),
+    ),
   );
   update(document.body, [sidebar(page), main]);
 }

@@ -7,7 +7,7 @@ import { h } from "./dom.js";
 import { NONE, clock, time } from "./format.js";
 import { choice } from "./widgets.js";
 
-/** @typedef {{name: string, values: Series, color: string}} Line */
+/** @typedef {{name: string, values: Series, color: string, isSparse?: boolean}} Line */
 
 /** A cluster that has just started shows at least this many columns. */
 const COLUMNS_MIN = 30;
@@ -30,6 +30,11 @@ export function period(context) {
   return { seconds: Math.abs(Number.parseInt(context.params.get("period") ?? "", 10)) || DEFAULT_SECONDS };
 }
 
+/** The newest value, if one of the last columns has one. @param {Series} values */
+export function latest(values) {
+  return values.slice(-5).findLast((value) => value !== null) ?? null;
+}
+
 /** The first column to show: empty ones before the first value are left out. @param {Series[]} series */
 export function firstColumn(series) {
   const length = series[0]?.length ?? 0;
@@ -49,13 +54,14 @@ export function timeAxis({ start_ms, step_ms }, first, length) {
  * @param {Columns & {first: number}} columns
  * @param {Line[]} lines
  * @param {(value: number) => string} format
+ * @param {number} [fullScale] the top of the scale, if it is fixed
  */
-export function chart(context, title, columns, lines, format) {
+export function chart(context, title, columns, lines, format, fullScale) {
   const { start_ms, step_ms, first } = columns;
   const last = (lines[0]?.values.length ?? 1) - 1;
   const clamp = (/** @type {number} */ column) => Math.min(Math.max(Math.round(column), first), last);
   const shown = pointedMs === null ? last : clamp((pointedMs - start_ms) / step_ms);
-  const top = topOfScale(lines.flatMap((line) => line.values.slice(first).map(Number)));
+  const top = fullScale ?? topOfScale(lines.flatMap((line) => line.values.slice(first).map(Number)));
   const point = (/** @type {number | null} */ column) => {
     pointedMs = column === null ? null : start_ms + clamp(column) * step_ms;
     context.redraw();
@@ -71,8 +77,8 @@ export function chart(context, title, columns, lines, format) {
     onpointerleave: () => point(null),
     onblur: () => point(null),
   };
-  const figure = (/** @type {Line} */ { name, values, color }) => {
-    const value = values[shown] ?? null;
+  const figure = (/** @type {Line} */ { name, values, color, isSparse }) => {
+    const value = (pointedMs === null && isSparse ? latest(values) : values[shown]) ?? null;
     const label = h("small", { class: lines.length > 1 && "legend", style: `--line: var(--${color})` }, name);
     return h("span", {}, h("strong", {}, value === null ? NONE : format(value)), " ", label);
   };

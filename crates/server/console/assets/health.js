@@ -4,7 +4,11 @@
 /** @import { Child } from "./dom.js" */
 
 import { h } from "./dom.js";
+import { href } from "./route.js";
 import { icon, link } from "./widgets.js";
+
+/** The page with the details of each health check. @type {Record<string, string>} */
+const PAGES = { disk: "nodes", clock: "nodes", history: "sessions", slot: "events" };
 
 /** @param {Cluster} cluster */
 export function toneOf(cluster) {
@@ -21,7 +25,12 @@ export function consoleUrl(node) {
 export function healthBanner(cluster, figures) {
   const [, headline = cluster.summary, rest = ""] = /^(.*?)[.:] (.*)$/.exec(cluster.summary) ?? [];
   const notes = [rest.charAt(0).toUpperCase() + rest.slice(1), ...cluster.warnings].map((text) => h("p", {}, text));
-  return banner(toneOf(cluster), headline, [notes, !cluster.has_quorum && advice(cluster)], figures);
+  return banner(
+    toneOf(cluster),
+    headline,
+    [notes, problemLinks(cluster), !cluster.has_quorum && advice(cluster)],
+    figures,
+  );
 }
 
 /** @param {Cluster | null} lastKnown */
@@ -29,6 +38,16 @@ export function unreachableBanner(lastKnown) {
   const others = lastKnown?.nodes.filter((node) => node.node !== lastKnown.node) ?? [];
   const offer = others.length > 0 && [" Every node has a console: ", nodeLinks(others), "."];
   return banner("bad", "This node does not respond", h("p", {}, "The page shows what it last reported.", offer));
+}
+
+/** @param {Cluster} cluster */
+function problemLinks(cluster) {
+  const pages = [...new Set(cluster.problems.map(({ check }) => PAGES[check] ?? "jobs"))];
+  return h(
+    "p",
+    {},
+    pages.map((page, at) => [at > 0 && " · ", link(href(page), `View ${page}`)]),
+  );
 }
 
 /** @param {Cluster} cluster */

@@ -13,6 +13,10 @@ import { href, setParam } from "./route.js";
 
 const ICONS = {
   overview: "M3 12h4l3-8 4 16 3-8h4",
+  nodes: "M4 5h16v6H4zM4 13h16v6H4zM8 8v.1M8 16v.1",
+  errors: "M12 4l9 16H3zM12 10v4M12 17v.1",
+  events: "M6 21V4M6 5h12l-3 4 3 4H6",
+  branches: "M7 4v16M7 16c0-5 10-2 10-8V4",
   statements: "M4 6h16M4 12h11M4 18h6",
   sessions: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 0 1 7 0v3",
   heatmap: "M12 3c1 4 6 6 6 12a6 6 0 0 1-12 0c0-2 1-4 2.5-5 .3 2 1 2.5 1.5 2.5C11 10 10 6 12 3z",
@@ -71,6 +75,11 @@ export function meter(share) {
 /** @param {number | null} id */
 export function rangeLink(id) {
   return id !== null && link(href("ranges", { id }), `r${id}`);
+}
+
+/** @param {number} id */
+export function nodeLink(id) {
+  return link(href("nodes", { id }), `n${id}`);
 }
 
 /** The table and the secondary index of a key. @param {Key} key */

@@ -20,17 +20,22 @@ pub struct Node {
 impl Node {
     /// Starts a node and waits for its ready line.
     pub fn start(data: &Path, arguments: &[&str]) -> Node {
-        Node::start_at([(); 3].map(|()| free_address()), data, arguments)
+        Node::start_with(command(), data, arguments)
+    }
+
+    /// `program` runs the binary, for example with a special environment.
+    pub fn start_with(program: Command, data: &Path, arguments: &[&str]) -> Node {
+        Node::start_at(program, [(); 3].map(|()| free_address()), data, arguments)
     }
 
     /// Stops the node, and starts it at the same addresses with other arguments.
     pub fn restart(&mut self, data: &Path, arguments: &[&str]) {
         assert_eq!(self.stop(), Some(0));
-        *self = Node::start_at([&self.sql, &self.rpc, &self.http].map(String::clone), data, arguments);
+        *self = Node::start_at(command(), [&self.sql, &self.rpc, &self.http].map(String::clone), data, arguments);
     }
 
-    fn start_at([sql, rpc, http]: [String; 3], data: &Path, arguments: &[&str]) -> Node {
-        let mut child = command()
+    fn start_at(mut program: Command, [sql, rpc, http]: [String; 3], data: &Path, arguments: &[&str]) -> Node {
+        let mut child = program
             .arg("start")
             .arg("--data")
             .arg(data)

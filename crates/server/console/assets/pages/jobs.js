@@ -1,6 +1,6 @@
 // Backups, and the other background jobs.
 
-/** @import { Job } from "../api.js" */
+/** @import { IncrementalView, Job } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
 /** @import { Column } from "../table.js" */
 /** @import { Tone } from "../widgets.js" */
@@ -8,22 +8,22 @@
 import { now, view } from "../api.js";
 import { h } from "../dom.js";
 import { NONE, count, duration, percent, plural, time } from "../format.js";
-import { sortedTable } from "../table.js";
+import { sortedTable, table } from "../table.js";
 import { action, badge, card, empty, facts, matches, meter, muted, searchBox } from "../widgets.js";
 
 /** @type {Record<string, Tone>} */
-const TONES = { running: "good", succeeded: "good", paused: "warn", reverting: "warn", failed: "bad" };
+const TONES = { running: "good", succeeded: "good", paused: "warn", reverting: "warn", failed: "bad", stalled: "bad" };
 
 /** @type {Page} */
 export async function jobs(context) {
-  const all = await view("jobs");
+  const [all, views] = await Promise.all([view("jobs"), view("incremental_views")]);
   return () => {
     const rows = all.filter((job) => matches(context, job.job_id, job.kind, job.description, job.state));
     const list = sortedTable(context, columns(context), rows, "Created", "No jobs.");
     return {
       title: "Jobs and backups",
       controls: searchBox(context, "Filter by kind, state or text"),
-      body: [backups(all), card(plural(rows.length, "job"), null, list)],
+      body: [backups(all), incrementalViews(views), card(plural(rows.length, "job"), null, list)],
     };
   };
 }
@@ -53,6 +53,22 @@ function backups(all) {
       ["Running", runs.filter((job) => job.state === "running").length],
     ]),
   );
+}
+
+/** @param {IncrementalView[]} views */
+function incrementalViews(views) {
+  const about = (/** @type {IncrementalView} */ it) => [
+    muted(`${it.database}.${it.schema}.`),
+    it.name,
+    h("p.problem", {}, it.error),
+  ];
+  /** @type {Column<IncrementalView>[]} */
+  const ofViews = [
+    { name: "State", cell: (it) => badge(TONES[it.state] ?? "plain", it.state) },
+    { name: "View", look: "grow", cell: about },
+    { name: "Lag", look: "number", cell: (it) => duration(it.lag_seconds && 1000 * it.lag_seconds) },
+  ];
+  return views.length > 0 && card("Incremental views", null, table(ofViews, views));
 }
 
 /** @param {Context} context @returns {Column<Job>[]} */

@@ -1,6 +1,6 @@
 // The first page: is the cluster up, how busy is it, and what deserves a look.
 
-/** @import { Cluster, ClusterNode, HotKeys, Move, Placement, Session, Statement, Throughput } from "../api.js" */
+/** @import { Cluster, ClusterNode, HotKeys, Machines, Move, Placement, Session, Statement, Throughput } from "../api.js" */
 /** @import { Child } from "../dom.js" */
 /** @import { Context, Page } from "../route.js" */
 
@@ -8,11 +8,12 @@ import { now, read, view } from "../api.js";
 import { chart, firstColumn, period, periodChoice } from "../chart.js";
 import { h } from "../dom.js";
 import { NONE, bytes, count, duration, time } from "../format.js";
-import { consoleUrl, healthBanner } from "../health.js";
+import { healthBanner } from "../health.js";
 import { href } from "../route.js";
 import { table } from "../table.js";
-import { badge, card, empty, facts, link, meter, muted, rangeLink, sqlExcerpt } from "../widgets.js";
+import { badge, card, empty, facts, link, meter, muted, nodeLink, rangeLink, sqlExcerpt } from "../widgets.js";
 import { hotKeyList } from "./heatmap.js";
+import { readRecent, stateBadges } from "./nodes.js";
 import { statementList } from "./statements.js";
 
 const LIST_LENGTH = 4;
@@ -23,9 +24,10 @@ const LONG_MS = 1000;
 export async function overview(context) {
   /** @type {<T>(load: () => Promise<T>) => Promise<T | null> | null} */
   const optional = (load) => context.user && load().catch(() => null);
-  const [cluster, throughput, statements, sessions, keys, moves] = await Promise.all([
+  const [cluster, throughput, recent, statements, sessions, keys, moves] = await Promise.all([
     read("cluster"),
     read("throughput", period(context)),
+    readRecent().catch(() => null),
     optional(() => view("statements")),
     optional(() => view("sessions")),
     optional(() => read("hot_keys")),
@@ -37,7 +39,7 @@ export async function overview(context) {
     body: [
       healthBanner(cluster, figures(cluster)),
       charts(context, throughput),
-      nodes(cluster, throughput),
+      nodes(cluster, throughput, recent),
       context.user && [h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(keys)), changes(moves)],
     ],
   });
@@ -81,25 +83,17 @@ function charts(context, throughput) {
   );
 }
 
-/** @param {Cluster} cluster @param {Throughput} throughput */
-function nodes(cluster, throughput) {
+/** @param {Cluster} cluster @param {Throughput} throughput @param {Machines | null} recent */
+function nodes(cluster, throughput, recent) {
   const activity = (/** @type {ClusterNode} */ node) => throughput.nodes.find((it) => it.node === node.node);
-  const name = (/** @type {ClusterNode} */ node) => {
-    const id = h("strong", {}, `n${node.node}`);
-    return node.node === cluster.node ? id : link(consoleUrl(node), id);
-  };
-  const state = (/** @type {ClusterNode} */ { state, disk }) => [
-    badge(state === "live" ? "good" : state === "dead" ? "bad" : "warn", state),
-    disk && [" ", badge("warn", `disk ${disk}`)],
-  ];
   const legend = ["leader", "follower", "learner"].map((role) => h("span", {}, h("i.replica", { class: role }), role));
   return card(
     "Nodes",
     cluster.placement.length > 0 && legend,
     table(
       [
-        { name: "Node", cell: name },
-        { name: "State", cell: state },
+        { name: "Node", cell: (node) => h("strong", {}, nodeLink(node.node)) },
+        { name: "State", cell: (node) => stateBadges(node, recent) },
         { name: "Address", look: "optional", cell: (node) => [node.sql, " ", muted(node.locality)] },
         { name: "Replicas", look: "grow optional", cell: (node) => replicas(cluster, node) },
         { name: "Leaders", look: "number", cell: (node) => `${count(node.leaders)} of ${count(node.replicas)}` },

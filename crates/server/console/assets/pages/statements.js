@@ -1,35 +1,107 @@
-// Statements by the time that they take, and one statement with its plans.
+// Statements by the time that they took in a period, and one statement with its slow executions and plans.
 
-/** @import { Plan, Statement, Table } from "../api.js" */
+/** @import { Execution, Plan, Statement, Table } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
 /** @import { Column } from "../table.js" */
 
 import { read, view } from "../api.js";
 import { h } from "../dom.js";
 import { count, duration, plural, time } from "../format.js";
+import { missingNodes, periodControls, periodParams, readPeriod } from "../period.js";
 import { href } from "../route.js";
-import { sortedTable } from "../table.js";
-import { badge, card, empty, facts, link, matches, meter, muted, searchBox, sql, sqlExcerpt } from "../widgets.js";
+import { sortedTable, table } from "../table.js";
+import {
+  badge,
+  card,
+  empty,
+  facts,
+  link,
+  matches,
+  meter,
+  muted,
+  nodeLink,
+  searchBox,
+  sql,
+  sqlExcerpt,
+} from "../widgets.js";
 
 /** @type {Page} */
 export async function statements(context) {
   const id = context.params.get("id");
   if (id !== null) return details(context, id);
-  const all = await view("statements");
+  const period = isSinceStart(context) ? null : await readPeriod(context);
+  const all = period?.statements ?? (await view("statements"));
   return () => {
-    const rows = all.filter((it) => matches(context, it.query, it.user_name, it.database_name));
-    const list = sortedTable(context, columns(all), rows, "Total time", "No statement matches.");
+    const isShown = (/** @type {Statement | Execution} */ it) =>
+      matches(context, it.query, it.user_name, it.database_name);
+    const rows = all.filter(isShown);
+    const list = sortedTable(context, columns(context, all), rows, "Total time", "No statement matches.");
+    const scope = period
+      ? [missingNodes(context, period.nodes), "Those that took the most time in this period"]
+      : "On the nodes that respond, since they started";
     return {
       title: "Statements",
-      controls: searchBox(context, "Filter by text, role or database"),
-      body: card(plural(rows.length, "statement"), "On the nodes that respond, since they started", list),
+      controls: [controls(context), searchBox(context, "Filter by text, role or database")],
+      body: [
+        slowList(context, period?.slow.filter(isShown) ?? []),
+        card(plural(rows.length, "statement"), scope, list),
+      ],
     };
   };
 }
 
-/** @param {{queryid: string | null, user_name: string, database_name: string}} statement */
-export function statementHref({ queryid, user_name, database_name }) {
-  return href("statements", { id: queryid, user: user_name, database: database_name });
+/** @param {Context} context */
+function controls(context) {
+  return periodControls(context, [["all", "Since start"]]);
+}
+
+/** @param {Context} context */
+function isSinceStart(context) {
+  return context.params.get("period") === "all";
+}
+
+/**
+ * @param {{queryid: string | null, user_name: string, database_name: string}} statement
+ * @param {Record<string, string | null>} [period]
+ */
+export function statementHref({ queryid, user_name, database_name }, period = { period: "all" }) {
+  return href("statements", { id: queryid, user: user_name, database: database_name, ...period });
+}
+
+/** The slowest execution of each statement. @param {Context} context @param {Execution[]} slow with the slowest first */
+function slowList(context, slow) {
+  const rows = slow.filter((it) => slow.find((other) => statementHref(other) === statementHref(it)) === it);
+  /** @type {Column<Execution>[]} */
+  const columns = [
+    {
+      name: "Statement",
+      look: "grow",
+      cell: (it) => link(statementHref(it, periodParams(context)), sqlExcerpt(it.query)),
+    },
+    {
+      name: "Duration",
+      look: "number",
+      cell: (it) => [it.sqlstate && badge("bad", it.sqlstate), " ", duration(it.duration_ms)],
+    },
+    { name: "Ended", look: "number", cell: (it) => time(it.ended) },
+    { name: "Node", look: "number optional", cell: (it) => nodeLink(it.node) },
+  ];
+  return rows.length > 0 && card("Slowest executions", null, table(columns, rows));
+}
+
+/** @param {Execution} it */
+function execution(it) {
+  return card(
+    [`Slow execution at ${time(it.ended)} `, it.sqlstate && badge("bad", `failed with ${it.sqlstate}`)],
+    it.application,
+    facts([
+      ["Duration", duration(it.duration_ms)],
+      ["Rows", count(it.rows)],
+      ["Retries", count(it.retries)],
+      ["Node", nodeLink(it.node)],
+    ]),
+    it.plan && h("pre.plan", {}, it.plan),
+  );
 }
 
 /** The statements with the most total time. @param {Statement[]} all @param {number} length */
@@ -43,13 +115,13 @@ export function statementList(all, length) {
   return top.length > 0 ? h("ul.list", {}, top.map(item)) : empty("No statements yet.");
 }
 
-/** @param {Statement[]} all @returns {Column<Statement>[]} */
-function columns(all) {
+/** @param {Context} context @param {Statement[]} all @returns {Column<Statement>[]} */
+function columns(context, all) {
   const most = all.reduce((ms, it) => Math.max(ms, it.total_ms), 0);
   /** @type {(name: string, look: string, order: (row: Statement) => number, format: (value: number) => string) => Column<Statement>} */
   const number = (name, look, order, format) => ({ name, look, order, cell: (row) => format(order(row)) });
   const text = (/** @type {Statement} */ it) => [
-    link(statementHref(it), sqlExcerpt(it.query)),
+    link(statementHref(it, periodParams(context)), sqlExcerpt(it.query)),
     h(
       "span.detail",
       {},
@@ -76,29 +148,45 @@ function columns(all) {
 
 /** @param {Context} context @param {string} id */
 async function details(context, id) {
-  const [found, plans, tables] = await Promise.all([
+  const [found, plans, tables, period] = await Promise.all([
     view("statements", id),
     view("statement_plans", id),
     read("tables", {}, 10_000),
+    readPeriod(context),
   ]);
-  const isWanted = (/** @type {Statement | Plan} */ it) =>
-    it.user_name === context.params.get("user") && it.database_name === context.params.get("database");
-  const statement = found.find(isWanted);
-  const body = () =>
+  const isWanted = (/** @type {Statement | Plan | Execution} */ it) =>
+    it.queryid === id &&
+    it.user_name === context.params.get("user") &&
+    it.database_name === context.params.get("database");
+  const [statement, slow] = [
+    (isSinceStart(context) ? found : period.statements).find(isWanted),
+    period.slow.filter(isWanted),
+  ];
+  // A period has only the beginning of a long text.
+  const query = (found.find(isWanted) ?? slow[0] ?? statement)?.query ?? "";
+  const head = () =>
     statement
-      ? [summary(statement, tables.rows), planHistory(plans.filter(isWanted))]
-      : h(
-          "section.card",
-          {},
-          empty("This statement has no statistics: it has not finished yet, or they were dropped."),
-        );
-  return () => ({ parent: "Statements", title: "Statement", body: body() });
+      ? summary({ ...statement, query }, tables.rows)
+      : card("No statistics for this period", null, query && h("pre", {}, sql(query)));
+  return () => ({
+    parent: "Statements",
+    title: "Statement",
+    controls: controls(context),
+    body: [head(), slow.map(execution), planHistory(plans.filter(isWanted))],
+  });
 }
 
 /** @param {Statement} statement @param {Table[]} tables */
 function summary(statement, tables) {
   const used = tables.filter((table) => statement.table_ids.includes(table.id));
   const links = used.map((table, at) => [at > 0 && ", ", link(href("tables", { id: table.id }), table.name)]);
+  /** @type {[string, string][]} */
+  const sinceStart = statement.last_run
+    ? [
+        ["Slowest", duration(statement.max_ms)],
+        ["Last run", time(statement.last_run)],
+      ]
+    : [];
   return card(
     `${statement.user_name} on ${statement.database_name}`,
     used.length > 0 && h("span", {}, "Tables: ", links),
@@ -108,11 +196,10 @@ function summary(statement, tables) {
       ["Calls", count(statement.calls)],
       ["Mean", duration(statement.mean_ms)],
       ["p99", duration(statement.p99_ms)],
-      ["Slowest", duration(statement.max_ms)],
       ["Rows", count(statement.rows)],
       ["Retries", count(statement.retries)],
       ["Errors", count(statement.errors)],
-      ["Last run", time(statement.last_run)],
+      ...sinceStart,
     ]),
   );
 }

@@ -1,15 +1,15 @@
-// The tables of all databases, and one table with its ranges and statements.
+// The tables of all databases, and one table with its definition, statements and ranges.
 
-/** @import { Table } from "../api.js" */
+/** @import { Advice, Definition, Table } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
 /** @import { Column } from "../table.js" */
 
 import { read, view } from "../api.js";
 import { h } from "../dom.js";
-import { NONE, bytes, count, plural } from "../format.js";
+import { NONE, bytes, count, duration, plural } from "../format.js";
 import { href } from "../route.js";
-import { sortedTable } from "../table.js";
-import { card, empty, facts, link, matches, meter, muted, searchBox } from "../widgets.js";
+import { sortedTable, table as plainTable } from "../table.js";
+import { badge, card, empty, facts, link, matches, meter, muted, searchBox, sql, sqlExcerpt } from "../widgets.js";
 import { idParam, rangeList, readRanges } from "./ranges.js";
 import { statementList } from "./statements.js";
 
@@ -61,10 +61,11 @@ function columns(all) {
 
 /** @param {Context} context @param {number} id */
 async function details(context, id) {
-  const [{ rows }, ranges, statements] = await Promise.all([
+  const [{ rows }, ranges, statements, definition] = await Promise.all([
     read("tables"),
     readRanges(context, { table: id }),
     view("statements").catch(() => []),
+    read("definition", { table: id }).catch(() => null),
   ]);
   const table = rows.find((it) => it.id === id);
   if (!table) return () => ({ title: "Tables", body: h("section.card", {}, empty("This table does not exist.")) });
@@ -83,8 +84,35 @@ async function details(context, id) {
     title: table.name,
     body: [
       h("section.card", {}, figures()),
+      definition && [definition.advice.map(suggestion), definitionCard(definition)],
       card("Statements by total time", null, statementList(using, 5)),
       rangeList(context, ranges),
     ],
   });
+}
+
+/** @param {Advice} advice */
+function suggestion({ definition, statement, calls, total_ms, rows_read, rows_needed }) {
+  return card(
+    ["Suggested index ", badge("warn", `about ${count(rows_read)} rows are read to find ${count(rows_needed)}`)],
+    `${plural(calls, "call")} took ${duration(total_ms)}`,
+    h("p.note", {}, sqlExcerpt(statement)),
+    h("pre", {}, sql(definition)),
+  );
+}
+
+/** @param {Definition} definition */
+function definitionCard({ columns, parts }) {
+  /** @type {Column<(typeof columns)[number]>[]} */
+  const ofColumns = [
+    { name: "Column", cell: (it) => it.name },
+    { name: "Type", cell: (it) => sql(`${it.type}${it.not_null ? " NOT NULL" : ""}`) },
+    { name: "Default", look: "grow", cell: (it) => sql(it.default ?? "") },
+  ];
+  /** @type {Column<(typeof parts)[number]>[]} */
+  const ofParts = [
+    { name: "Index, constraint or trigger", cell: (it) => it.name },
+    { name: "Definition", look: "grow", cell: (it) => sql(it.definition ?? "") },
+  ];
+  return card("Definition", null, plainTable(ofColumns, columns), parts.length > 0 && plainTable(ofParts, parts));
 }
