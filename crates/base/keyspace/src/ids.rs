@@ -40,6 +40,8 @@ id!(
 
 impl IndexId {
     pub const PRIMARY: IndexId = IndexId(1);
+    /// While an online rewrite fills this storage: for each row that it has copied, the old key and the new one.
+    pub const REWRITE_LINKS: IndexId = IndexId((1 << 31) - 1);
     /// The chunks of the values that are stored outside their rows. They follow all indexes of the table.
     pub const LARGE_VALUES: IndexId = IndexId(1 << 31);
     /// What an incremental materialized view stores beside its rows. Backups and copies of the view leave it out.

@@ -143,6 +143,16 @@ impl Job {
         has_work && self.lease_expires_ms <= now_ms
     }
 
+    pub(crate) fn succeed(&mut self, result: &str, now_ms: u64) {
+        (self.result, self.error, self.progress) = (Some(result.to_owned()), None, 1.0);
+        self.finish(JobState::Succeeded, now_ms);
+    }
+
+    pub(crate) fn finish(&mut self, state: JobState, now_ms: u64) {
+        self.set_state(state);
+        (self.finished_ms, self.checkpoint) = (Some(now_ms), Bytes::new());
+    }
+
     pub(crate) fn revoke_lease(&mut self) {
         (self.epoch, self.node, self.lease_expires_ms) = (self.epoch + 1, None, 0);
     }

@@ -44,5 +44,8 @@ pub const CLUSTER_VERSION: u32 = 5;
 /// The kind of the jobs that keep materialized views current. The subject is the OID of a view.
 pub const INCREMENTAL_VIEW: &str = "incremental view";
 
+/// The kind of the jobs of ALTER TABLE CONCURRENTLY.
+pub const TABLE_REWRITE: &str = "table rewrite";
+
 /// The kind of the jobs that delete expired rows, which restores create too. The subject is the OID of a table.
 pub const ROW_TTL: &str = "row ttl";

@@ -30,6 +30,8 @@ const ATTEMPTS_MAX: u32 = 20;
 const FIRST_POLL: Duration = Duration::from_millis(10);
 const SLOWEST_POLL: Duration = Duration::from_millis(500);
 
+const LOCK: LockSpec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+
 /// A node's handle to the jobs of the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Jobs {
@@ -291,6 +293,22 @@ impl Jobs {
         }
     }
 
+    /// Like [`Jobs::fence`], but renewals of the lease wait for the transaction instead of failing it. Call it last.
+    pub async fn lock_in(&self, txn: &Transaction, lease: Lease) -> SqlResult<Job> {
+        let row = txn.get_latest(txn.snapshot(), &[Index::Active.key(lease.job)], Some(LOCK)).await?.pop().flatten();
+        match row.map(decode::<Job>).transpose()?.filter(|job| job.epoch == lease.epoch) {
+            Some(job) => Ok(job),
+            None => Err(self.lease_lost(lease).await),
+        }
+    }
+
+    /// Makes the job succeed if and when the caller's transaction commits.
+    pub async fn succeed_in(&self, txn: &Transaction, lease: Lease, result: &str) -> SqlResult<()> {
+        let mut job = self.lock_in(txn, lease).await?;
+        job.succeed(result, txn.timestamp().at.unix_ms());
+        write(txn, &job)
+    }
+
     async fn lease_lost(&self, lease: Lease) -> SqlError {
         let message = format!("the lease on job {} has ended", lease.job);
         let failure = self.get(lease.job).await.ok().and_then(|job| job.failure());
@@ -315,8 +333,8 @@ impl JobUpdate {
     }
 
     pub fn succeed(&mut self, result: &str) {
-        (self.job.result, self.job.error, self.job.progress) = (Some(result.to_owned()), None, 1.0);
-        self.finish(JobState::Succeeded);
+        let now_ms = self.now_ms();
+        self.job.succeed(result, now_ms);
     }
 
     /// Creates other jobs in this transaction, paused, and returns their ids. It does not look for jobs with the same subjects,
@@ -347,8 +365,8 @@ impl JobUpdate {
     }
 
     pub(crate) fn finish(&mut self, state: JobState) {
-        self.job.set_state(state);
-        (self.job.finished_ms, self.job.checkpoint) = (Some(self.now_ms()), Bytes::new());
+        let now_ms = self.now_ms();
+        self.job.finish(state, now_ms);
     }
 
     pub(crate) fn extend_lease(&mut self, duration: Duration) {
@@ -356,20 +374,25 @@ impl JobUpdate {
     }
 
     pub async fn commit(self) -> SqlResult<Job> {
-        let (id, row) = (self.job.id, Some(self.job.encode_to_vec().into()));
-        if self.job.is_finished() {
-            self.txn.put(Index::Active.key(id), None, true)?;
-            self.txn.put(Index::Details.key(id), None, true)?;
-            self.txn.put(Index::Finished.key(id), row, false)?;
-        } else {
-            self.txn.put(Index::Active.key(id), row, false)?;
-        }
+        write(&self.txn, &self.job)?;
         let committed = self.txn.commit().await?;
         if self.job.is_adoptable(committed.unix_ms()) {
             self.wake.notify_one();
         }
         Ok(self.job)
     }
+}
+
+fn write(txn: &Transaction, job: &Job) -> SqlResult<()> {
+    let row = Some(job.encode_to_vec().into());
+    if job.is_finished() {
+        txn.put(Index::Active.key(job.id), None, true)?;
+        txn.put(Index::Details.key(job.id), None, true)?;
+        txn.put(Index::Finished.key(job.id), row, false)?;
+    } else {
+        txn.put(Index::Active.key(job.id), row, false)?;
+    }
+    Ok(())
 }
 
 fn first_record(txn: &Transaction, id: u64, new: &NewJob) -> Job {
@@ -391,8 +414,7 @@ fn wrong_state(job: &Job) -> SqlError {
 }
 
 async fn lock(txn: &Transaction, key: Key) -> SqlResult<Option<Bytes>> {
-    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    Ok(txn.get(txn.snapshot(), &[key], Some(lock)).await?.pop().flatten())
+    Ok(txn.get(txn.snapshot(), &[key], Some(LOCK)).await?.pop().flatten())
 }
 
 async fn scan(txn: &Transaction, span: Span) -> SqlResult<Vec<KeyValue>> {

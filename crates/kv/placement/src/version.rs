@@ -38,6 +38,7 @@ use rpc::cluster::Versions;
 /// | 8 | incremental materialized views: their state and their jobs |
 /// | 8 | vector indexes, `halfvec`, and the distances of bit strings |
 /// | 8 | large values outside their rows; large objects |
+/// | 8 | online rewrites: their jobs (`proto/rewrite.proto`), and tables whose writers maintain a second storage |
 /// | 8 | change feeds that skip rows, compress, or log in with a certificate or a token |
 /// | 8 | typed keys in indexes and partitions; linguistic collations in composite and range types |
 /// | 8 | scoped protections, the stored expiry of history, and collection on demand (`proto/retention.proto`) |

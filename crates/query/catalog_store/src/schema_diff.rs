@@ -15,7 +15,8 @@ use types::Oid;
 
 /// True if the change from `then` to `now` does not affect this use.
 pub fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
-    Arc::ptr_eq(then, now) || has_same_rules(then, now, how) && has_same_indexes(then, now, how)
+    Arc::ptr_eq(then, now)
+        || has_same_rules(then, now, how) && has_same_indexes(then, now, how) && !misses_rewrite(then, now, how)
 }
 
 /// The table locks that exclude the writers and row lockers which the change of a relation affects. `catalog` has the change.
@@ -88,7 +89,7 @@ fn has_same_names(then: &TableDescriptor, now: &TableDescriptor) -> bool {
         && then.columns.iter().zip(&now.columns).all(|(then, now)| then.name == now.name)
 }
 
-/// Compares everything but the indexes.
+/// Compares everything but the indexes and an online rewrite.
 fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) -> bool {
     // A check may have excluded the table from the scan of a hierarchy.
     let is_member = then.had_children || !then.inherits.is_empty();
@@ -121,11 +122,17 @@ fn has_same_indexes(then: &TableDescriptor, now: &TableDescriptor, how: TableUse
         && (how < TableUse::Write || now.indexes.iter().all(|index| then.index(index.id).is_some()))
 }
 
+/// A writer must have maintained the storage that is being filled now.
+fn misses_rewrite(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) -> bool {
+    how >= TableUse::Write && now.rewrite.is_some() && now.next_storage() != then.next_storage()
+}
+
 fn erase_table(table: &TableDescriptor, how: TableUse) -> TableDescriptor {
     let blank = TableDescriptor::empty(table.oid, table.database, Oid(0), "", RelationKind::Virtual);
     let mut table = TableDescriptor {
         columns: table.columns.iter().map(|column| erase_column(column, how)).collect(),
         indexes: blank.indexes,
+        rewrite: blank.rewrite,
         // Names, counters and settings that do not decide which rows are valid or how they are stored.
         schema: blank.schema,
         name: blank.name,

@@ -65,6 +65,7 @@ pub fn needs_own_transaction(statement: &Ddl) -> Option<&'static str> {
     match statement {
         Ddl::CreateIndex(create) if create.concurrently => Some("CREATE INDEX CONCURRENTLY"),
         Ddl::Drop(drop) if drop.concurrently => Some("DROP INDEX CONCURRENTLY"),
+        Ddl::AlterTable(alter) if alter.concurrently => Some("ALTER TABLE CONCURRENTLY"),
         Ddl::AlterTable(alter)
             if matches!(alter.actions[..], [AlterTableAction::DetachPartition { concurrently: true, .. }]) =>
         {

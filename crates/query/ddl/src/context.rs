@@ -30,6 +30,7 @@ pub struct DatabaseCopy<'a> {
 }
 
 /// The transaction and session state in which a DDL statement runs.
+#[derive(Clone, Copy)]
 pub struct DdlContext<'a> {
     pub txn: &'a Transaction,
     /// The statement's source text, for error positions.

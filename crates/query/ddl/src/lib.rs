@@ -33,6 +33,7 @@ mod index;
 mod locks;
 mod names;
 mod object;
+mod online_rewrite;
 mod options;
 mod policy;
 mod publication;
@@ -68,6 +69,7 @@ pub use self::extension::{ExtensionStep, PLPGSQL};
 pub use self::ids::IdPool;
 pub use self::index::online::IndexStep;
 pub use self::locks::{Locking, locks_needed};
+pub use self::online_rewrite::{CONVERSION_SETTINGS, RewriteStep, rewritten_tables};
 pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;
 pub use self::subscription::{Refresh, refresh_of};
@@ -94,6 +96,26 @@ pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, Sql
     Box::pin(async move {
         let mut editor = Editor::with_newest_format(context).await;
         step.run(&mut editor).await?;
+        editor.finish(String::new()).await
+    })
+}
+
+/// Runs one step of ALTER TABLE CONCURRENTLY. The caller holds the table locks of [`RewriteStep::locks`].
+pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::with_newest_format(context).await;
+        match step {
+            RewriteStep::Check(statement) => drop(online_rewrite::dry_run(&editor, statement).await?),
+            RewriteStep::Begin { statement, job } => online_rewrite::begin(&mut editor, statement, job).await?,
+            RewriteStep::Finish { statement, job } => {
+                let sequences = online_rewrite::prepare_finish(&mut editor, job)?;
+                run(&mut editor, statement).await?;
+                table::alter::restore_primary_indexes(&mut editor).await?;
+                options::ttl::check_tables(&editor).await?;
+                online_rewrite::complete_finish(&mut editor, &sequences)?;
+            }
+            RewriteStep::Abandon { job } => online_rewrite::abandon(&mut editor, job)?,
+        }
         editor.finish(String::new()).await
     })
 }

@@ -36,6 +36,7 @@ impl Locking {
     pub fn of(statement: &Ddl) -> Locking {
         match statement {
             Ddl::CreateIndex(create) if create.concurrently => Locking::Concurrently,
+            Ddl::AlterTable(alter) if alter.concurrently => Locking::Concurrently,
             Ddl::AlterTable(alter)
                 if matches!(alter.actions[..], [AlterTableAction::DetachPartition { concurrently: true, .. }]) =>
             {
@@ -144,7 +145,7 @@ fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> 
             let relations = drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
             relations.filter(|table| table.is_table()).cloned().collect()
         }
-        Ddl::AlterTable(alter) => {
+        Ddl::AlterTable(alter) if !alter.concurrently => {
             let Some(table) = table_behind(catalog, path, &alter.name) else { return Vec::new() };
             let retyped = alter.actions.iter().filter_map(|action| match action {
                 AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } => {

@@ -84,6 +84,12 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Takes on the table's owner and the settings of its online rewrite until the result is dropped. They apply to the
+    /// contexts that [`Context::with_catalog`] makes meanwhile.
+    fn enter_rewrite(&self, _table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
+        Ok(None)
+    }
+
     /// True if both the current role and the one outside SECURITY DEFINER routines may update and delete every row.
     fn may_replace_rows(&self, _table: &TableDescriptor) -> bool {
         false

@@ -21,7 +21,7 @@ use crate::row_format::IndexFormat;
 use crate::spill::{Meter, WorkMemory};
 use crate::vector_index::first_fault;
 use crate::write::{
-    ExclusionRead, ForeignKey, IndexPlan, NamedKey, WritePlan, check_exclusion, is_constraint_violation,
+    ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion, is_constraint_violation,
 };
 
 /// 23503 unless every row of `table` satisfies the foreign key.
@@ -69,7 +69,13 @@ pub async fn validate_partition(ctx: &Context, partition: &Table) -> SqlResult<(
 /// XX001 if a row is unreadable or violates a constraint, XX002 if an index disagrees with the rows.
 pub async fn check_table(ctx: &Context, table: &Table) -> SqlResult<()> {
     for table in ctx.shared.catalog.partition_tree(table).into_iter().filter(|table| table.stores_rows()) {
-        Checker { ctx, plan: &*WritePlan::of(ctx, table)? }.check().await?;
+        let plan = WritePlan::of(ctx, table)?;
+        let checker = Checker { ctx, plan: &plan };
+        checker.check().await?;
+        // The transaction's own writes may build on copies that its snapshot does not show.
+        if let Some(rewrite) = plan.rewrite.as_deref().filter(|_| !ctx.txn().is_writer()) {
+            Box::pin(checker.check_rewrite(rewrite)).await?;
+        }
     }
     Ok(())
 }
@@ -116,6 +122,36 @@ impl Checker<'_> {
             }
         }
         self.check_chunks(chunks).await
+    }
+
+    /// Checks the storage that an online rewrite is filling: by itself, and against the rows that it has copied.
+    async fn check_rewrite(&self, rewrite: &RewritePlan) -> SqlResult<()> {
+        let (ctx, copies) = (self.ctx, Checker { ctx: self.ctx, plan: &rewrite.target });
+        copies.check().await?;
+        let (mut scan, mut count) = (Entries::within(ctx, rewrite.links.clone()), 0);
+        while let Some(links) = scan.next(ctx).await? {
+            count += links.len();
+            let keys: Vec<Key> =
+                links.into_iter().flat_map(|link| [rewrite.row_key_of(&link.key), Key::new(link.value)]).collect();
+            let found = self.read(&keys).await?;
+            for (keys, values) in keys.chunks(2).zip(found.chunks(2)) {
+                let pair = match values {
+                    [Some(row), Some(copy)] => {
+                        self.decode(&keys[0], row).await?.zip(copies.decode(&keys[1], copy).await?)
+                    }
+                    _ => None,
+                };
+                if !pair.is_some_and(|(row, copy)| rewrite.agrees(&row, &copy)) {
+                    return Err(self.bad_row(&keys[0], "differs from its copy in the running rewrite"));
+                }
+            }
+        }
+        let stored = Entries::of(ctx, rewrite.target.format().primary()).count(ctx).await?;
+        if stored == count {
+            return Ok(());
+        }
+        let message = format!("the running rewrite of table \"{}\" does not match its rows", self.plan.table.name);
+        Err(self.error(sqlstate::DATA_CORRUPTED, message, format!("It has {stored} copies of {count} rows.")))
     }
 
     /// The chunks that the rows refer to have been read, so there is no other one if the counts agree.

@@ -16,7 +16,7 @@ mod table;
 use std::sync::Arc;
 
 pub(crate) use self::restored::Restored;
-use catalog::{Catalog, Descriptor};
+use catalog::{Catalog, Descriptor, DescriptorKind, TableDescriptor};
 use sqlstate::SqlResult;
 
 use self::oids::Renumbering;
@@ -25,6 +25,7 @@ use self::scope::Scope;
 
 /// New OIDs are consecutive from `first_oid` on.
 pub(crate) fn select(source: &Catalog, target: &Catalog, scope: &Scope, first_oid: u32) -> SqlResult<Restored> {
+    let source = &without_rewrites(source);
     let oids = Renumbering::new(source, target, first_oid);
     let mut restored = match (&scope.database, &scope.table) {
         (Some(database), _) => database::select(oids, database),
@@ -33,6 +34,22 @@ pub(crate) fn select(source: &Catalog, target: &Catalog, scope: &Scope, first_oi
     }?;
     disconnect_subscriptions(&mut restored);
     Ok(restored)
+}
+
+/// Jobs are not restored, so a table that is being rewritten is taken as it was before.
+fn without_rewrites(source: &Catalog) -> Catalog {
+    let mut catalog = source.clone();
+    for descriptor in source.descriptors() {
+        let Descriptor::Relation(table) = descriptor else { continue };
+        let Some(rewrite) = &table.rewrite else { continue };
+        catalog.put(source.base(), TableDescriptor { rewrite: None, ..TableDescriptor::clone(table) }.into());
+        for (sequence, _) in &rewrite.sequences {
+            if catalog.dependents(catalog::ObjectId::Relation(*sequence)).is_empty() {
+                catalog.remove(DescriptorKind::Relation, *sequence);
+            }
+        }
+    }
+    catalog
 }
 
 /// The slot of a subscription has moved on since the backup, and may still belong to the original.

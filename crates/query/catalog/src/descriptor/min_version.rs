@@ -75,6 +75,7 @@ impl TableDescriptor {
             return Some(V8);
         }
         if self.had_children
+            || self.rewrite.is_some()
             || !self.inherits.is_empty()
             || self.has_virtual_columns()
             || self.indexes.iter().any(|index| index.without_overlaps)

@@ -7,7 +7,8 @@ use types::{Oid, SqlType, UserTypeKind};
 
 use super::{
     Acl, AclClass, AclItem, CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn,
-    IndexDescriptor, IndexState, PartitionScheme, PolicyDescriptor, StoredExpr, StoredQuery, TriggerDescriptor,
+    IndexDescriptor, IndexState, ObjectId, PartitionScheme, PolicyDescriptor, StoredExpr, StoredQuery,
+    TriggerDescriptor,
 };
 
 /// The OID of the schema `cairn`. It is below the OIDs that PostgreSQL assigns during `initdb`.
@@ -71,6 +72,24 @@ pub struct TableDescriptor {
     pub force_row_security: bool,
     /// Sorted by name.
     pub policies: Vec<PolicyDescriptor>,
+    /// Set while ALTER TABLE CONCURRENTLY copies the rows.
+    pub rewrite: Option<Arc<TableRewrite>>,
+}
+
+/// The second storage of a table, which a job fills and which writers maintain. No query reads it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TableRewrite {
+    pub job: u64,
+    /// The new storage, columns, indexes and checks. This descriptor is in no catalog, and is linked to no other table.
+    pub target: Table,
+    /// The values of new and converted columns, over an old row. The other columns keep theirs.
+    pub values: Vec<(ColumnId, StoredExpr)>,
+    /// The settings under which every session computes `values`.
+    pub settings: Vec<(String, String)>,
+    /// The sequences that stand in for those of new columns, each with its column in the table that the statement names.
+    pub sequences: Vec<(Oid, ColumnId)>,
+    /// The objects that `target` and `values` need. DDL cannot change them meanwhile.
+    pub uses: Vec<ObjectId>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -182,6 +201,7 @@ impl TableDescriptor {
             row_security: false,
             force_row_security: false,
             policies: Vec::new(),
+            rewrite: None,
         }
     }
 
@@ -376,6 +396,15 @@ impl TableDescriptor {
             | RelationKind::Composite
             | RelationKind::Virtual => None,
         }
+    }
+
+    /// The storage that an online rewrite is filling.
+    pub fn next_storage(&self) -> Option<TableId> {
+        self.rewrite.as_ref()?.target.storage()
+    }
+
+    pub fn is_rewritten_by(&self, job: u64) -> bool {
+        self.rewrite.as_ref().is_some_and(|rewrite| rewrite.job == job)
     }
 
     /// True for an ordinary table and for a materialized view.

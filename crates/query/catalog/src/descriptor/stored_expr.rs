@@ -45,7 +45,7 @@ impl ColumnReference {
 }
 
 impl StoredExpr {
-    /// `nextval` for an identity column, which needs no privilege on the sequence. It is never stored, and SQL cannot call it,
+    /// `nextval` for an identity column, which needs no privilege on the sequence. No default stores it, and SQL cannot call it,
     /// because its parameter is declared as `internal`.
     pub const IDENTITY_NEXTVAL: FunctionId = FunctionId(9932);
 

@@ -74,6 +74,7 @@ impl Edges {
         }
         self.add(this, Auto, table.partition_of.map(ObjectId::Relation));
         self.add(this, Normal, table.inherits.iter().copied().map(ObjectId::Relation));
+        self.add(this, Normal, table.rewrite.iter().flat_map(|rewrite| &rewrite.uses).copied());
         table.visible_columns().for_each(|column| self.column(table, column));
         table.named_indexes().for_each(|index| self.index(table, index));
         table.foreign_keys.iter().for_each(|key| self.foreign_key(table.oid, key));

@@ -8,6 +8,7 @@ pub mod kinds;
 pub mod lookup;
 mod nested;
 mod presplit;
+pub mod rewrites;
 pub mod roles;
 mod temporary;
 
@@ -28,6 +29,7 @@ use syntax::ast::DropBehavior;
 use txn::{LockMode, LockSpec, LockWait};
 use types::{KeyFormat, Oid};
 
+use self::rewrites::OnlineRewrite;
 use crate::{AfterCommit, DdlContext, DdlOutcome, Report};
 
 pub struct Editor<'a> {
@@ -52,6 +54,8 @@ pub struct Editor<'a> {
     pub dropped: BTreeMap<ObjectId, DropBehavior>,
     /// The newest format that all nodes are known to support.
     pub key_format: KeyFormat,
+    /// Set in the steps of ALTER TABLE CONCURRENTLY.
+    pub online: Option<OnlineRewrite>,
     locks: BTreeMap<Key, LockMode>,
     writes: BTreeMap<Key, Option<Bytes>>,
     /// See [`Editor::lock_with_dependents`].
@@ -86,6 +90,7 @@ impl<'a> Editor<'a> {
             saved: BTreeSet::new(),
             dropped: BTreeMap::new(),
             key_format: KeyFormat::Untyped,
+            online: None,
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
@@ -275,6 +280,11 @@ impl<'a> Editor<'a> {
         table
     }
 
+    /// Splits the storage that an online rewrite will fill as that of a new table.
+    pub fn presplit_target(&mut self, source: &Table, target: &Table) {
+        self.after_commit.extend(presplit::of_table(&self.cx, target, Some(source)));
+    }
+
     /// Saves the views on a relation again. Nodes of earlier releases read a view as text with current names in it, and
     /// a view that they wrote must be stored in bound form before those names change.
     pub fn resave_views_on(&mut self, relation: Oid) {
@@ -384,6 +394,7 @@ impl<'a> Editor<'a> {
     pub async fn flush(&mut self) -> SqlResult<()> {
         self.check_cluster_version().await?;
         self.check_temporary_dependencies()?;
+        self.check_running_rewrites()?;
         // This includes the relations that the statement reached through dependencies.
         self.changed
             .iter()
@@ -408,6 +419,19 @@ impl<'a> Editor<'a> {
         }
         if !self.changed.is_empty() {
             catalog_store::record_changes(self.cx.txn, std::mem::take(&mut self.changed)).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails with 55006 if a change that is not flushed yet would invalidate the work of an online rewrite.
+    pub fn check_running_rewrites(&self) -> SqlResult<()> {
+        let (before, own) = (self.cx.catalog, self.online.as_ref().and_then(OnlineRewrite::job));
+        for id in &self.changed {
+            let mut affected = rewrites::invalidated_by(before, &self.catalog, *id).into_iter();
+            // Only DROP DATABASE changes the tables of another database.
+            if let Some((table, job)) = affected.find(|(it, job)| it.database == self.database() && Some(*job) != own) {
+                return Err(rewrites::in_use(table, job));
+            }
         }
         Ok(())
     }

@@ -16,7 +16,8 @@ const REPORTED_MAX: usize = 100;
 
 /// Drops objects with their dependents, or fails with the list of the dependents that need CASCADE.
 pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
-    let closure = Closure::of(editor, roots)?;
+    let spares_foreign_keys = editor.online.is_some() && behavior == DropBehavior::Restrict;
+    let closure = Closure { spares_foreign_keys, ..Closure::default() }.with_roots(editor, roots)?;
     report(editor, &closure, roots, behavior)?;
     let is_listed =
         |object: &&ObjectId| !matches!(object, ObjectId::Column { .. }) || !closure.contains_table_of(**object);
@@ -66,13 +67,19 @@ struct Closure {
     normal: BTreeSet<ObjectId>,
     /// The extension whose script is running, and which therefore lets its members go.
     updated: Option<Oid>,
+    /// A foreign key outlives the index that it relies on. The statement checks at its end that it has another.
+    spares_foreign_keys: bool,
 }
 
 impl Closure {
     fn of(editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<Closure> {
+        Closure::default().with_roots(editor, roots)
+    }
+
+    fn with_roots(self, editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<Closure> {
         let (named, updated): (BTreeSet<ObjectId>, _) =
             (roots.iter().copied().collect(), editor.cx.host.creating_extension());
-        let mut closure = Closure { implicit: named.clone(), roots: named, updated, ..Closure::default() };
+        let mut closure = Closure { implicit: named.clone(), roots: named, updated, ..self };
         for &root in roots {
             match closure.extension_of(&editor.catalog, root).as_ref().or(owners(&editor.catalog, root).first()) {
                 Some(owner) if !closure.implicit.contains(owner) => {
@@ -98,6 +105,11 @@ impl Closure {
         }
         self.causes.insert(object, cause);
         for edge in catalog.dependents(object).into_iter().rev() {
+            let is_foreign_key = edge.kind == DependencyKind::Normal
+                && matches!((object, edge.dependent), (ObjectId::Index { .. }, ObjectId::Constraint { .. }));
+            if is_foreign_key && self.spares_foreign_keys {
+                continue;
+            }
             if edge.kind != DependencyKind::Normal || is_copied_key(catalog, edge.dependent) {
                 self.implicit.insert(edge.dependent);
             }

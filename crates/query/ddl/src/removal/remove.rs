@@ -61,7 +61,7 @@ pub fn descriptor(editor: &mut Editor<'_>, id: DescriptorId) {
     match editor.descriptor(id) {
         Some(Descriptor::Relation(table)) => {
             commented.extend(part_oids(&table));
-            table.storage().into_iter().for_each(|storage| editor.drop_storage(storage));
+            table.storage().into_iter().chain(table.next_storage()).for_each(|storage| editor.drop_storage(storage));
             commented.extend(table.row_type());
         }
         Some(Descriptor::Type(ty)) => {

@@ -10,7 +10,7 @@ use catalog::{Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, Table, 
 use env::sync::Mutex;
 use functions::Expr;
 use functions::inverted::OperatorClass;
-use keyspace::Key;
+use keyspace::{Key, Span};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 
@@ -34,6 +34,7 @@ pub(crate) struct WritePlan {
     pub(super) format: Option<Arc<TableFormat>>,
     /// In the order of the format's indexes.
     pub indexes: Vec<IndexPlan>,
+    pub rewrite: Option<Box<RewritePlan>>,
     pub(super) triggers: Triggers,
     pub(super) partitioning: Option<Partitioning>,
     /// The partition key of the table, or of one below it, calls a user function.
@@ -180,6 +181,28 @@ pub(super) enum ExclusionScope {
     /// ranges overlap, then two adjacent ones do, and one of these is unchecked. So this is enough if all unchecked rows
     /// are checked before any row is written again.
     Neighbours,
+}
+
+/// Converts the rows of a table for the storage that an online rewrite is filling.
+pub(crate) struct RewritePlan {
+    pub source: Arc<TableFormat>,
+    pub target: Arc<WritePlan>,
+    pub links: Span,
+    /// One for each position in a row of `target`.
+    pub(super) columns: Vec<ColumnSource>,
+}
+
+/// Positions and expressions refer to a row of the old storage.
+pub(super) enum ColumnSource {
+    Kept(usize),
+    Computed {
+        value: Expr,
+        inputs: Vec<usize>,
+    },
+    /// The table loses its primary key.
+    RowId,
+    /// A new column without a default, or a generated column, which is filled in later.
+    Null,
 }
 
 /// The WHEN conditions of a table's triggers, in the order of the descriptors. They are over OLD followed by NEW.

@@ -12,7 +12,7 @@ use super::plan::ForeignKey;
 use super::plan::IndexPlan;
 use super::plan::Triggers;
 use super::plan::{Check, WritePlan, missing, position_of};
-use super::plan::{ParentLink, Partitioning};
+use super::plan::{ParentLink, Partitioning, RewritePlan};
 use super::stages::{Stage, Stages, may_run_statements};
 use crate::Context;
 
@@ -40,10 +40,12 @@ impl WritePlan {
         WritePlan::of(ctx, ctx.shared.catalog.table(table).ok_or_else(|| missing("table"))?)
     }
 
-    fn build(ctx: &Context, table: &Table) -> SqlResult<WritePlan> {
+    pub(super) fn build(ctx: &Context, table: &Table) -> SqlResult<WritePlan> {
         table.check_supported()?;
         let format = table.stores_rows().then(|| ctx.shared.formats.get(table, &ctx.shared.catalog)).transpose()?;
         let indexes = format.as_ref().map(|format| IndexPlan::all(ctx, format)).transpose()?;
+        let rewrite = format.as_ref().zip(table.rewrite.as_deref());
+        let rewrite = rewrite.map(|(format, rewrite)| RewritePlan::new(ctx, format, rewrite)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
         let has_before_triggers = |table: &Table| {
             table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
@@ -65,6 +67,7 @@ impl WritePlan {
             generated,
             format,
             indexes: indexes.unwrap_or_default(),
+            rewrite: rewrite.map(Box::new),
             triggers,
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
             routes_by_routine: table.partition_scheme().is_some()

@@ -44,6 +44,8 @@ pub(crate) enum Stage {
     RefusedUpdates,
     /// A publication includes the table, so deletes and changes of the primary key may need change notes.
     Published,
+    /// An online rewrite is filling a second storage, which must get each change too.
+    Rewrite,
     Policies,
     ViewChecks,
     OnConflict,
@@ -109,6 +111,7 @@ impl Stages {
             referenced_by,
             triggers,
             partition_of,
+            rewrite,
             // These matter together with the catalog's publications.
             replica_identity: _,
             replica_index: _,
@@ -152,6 +155,7 @@ impl Stages {
         let own = of_kind
             | Stage::Published.when(is_published && table.stores_rows())
             | Stage::Bounds.when(partition_of.is_some())
+            | Stage::Rewrite.when(rewrite.is_some() && table.stores_rows())
             | Stage::Checks.when(!checks.is_empty())
             | Stage::References.when(foreign_keys.iter().any(|key| key.columns.iter().any(&is_written)))
             | Stage::Referenced.when(!referenced_by.is_empty())

@@ -238,6 +238,9 @@ impl Writer {
             if plan.stages.has_any(Stage::Exclusion) {
                 Box::pin(self.check_exclusions(ctx, changes, queue)).await?;
             }
+            if let Some(rewrite) = &plan.rewrite {
+                rewrite.follow(ctx, self.snapshot, changes).await?;
+            }
             let table = &plan.table;
             if plan.stores_rows() {
                 let count = |event| changes.iter().filter(|change| change.event() == event).count() as u64;

@@ -8,6 +8,8 @@ pub struct AlterTable {
     pub name: ObjectName,
     pub if_exists: bool,
     pub only: bool,
+    /// `ALTER TABLE CONCURRENTLY`
+    pub concurrently: bool,
     pub actions: Vec<AlterTableAction>,
 }
 

@@ -81,8 +81,9 @@ fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
     for database in catalog.databases() {
         for table in catalog.relations(database.oid) {
             let of_table = table.placement_rules();
-            if let Some(storage) = table.storage().filter(|_| of_table != PlacementRules::default()) {
-                rules.push((storage_span(storage), of_table));
+            if of_table != PlacementRules::default() {
+                let storages = table.storage().into_iter().chain(table.next_storage());
+                rules.extend(storages.map(|storage| (storage_span(storage), of_table.clone())));
             }
         }
     }

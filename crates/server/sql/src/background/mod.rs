@@ -1,6 +1,7 @@
 //! The kinds of jobs, and the start of their runner.
 
 mod index_upgrade;
+mod rewrite;
 mod session;
 mod subscription;
 mod ttl;
@@ -32,6 +33,8 @@ impl Server {
         let kinds = kinds.chain([(jobs::INCREMENTAL_VIEW, views.clone() as Arc<dyn JobKind>)]);
         let feeds: Arc<dyn JobKind> = Arc::new(FeedJobs(service.changes.clone()));
         let kinds = kinds.chain([(feed::JOB_KIND, feeds)]);
+        let rewrites: Arc<dyn JobKind> = Arc::new(rewrite::Rewrites(self.clone()));
+        let kinds = kinds.chain([(jobs::TABLE_REWRITE, rewrites)]);
         let upgrades = Arc::new(IndexUpgrades { server: self.clone(), jobs: service.jobs.clone() });
         let kinds = kinds.chain([(index_upgrade::KIND, upgrades.clone() as Arc<dyn JobKind>)]);
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);

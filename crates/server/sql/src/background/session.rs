@@ -44,7 +44,18 @@ struct Client<'a> {
 impl JobSession {
     /// The session belongs to `user` itself, so that a trigger cannot return to a more powerful role.
     pub async fn open(server: &Arc<Server>, user: &str, database: &str) -> SqlResult<JobSession> {
-        let settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        JobSession::with_settings(server, user, database, &[]).await
+    }
+
+    /// Like [`JobSession::open`], with further settings, which take precedence.
+    pub async fn with_settings(
+        server: &Arc<Server>,
+        user: &str,
+        database: &str,
+        further: &[(&str, &str)],
+    ) -> SqlResult<JobSession> {
+        let settings =
+            SETTINGS.iter().chain(further).map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         let (user, database) = (user.to_owned(), database.to_owned());
         server.connect(Startup { user, database, settings, is_job: true, ..Startup::default() }).await.map(JobSession)
     }
@@ -72,6 +83,11 @@ impl JobSession {
     /// For work that is not a statement.
     pub fn inner(&self) -> &Session {
         &self.0
+    }
+
+    /// See [`Session::run_rewrite`].
+    pub async fn run_rewrite(&mut self, job: &jobs::Job, statement: &str) -> SqlResult<()> {
+        self.0.run_rewrite(job, statement, &mut Client::default()).await
     }
 
     /// Rolls back an open transaction.

@@ -18,6 +18,7 @@ mod job;
 mod lock_table;
 mod maintenance;
 mod online_index;
+mod online_rewrite;
 mod placement_warning;
 mod prepare;
 mod schema_change;
@@ -40,6 +41,7 @@ use types::{Datum, Row, SqlType};
 
 pub use self::event_triggers::fire_login_triggers;
 pub use self::incremental_view::recompute_view;
+pub use self::online_rewrite::abandon_rewrite;
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;
 use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
@@ -110,6 +112,7 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,
         Ddl::Reindex(reindex) if reindex.concurrently => online_index::rebuild(cx, statement, command).await?,
         Ddl::Drop(drop) if drop.concurrently => online_index::remove(cx, statement, command).await?,
+        Ddl::AlterTable(alter) if alter.concurrently => online_rewrite::run(cx, statement, command).await?,
         Ddl::CreateExtension { .. } | Ddl::UpdateExtension { .. } => {
             Box::pin(extension::run(cx, statement, command)).await?
         }

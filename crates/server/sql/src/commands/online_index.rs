@@ -122,7 +122,7 @@ async fn fill(cx: &StatementContext, index: Oid) -> SqlResult<()> {
 }
 
 /// Runs `work` in a SERIALIZABLE transaction of its own.
-async fn in_transaction<T>(cx: &StatementContext, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+pub(super) async fn in_transaction<T>(cx: &StatementContext, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
     let modes = Modes { isolation: IsolationLevel::Serializable, ..Modes::of(&cx.state().active()) };
     transaction::begin(cx.session(), false, Some(modes));
     let result = work.await;

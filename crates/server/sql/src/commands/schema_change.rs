@@ -7,7 +7,7 @@ use catalog::{Catalog, Lsn, Principal, Table, TableUses};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
-use ddl::{DdlContext, DdlHost, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, Subscriber};
+use ddl::{DdlContext, DdlHost, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, Subscriber};
 use env::BoxFuture;
 use env::sync::Mutex;
 use executor::{Context, PlanRef, Profile, Scope};
@@ -33,10 +33,23 @@ use crate::{routines, settings};
 pub enum Change<'a> {
     Statement(&'a Ddl),
     IndexStep(IndexStep),
+    RewriteStep(RewriteStep<'a>),
     ExtensionStep(&'a ExtensionStep),
     /// The ON COMMIT actions of temporary tables.
     EndTransaction,
     DiscardTemporary,
+}
+
+impl<'a> Change<'a> {
+    /// The statement that takes effect with this change.
+    fn statement(self) -> Option<&'a Ddl> {
+        match self {
+            Change::Statement(statement) | Change::RewriteStep(RewriteStep::Finish { statement, .. }) => {
+                Some(statement)
+            }
+            _ => None,
+        }
+    }
 }
 
 pub struct Changed {
@@ -59,7 +72,7 @@ pub async fn run(
 ) -> SqlResult<Changed> {
     let snapshot = snapshot::begin_statement(cx).await?;
     let work = Work { change, command, analysis, wants_report: false, stops_at_rewrite: None };
-    if let (Change::Statement(statement), Some(_)) = (change, command)
+    if let (Some(statement), Some(_)) = (change.statement(), command)
         && let Some(events) = Events::of(cx, &snapshot.catalog, statement)
     {
         return Box::pin(run_with_events(cx, statement, &events, Work { wants_report: true, ..work })).await;
@@ -120,10 +133,7 @@ async fn apply_unless_rewriting(
 
 async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Work<'_>) -> SqlResult<Changed> {
     let Work { change, command, .. } = work;
-    let statement = match change {
-        Change::Statement(statement) => Some(statement),
-        _ => None,
-    };
+    let statement = change.statement();
     if let Some(statement) = statement {
         transaction::require_read_write(cx, &ddl::command_tag(statement))?;
     }
@@ -154,6 +164,9 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
     } else if let Change::IndexStep(step) = change {
         Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, |catalog| step.locks(catalog)))
             .await?;
+    } else if let Change::RewriteStep(step) = change {
+        let needed = |catalog: &Catalog| step.locks(catalog, &cx.search_path(catalog));
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, needed)).await?;
     }
     attempt.first = Some(snapshot);
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;
@@ -233,7 +246,7 @@ impl<'a> Execute<'a> {
 
     /// See [`ddl::authorize_before_locking`].
     fn authorize(&self, cx: &'a StatementContext, snapshot: &StatementSnapshot) -> SqlResult<Option<Oid>> {
-        let Change::Statement(statement) = self.work.change else { return Ok(None) };
+        let Some(statement) = self.work.change.statement() else { return Ok(None) };
         let (host, path) = (self.host(cx, snapshot), cx.search_path(&snapshot.catalog));
         ddl::authorize_before_locking(host.context(snapshot, &path), statement)
     }
@@ -255,6 +268,7 @@ impl Attempt for Execute<'_> {
         let outcome = match self.work.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
             Change::IndexStep(step) => cx.guard(ddl::index_step(context, step)).await?,
+            Change::RewriteStep(step) => cx.guard(ddl::rewrite_step(context, step)).await?,
             Change::ExtensionStep(step) => cx.guard(ddl::extension_step(context, step)).await?,
             Change::EndTransaction => cx.guard(ddl::end_transaction(context)).await?,
             Change::DiscardTemporary => cx.guard(ddl::discard_temporary(context)).await?,

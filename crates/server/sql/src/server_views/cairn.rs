@@ -7,6 +7,7 @@ use types::{Datum, Row};
 use super::{ViewContext, branches, locks, sessions, stat, statements};
 use crate::monitor::KeyNames;
 use crate::services::EPOCH_MS;
+use crate::services::job_service::is_own_job;
 
 pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
     Ok(Some(match equal.relation.table.name.as_str() {
@@ -98,12 +99,12 @@ async fn placement_log(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec
     Ok(lines.collect())
 }
 
-/// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own change feeds.
+/// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own feeds and rewrites.
 async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
     let mut listed = service.list().await?;
     if !cx.catalog.is_superuser(cx.user) {
-        listed.retain(|(job, _)| job.kind == "changefeed" && job.user == cx.role_name(cx.user));
+        listed.retain(|(job, _)| is_own_job(job, cx.role_name(cx.user)));
     }
     let time = |unix_ms: u64| Datum::TimestampTz((unix_ms as i64 - EPOCH_MS as i64) * 1000);
     let jobs = listed.into_iter().map(|(job, protected_until)| {

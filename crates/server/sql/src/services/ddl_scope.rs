@@ -1,4 +1,4 @@
-//! The event trigger and the extension script within which a session's statement runs.
+//! The event trigger, the extension script and the job within which a session's statement runs.
 
 use std::sync::Arc;
 
@@ -9,6 +9,8 @@ use types::{Oid, Row};
 pub(crate) struct DdlScope {
     pub event: Scoped<EventData>,
     pub script: Scoped<RunningScript>,
+    /// The job whose ALTER TABLE CONCURRENTLY the session runs.
+    pub rewrite_job: Scoped<jobs::Job>,
 }
 
 /// The results of the functions `pg_event_trigger_…`.

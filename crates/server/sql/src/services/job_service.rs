@@ -7,6 +7,14 @@ use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, pr
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 
+/// The kinds of jobs that the role which has created them may see and control.
+const OWN_JOB_KINDS: &[&str] = &[changes::feed::JOB_KIND, jobs::TABLE_REWRITE];
+
+/// Whether a role that is no superuser may see and control the job.
+pub(crate) fn is_own_job(job: &Job, role: &str) -> bool {
+    OWN_JOB_KINDS.contains(&job.kind.as_str()) && job.user == role
+}
+
 pub struct JobService {
     pub(crate) jobs: Jobs,
     pub(crate) backup: Arc<backup::Service>,

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table, TableUse, TableUses};
+use jobs::Job;
 use sqlstate::SqlResult;
 use txn::Transaction;
 
-use super::Session;
-use crate::commands::vector_merge;
+use super::{Output, Session};
+use crate::commands::{self, vector_merge};
 use crate::statement::{Placement, locks, snapshot};
 
 impl Session {
@@ -37,6 +38,18 @@ impl Session {
     /// Computes an incremental view again, in the open block.
     pub(crate) async fn recompute_view(&self, catalog: &Catalog, view: &Table) -> SqlResult<()> {
         crate::commands::recompute_view(&self.statement_context(Placement::default()), catalog, view).await
+    }
+
+    /// Runs an ALTER TABLE CONCURRENTLY as the work of `job`.
+    pub(crate) async fn run_rewrite(&mut self, job: &Job, statement: &str, out: &mut dyn Output) -> SqlResult<()> {
+        let state = self.context.state.clone();
+        let _as_job = state.ddl.rewrite_job.enter(Arc::new(job.clone()));
+        self.simple(statement, out).await
+    }
+
+    /// See [`commands::abandon_rewrite`].
+    pub(crate) async fn abandon_rewrite(&self, job: u64) -> SqlResult<()> {
+        commands::abandon_rewrite(&self.statement_context(Placement::default()), job).await
     }
 
     /// Begins a step of the open block, in which the caller reads and writes keys itself.

@@ -217,6 +217,10 @@ impl Host for SessionHost {
         Some(Box::new(self.cx.act_as(role)))
     }
 
+    fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
+        self.cx.enter_rewrite(table)
+    }
+
     fn may_replace_rows(&self, table: &TableDescriptor) -> bool {
         let (state, catalog) = (self.cx.state(), &self.functions.catalog);
         [state.role().oid, state.outer_role().oid].into_iter().all(|role| {

@@ -52,13 +52,15 @@ pub(super) fn known(cx: &StatementContext) -> Option<Arc<Catalog>> {
     cx.session.block(latest).flatten()
 }
 
-/// True if a plan locks or writes a table that has other indexes or partitions in `latest`.
+/// True if a plan locks or writes a table that has other indexes or partitions in `latest`, or whose online rewrite
+/// has begun or ended.
 pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest: &Catalog) -> bool {
     let is_outdated = |(old, how): &(Table, TableUse)| {
         let differs = |new: &Table| {
             old.partition_scheme() != new.partition_scheme()
                 || old.children != new.children
-                || old.indexes != new.indexes && !is_unchanged(old, new, *how)
+                || (old.indexes != new.indexes || old.next_storage() != new.next_storage())
+                    && !is_unchanged(old, new, *how)
         };
         latest.supersedes(catalog, (DescriptorKind::Relation, old.oid)) && latest.table(old.oid).is_some_and(differs)
     };

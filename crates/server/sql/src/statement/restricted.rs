@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use catalog::TableDescriptor;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Statement, Utility};
 use types::Oid;
@@ -38,7 +39,29 @@ impl Drop for PreservedSettings {
     }
 }
 
+/// Restores the session's `lastval` when dropped.
+struct PreservedLastval {
+    session: Arc<SessionContext>,
+    sequence: Option<Oid>,
+}
+
+impl Drop for PreservedLastval {
+    fn drop(&mut self) {
+        self.session.state.sequences(|sequences| sequences.replace_last(self.sequence));
+    }
+}
+
 impl StatementContext {
+    /// Makes the session compute the values of an online rewrite as any other would, until the result is dropped.
+    pub(super) fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
+        let Some(rewrite) = &table.rewrite else { return Ok(None) };
+        let sequence = self.state().sequences(|sequences| sequences.replace_last(None));
+        let lastval = PreservedLastval { session: self.session.clone(), sequence };
+        let as_owner = self.restrict_to(table.owner);
+        // The fields of a tuple are dropped in order.
+        Ok(Some(Box::new((self.override_settings(&rewrite.settings)?, as_owner, lastval))))
+    }
+
     pub fn preserve_settings(&self) -> PreservedSettings {
         PreservedSettings { session: self.session.clone(), settings: self.state().settings(|settings| settings.mark()) }
     }

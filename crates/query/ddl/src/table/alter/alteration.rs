@@ -42,10 +42,11 @@ impl Alteration {
         must_keep_rows: bool,
     ) -> SqlResult<Alteration> {
         editor.lock_with_dependents(ObjectId::Relation(original.oid));
-        if must_keep_rows {
+        let is_online = editor.online.is_some();
+        if must_keep_rows && !is_online {
             rewrite::keep_rows(editor, &original);
         }
-        let is_empty = rewrite::is_empty(editor, &original).await?;
+        let is_empty = if is_online { !original.stores_rows() } else { rewrite::is_empty(editor, &original).await? };
         Ok(Alteration {
             original,
             scope,

@@ -3,14 +3,25 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{ForeignKeyDescriptor, Table, TableDescriptor};
-use sqlstate::SqlResult;
+use catalog::{CheckDescriptor, ColumnId, ForeignKeyDescriptor, Table, TableDescriptor};
+use keyspace::IndexId;
+use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use crate::Editor;
 use crate::relation::{foreign_keys, not_null, proof, rewrite, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::table::derived_keys;
+
+/// A blocking rewrite of this many rows gets a notice.
+const LARGE_TABLE_ROWS: f64 = 100_000.0;
+
+/// A pass over the rows of a table that keeps its storage.
+enum Scan<'t> {
+    Index(IndexId),
+    NotNull(ColumnId),
+    Check(&'t CheckDescriptor),
+}
 
 impl Alteration {
     pub(super) async fn finish(mut self, editor: &mut Editor<'_>) -> SqlResult<()> {
@@ -34,6 +45,10 @@ impl Alteration {
         if self.must_rewrite || has_new_key {
             editor.cx.host.before_rewrite()?;
         }
+        if editor.online.is_some() {
+            self.must_rewrite |= has_new_key || !self.scans(&table).is_empty();
+            return Box::pin(self.finish_online(editor, table)).await;
+        }
         self.must_rewrite = (self.must_rewrite || has_new_key) && !self.is_empty;
         if self.must_rewrite || has_new_key {
             editor.replace_storage(&mut table).await?;
@@ -46,6 +61,7 @@ impl Alteration {
         }
         editor.flush().await?;
         if self.must_rewrite {
+            self.suggest_online_form(editor).await?;
             rewrite::copy_rows(editor, &self.original, &table, &self.values).await?;
         } else {
             self.process_in_place(editor, &table).await?;
@@ -60,17 +76,38 @@ impl Alteration {
         Ok(())
     }
 
-    async fn process_in_place(&self, editor: &mut Editor<'_>, table: &Table) -> SqlResult<()> {
-        let original = &self.original;
-        for index in table.indexes.iter().filter(|index| original.index(index.id).is_none()) {
-            rewrite::build_index(editor, table, index.id).await?;
+    /// Tells the client of the online form if writers are about to wait for long.
+    async fn suggest_online_form(&self, editor: &Editor<'_>) -> SqlResult<()> {
+        let statistics = editor.cx.host.statistics(&self.original).await?;
+        if !self.original.is_temporary() && statistics.is_some_and(|statistics| statistics.rows >= LARGE_TABLE_ROWS) {
+            let message = format!("writes to table \"{}\" are blocked while it is rewritten", self.original.name);
+            let notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message);
+            editor.notice_error(notice.with_hint("ALTER TABLE CONCURRENTLY lets them continue."));
         }
+        Ok(())
+    }
+
+    async fn process_in_place(&self, editor: &mut Editor<'_>, table: &Table) -> SqlResult<()> {
+        for scan in self.scans(table) {
+            match scan {
+                Scan::Index(index) => rewrite::build_index(editor, table, index).await?,
+                Scan::NotNull(column) => rewrite::validate_not_null(editor, table, column).await?,
+                Scan::Check(check) => rewrite::validate_check(editor, table, check).await?,
+            }
+        }
+        Ok(())
+    }
+
+    fn scans<'t>(&self, table: &'t TableDescriptor) -> Vec<Scan<'t>> {
+        let original = &self.original;
+        let indexes = table.indexes.iter().filter(|index| original.index(index.id).is_none());
+        let mut scans: Vec<Scan<'t>> = indexes.map(|index| Scan::Index(index.id)).collect();
         for column in table.visible_columns().filter(|column| column.not_null) {
             if !original
                 .column(column.id)
                 .map_or(column.missing.is_some(), |old| proof::is_never_null(original, old.id))
             {
-                rewrite::validate_not_null(editor, table, column.id).await?;
+                scans.push(Scan::NotNull(column.id));
             }
         }
         for check in table.listed_checks().filter(|check| check.validated) {
@@ -79,10 +116,10 @@ impl Alteration {
                 .iter()
                 .any(|old| old.oid == check.oid && old.validated && old.condition == check.condition)
             {
-                rewrite::validate_check(editor, table, check).await?;
+                scans.push(Scan::Check(check));
             }
         }
-        Ok(())
+        scans
     }
 
     /// The foreign keys that are newly valid or have a rewritten column on either side, each with its referencing table.

@@ -7,6 +7,7 @@ mod constraint;
 mod existing_rows;
 pub mod index;
 mod inherit;
+mod online;
 mod order;
 mod recursion;
 mod settings;
@@ -32,10 +33,16 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
     let object = ObjectReference::new(alter.kind, alter.name.clone());
     match address::resolve_for_alter(editor, &object, alter.if_exists)? {
         None => Ok(()),
+        Some(ObjectId::Index { .. }) if alter.concurrently => {
+            Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Table))
+        }
         Some(ObjectId::Index { table, index }) => index::alter(editor, table, index, &alter.actions),
         Some(_) if alter.kind == ObjectKind::Index => Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Index)),
         Some(found) => {
             let table = editor.table(found.oid());
+            if alter.concurrently {
+                online::check_statement(editor, &table, &alter.actions)?;
+            }
             for action in &alter.actions {
                 check_applies(&table, action)?;
                 recursion::check_action(editor, &table, action, alter.only)?;
@@ -50,6 +57,9 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
                 recursion::leave_to_children(editor, &table, &actions);
             } else {
                 alter_descendants(editor, table.oid, &actions, added).await?;
+            }
+            if alter.concurrently {
+                return online::check_referenced_indexes(editor, &editor.table(table.oid));
             }
             for action in &alter.actions {
                 if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {

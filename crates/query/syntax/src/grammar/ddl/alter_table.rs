@@ -13,8 +13,12 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::All, Kw::In]) {
             return Ok(self.skip_unsupported("ALTER … ALL IN TABLESPACE"));
         }
+        let concurrently = kind == ObjectKind::Table && self.take_kw(Kw::Concurrently);
         let if_exists = self.if_exists();
         let (name, only) = self.relation_name()?;
+        if concurrently && (self.take_kw(Kw::Rename) || self.take_kws(&[Kw::Set, Kw::Schema])) {
+            return Ok(self.skip_unsupported("RENAME or SET SCHEMA in ALTER TABLE CONCURRENTLY"));
+        }
         if self.take_kw(Kw::Rename) {
             return self.rename_relation(ObjectReference { only, ..ObjectReference::new(kind, name) }, if_exists);
         }
@@ -23,7 +27,7 @@ impl Parser<'_> {
             return Ok(ddl(Ddl::SetSchema { object, if_exists, schema: self.name()? }));
         }
         let actions = self.list(|parser| parser.alter_table_action(kind))?;
-        Ok(ddl(Ddl::AlterTable(AlterTable { kind, name, if_exists, only, actions })))
+        Ok(ddl(Ddl::AlterTable(AlterTable { kind, name, if_exists, only, concurrently, actions })))
     }
 
     fn rename_relation(&mut self, mut object: ObjectReference, if_exists: bool) -> SyntaxResult<Statement> {

@@ -14,7 +14,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{JobAction, JobStatement, SourceExpr};
 use types::{Datum, SqlType};
 
-use crate::services::job_service::JobService;
+use crate::services::job_service::{JobService, is_own_job};
 use crate::statement::{Command, Execution, StatementContext, history, transaction};
 
 pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Command<'_>) -> SqlResult<Execution> {
@@ -58,13 +58,13 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
     Ok(Execution::with_rows(tag, fields(statement).unwrap_or_default(), rows))
 }
 
-/// True for the statements of change feeds, which have their own checks, and for the control of the role's own feeds.
+/// True for the statements of change feeds, which have their own checks, and for the control of the role's own jobs.
 async fn is_delegated(cx: &StatementContext, statement: &JobStatement) -> bool {
     match (statement, cx.server().views().jobs.get()) {
         (JobStatement::CreateChangefeed(_) | JobStatement::AlterChangefeed(_), _) => true,
         (JobStatement::Control { job, .. }, Some(service)) => {
             let job = cx.guard(service.jobs.get(job.cast_unsigned())).await;
-            job.is_ok_and(|job| job.kind == changes::feed::JOB_KIND && job.user == *cx.state().role().name)
+            job.is_ok_and(|job| is_own_job(&job, &cx.state().role().name))
         }
         _ => false,
     }

@@ -37,6 +37,11 @@ impl SessionSequences {
         Some((sequence, self.currval(sequence)?))
     }
 
+    /// Replaces the sequence that `lastval` reads, and returns the earlier one.
+    pub(crate) fn replace_last(&mut self, sequence: Option<Oid>) -> Option<Oid> {
+        std::mem::replace(&mut self.last, sequence)
+    }
+
     pub(crate) fn note_nextval(&mut self, sequence: Oid, value: i64) {
         let (current, last) = (self.current.insert(sequence, value), self.last.replace(sequence));
         if self.undo[self.statement..].iter().all(|before| before.sequence != sequence) {

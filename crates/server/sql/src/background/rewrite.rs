@@ -1,0 +1,85 @@
+//! The job of ALTER TABLE CONCURRENTLY. It opens a session like the client's, in which the statement does the work.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::builtin;
+use jobs::{Job, JobKind};
+use keyspace::cluster_version::V8;
+use prost::Message;
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
+
+use super::session::JobSession;
+use crate::services::Server;
+use crate::services::proto::RewriteDetails;
+
+/// The defaults of the role and of the database are meant for clients.
+const SETTINGS: [(&str, &str); 4] = [
+    ("statement_timeout", "0"),
+    ("transaction_timeout", "0"),
+    ("lock_timeout", "0"),
+    ("default_transaction_read_only", "off"),
+];
+
+pub struct Rewrites(pub Arc<Server>);
+
+#[async_trait]
+impl JobKind for Rewrites {
+    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        if !self.0.is_version_active(V8).await {
+            return Err(try_again("this node has not learned of the cluster version yet".to_owned()));
+        }
+        let details = decode(details)?;
+        let mut session = self.open(&details).await?;
+        let result = session.run_rewrite(job, &details.statement).await;
+        session.close().await;
+        result
+    }
+
+    /// It never gives up, because writers would maintain the second storage permanently.
+    async fn revert(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        let abandoned = self.abandon(job.id, decode(details)?.database).await;
+        abandoned.map_err(|error| try_again(format!("could not undo a rewrite: {}", error.0.message)))
+    }
+}
+
+impl Rewrites {
+    async fn open(&self, details: &RewriteDetails) -> SqlResult<JobSession> {
+        let catalog = self.0.catalogs.latest(None).await?;
+        let found = catalog.role_by_oid(Oid(details.role)).zip(catalog.database_by_oid(Oid(details.database)));
+        let Some((role, database)) = found else {
+            return Err(SqlError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                "the role or the database of the rewrite was dropped",
+            ));
+        };
+        let mut settings: Vec<(&str, &str)> = SETTINGS.to_vec();
+        settings.extend(details.settings.iter().map(|setting| (setting.name.as_str(), setting.value.as_str())));
+        JobSession::with_settings(&self.0, &role.name, &database.name, &settings).await
+    }
+
+    async fn abandon(&self, job: u64, database: u32) -> SqlResult<()> {
+        let catalog = self.0.catalogs.latest(None).await?;
+        if ddl::rewritten_tables(&catalog, Oid(database), job).is_empty() {
+            return Ok(());
+        }
+        // The job's role may be gone. This step runs no user code.
+        let session =
+            self.open(&RewriteDetails { database, role: builtin::ROOT.0, ..RewriteDetails::default() }).await?;
+        let result = session.inner().abandon_rewrite(job).await;
+        session.close().await;
+        result
+    }
+}
+
+fn decode(details: Bytes) -> SqlResult<RewriteDetails> {
+    RewriteDetails::decode(details)
+        .map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "the arguments of a rewrite cannot be decoded"))
+}
+
+/// An error after which the runner repeats its call.
+fn try_again(message: String) -> SqlError {
+    SqlError::new(sqlstate::CANNOT_CONNECT_NOW, message)
+}

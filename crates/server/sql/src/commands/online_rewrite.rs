@@ -1,0 +1,224 @@
+//! ALTER TABLE CONCURRENTLY (docs/internals/decisions/0120-online-rewrites.md).
+//!
+//! A client's session checks the statement, creates a job and waits for it. The job sends the same statement to a session of
+//! its own, on any node, which does the work: [`RewriteStep::Begin`], one transaction for each batch of rows, and
+//! [`RewriteStep::Finish`]. The last of these also ends the job.
+
+use std::time::Duration;
+
+use catalog::{Table, TableUse};
+use ddl::{CONVERSION_SETTINGS, RewriteStep, as_build_error, rewritten_tables};
+use env::BoxFuture;
+use executor::write::{CopiedBatch, CopyBatch, copy_batch};
+use jobs::{Control, Job, JobUpdate, Lease, NewJob};
+use keyspace::Key;
+use prost::Message;
+use sqlstate::{Retry, SqlError, SqlResult};
+use syntax::ast::Ddl;
+use types::Oid;
+
+use super::online_index::in_transaction;
+use super::schema_change::{self, Change};
+use super::variable;
+use crate::services::proto::{RewriteCheckpoint, RewriteDetails, RewriteSetting};
+use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::{Command, StatementContext, snapshot, transaction};
+
+const TAG: &str = "ALTER TABLE";
+
+/// A writer waits for the batch that has its row.
+const ROWS_MAX: u64 = 1024;
+
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long an interrupted statement waits for the end of its job.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The job's session takes these from the client's, besides [`CONVERSION_SETTINGS`].
+const STATEMENT_SETTINGS: [&str; 2] = ["standard_conforming_strings", "lock_timeout"];
+
+/// Returns the command tag.
+pub fn run<'a>(cx: &'a StatementContext, statement: &'a Ddl, command: Command<'a>) -> BoxFuture<'a, SqlResult<String>> {
+    Box::pin(async move {
+        match cx.state().ddl.rewrite_job.get() {
+            Some(job) => perform(cx, statement, command, &job).await?,
+            None => submit(cx, statement, command).await?,
+        }
+        Ok(TAG.to_owned())
+    })
+}
+
+/// Undoes the catalog change of a job that has failed or was canceled.
+pub async fn abandon_rewrite(cx: &StatementContext, job: u64) -> SqlResult<()> {
+    CatalogStep { step: RewriteStep::Abandon { job }, command: None, lease: None }.commit(cx).await
+}
+
+async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<()> {
+    CatalogStep { step: RewriteStep::Check(statement), command: Some(command), lease: None }.commit(cx).await?;
+    let (jobs, new) = (&cx.guard(cx.server().job_service()).await?.jobs, new_job(cx, command)?);
+    // This is not interrupted, because the client must learn of a job that exists.
+    let id = jobs.create(&new).await?.id;
+    let interruption = match cx.guard(jobs.wait(id)).await {
+        Ok(job) => return job.failure().map_or(Ok(()), Err),
+        Err(error) => error.retryable(Retry::No),
+    };
+    if interruption.state() == sqlstate::QUERY_CANCELED {
+        let cancel = async {
+            if let Err(error) = jobs.control(id, Control::Cancel).await {
+                tracing::debug!(job = id, %error, "could not cancel a rewrite, which may have ended");
+            }
+            jobs.wait(id).await
+        };
+        if let Some(Ok(job)) = cx.env().timeout(CANCEL_TIMEOUT, cancel).await {
+            return if job.failure().is_some() { Err(interruption) } else { Ok(()) };
+        }
+    }
+    Err(interruption.with_hint(format!("Job {id} has not ended. The view cairn.jobs shows its state.")))
+}
+
+fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
+    let mut settings = Vec::new();
+    for name in CONVERSION_SETTINGS.into_iter().chain(STATEMENT_SETTINGS) {
+        settings.push(RewriteSetting { name: name.to_owned(), value: variable::value_of(cx, name)? });
+    }
+    let (role, text) = (cx.state().role(), command.prepared.text());
+    let details =
+        RewriteDetails { statement: text.to_owned(), database: cx.state().database.oid.0, role: role.oid.0, settings };
+    Ok(NewJob {
+        kind: jobs::TABLE_REWRITE,
+        description: text.trim().to_owned(),
+        user: role.name.to_string(),
+        details: details.encode_to_vec().into(),
+        ..NewJob::default()
+    })
+}
+
+async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, job: &Job) -> SqlResult<()> {
+    let (command, lease) = (Some(command), Some(job.lease()));
+    if tables_of(cx, job).await?.is_empty() {
+        CatalogStep { step: RewriteStep::Begin { statement, job: job.id }, command, lease }.commit(cx).await?;
+    }
+    copy_rows(cx, job).await?;
+    CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease }.commit(cx).await
+}
+
+async fn tables_of(cx: &StatementContext, job: &Job) -> SqlResult<Vec<Table>> {
+    let catalog = cx.guard(cx.server().catalogs.latest(None)).await?;
+    Ok(rewritten_tables(&catalog, cx.state().database.oid, job.id))
+}
+
+/// Continues from the job's checkpoint.
+async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
+    let mut position = RewriteCheckpoint::decode(job.checkpoint.clone())
+        .map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "the checkpoint of a rewrite cannot be decoded"))?;
+    let (tables, mut saved_at) = (tables_of(cx, job).await?, cx.env().now());
+    for table in &tables {
+        let mut rows_max = ROWS_MAX;
+        while position.table <= table.oid.0 {
+            let from = position.next_key.take().filter(|_| position.table == table.oid.0).map(Key::from);
+            let mut step = CopyStep { table: table.oid, job: job.id, batch: CopyBatch { from, rows_max } };
+            let CopiedBatch { rows, next } = Box::pin(retry(cx, Unit::Transaction, &mut step)).await?;
+            rows_max = (step.batch.rows_max * 2).min(ROWS_MAX);
+            position = RewriteCheckpoint {
+                table: table.oid.0 + u32::from(next.is_none()),
+                next_key: next.map(|key| key.to_vec()),
+                rows: position.rows + rows,
+            };
+            if cx.env().now().since(saved_at) >= CHECKPOINT_INTERVAL {
+                let total = estimated_rows(cx, &tables).await?;
+                save(cx, job, &position, if total > 0.0 { position.rows as f64 / total } else { 0.0 }).await?;
+                saved_at = cx.env().now();
+            }
+        }
+    }
+    save(cx, job, &position, 1.0).await
+}
+
+async fn estimated_rows(cx: &StatementContext, tables: &[Table]) -> SqlResult<f64> {
+    let mut rows = 0.0;
+    for table in tables {
+        rows += cx.server().stored_statistics(table).await?.map_or(0.0, |statistics| statistics.rows);
+    }
+    Ok(rows)
+}
+
+async fn save(cx: &StatementContext, job: &Job, position: &RewriteCheckpoint, fraction: f64) -> SqlResult<()> {
+    let record = |update: &mut JobUpdate| {
+        update.job.checkpoint = position.encode_to_vec().into();
+        // Only the last step completes the job.
+        update.job.progress = fraction.min(0.99) as f32;
+    };
+    cx.server().job_service().await?.jobs.update(job.lease(), record).await.map(drop)
+}
+
+struct CatalogStep<'a> {
+    step: RewriteStep<'a>,
+    command: Option<Command<'a>>,
+    /// The step commits only under this lease, so a canceled job neither begins nor finishes.
+    lease: Option<Lease>,
+}
+
+impl CatalogStep<'_> {
+    async fn commit(mut self, cx: &StatementContext) -> SqlResult<()> {
+        Box::pin(retry(cx, Unit::Transaction, &mut self)).await
+    }
+
+    async fn apply(&self, cx: &StatementContext) -> SqlResult<()> {
+        transaction::require_read_write(cx, TAG)?;
+        Box::pin(schema_change::run(cx, Change::RewriteStep(self.step), self.command, None)).await?;
+        let Some(lease) = self.lease else { return Ok(()) };
+        let (jobs, snapshot) = (&cx.server().job_service().await?.jobs, snapshot::begin_statement(cx).await?);
+        let txn = &snapshot.open.txn;
+        txn.set_lock_timeout(None);
+        match self.step {
+            RewriteStep::Finish { .. } => jobs.succeed_in(txn, lease, "the table was altered").await,
+            _ => jobs.lock_in(txn, lease).await.map(drop),
+        }
+    }
+}
+
+impl Attempt for CatalogStep<'_> {
+    type Output = ();
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<()> {
+        in_transaction(cx, Box::pin(self.apply(cx))).await
+    }
+}
+
+struct CopyStep {
+    table: Oid,
+    job: u64,
+    batch: CopyBatch,
+}
+
+impl CopyStep {
+    async fn apply(&self, cx: &StatementContext) -> SqlResult<CopiedBatch> {
+        let snapshot = snapshot::begin_statement(cx).await?;
+        let Some(table) = snapshot.catalog.table(self.table).filter(|table| table.is_rewritten_by(self.job)) else {
+            return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, "the table was dropped while it was being rewritten"));
+        };
+        snapshot.open.used.record(table, TableUse::Write);
+        let _as_table_owner = cx.restrict_to(table.owner);
+        let ctx = snapshot.executor(cx);
+        cx.guard(copy_batch(&ctx, table, &self.batch)).await.map_err(|error| as_build_error(error, table))
+    }
+}
+
+impl Attempt for CopyStep {
+    type Output = CopiedBatch;
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<CopiedBatch> {
+        match in_transaction(cx, self.apply(cx)).await {
+            Err(error) if matches!(error.state(), sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED) => {
+                let message = "a rewrite has given way to a concurrent transaction";
+                Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, message).retryable(Retry::Transaction))
+            }
+            result => result,
+        }
+    }
+
+    fn rewind(&mut self, _error: &SqlError) -> bool {
+        self.batch.rows_max = (self.batch.rows_max / 4).max(1);
+        true
+    }
+}
