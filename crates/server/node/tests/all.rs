@@ -22,6 +22,7 @@ mod local_cluster;
 #[cfg(debug_assertions)]
 mod lock_counts;
 mod on_disk;
+mod online_rewrites;
 mod piped_client;
 mod prepared_transactions;
 mod processes;

@@ -1,0 +1,193 @@
+//! ALTER TABLE CONCURRENTLY: its result against that of the plain form, and what happens while its job is half done.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::Knobs;
+use node::{Cluster, ClusterOptions, Disk};
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+use tokio_postgres::Client;
+
+use crate::host::TestHost;
+use crate::sql_client::{connect, run};
+
+/// While `closed` has a row, a job that converts `n` by `gate` copies its first batch, and keeps retrying the second.
+const SCHEMA: &str = "
+    CREATE TABLE t (id int PRIMARY KEY, n int, code int UNIQUE, at timestamp DEFAULT '2025-01-01', body text);
+    INSERT INTO t SELECT i, i, i FROM generate_series(1, 1100) i;
+    UPDATE t SET body = repeat('ab', 9000) WHERE id IN (5, 6, 1095);
+    CREATE TABLE closed AS SELECT 1 AS one;
+    CREATE FUNCTION gate(n int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN
+        IF n = 1050 THEN IF EXISTS (SELECT FROM closed) THEN RAISE serialization_failure; END IF; END IF;
+        RETURN n;
+    END $$";
+
+const GATED: &str = "ALTER n TYPE smallint USING gate(n)";
+
+/// Each kind of write, to rows with and without a copy.
+const WRITES: &str = "
+    UPDATE @ SET n = -n WHERE id = 1;
+    UPDATE @ SET n = -n, at = '2025-06-01' WHERE id IN (2, 5, 1090, 1095);
+    UPDATE @ SET id = 2000 WHERE id = 3;
+    UPDATE @ SET id = 3 WHERE id = 1091;
+    UPDATE @ SET id = 1099 - id, code = 1099 - code WHERE id IN (7, 1092);
+    DELETE FROM @ WHERE id IN (4, 6, 1093);
+    INSERT INTO @ (id, n, code) VALUES (0, 0, 4), (8, 0, 0), (1093, 0, 1093) ON CONFLICT (id) DO UPDATE SET body = 'x';
+    UPDATE @ SET body = repeat('cd', 9000) WHERE id = 0";
+
+async fn start(nodes: usize) -> (Cluster, Client) {
+    let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let client = connect(cluster.node(0)).await;
+    sleep(Duration::from_secs(2)).await;
+    (cluster, client)
+}
+
+async fn check(client: &Client, cases: &[(&str, &str)]) {
+    for (statement, expected) in cases {
+        assert_eq!(run(client, statement).await, *expected, "{statement}");
+    }
+}
+
+/// Returns when the job is held up at the gate.
+async fn begin_rewrite(client: Client, changes: &str) -> JoinHandle<String> {
+    let statement = format!("ALTER TABLE CONCURRENTLY t {GATED}, {changes}");
+    let running = tokio::spawn(async move { run(&client, &statement).await });
+    sleep(Duration::from_secs(2)).await;
+    assert!(!running.is_finished(), "{changes}: {:?}", running.await);
+    running
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_commands_of_the_guide_work() {
+    let (_cluster, client) = start(1).await;
+    let page = include_str!("../../../../docs/guide/online-rewrites.md");
+    let blocks = page.split("```sql\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
+    for statement in blocks.flat_map(|block| block.split_terminator(";\n")) {
+        client.batch_execute(statement).await.expect(statement);
+    }
+    let cases = [
+        ("SELECT pg_typeof(max(id)), count(DISTINCT token), max(euros)::int FROM account", "bigint 100 1"),
+        ("SELECT count(*) FROM account WHERE opened = '2025-01-01 11:00+00'", "100"),
+        ("SELECT count(*) FROM cairn.jobs WHERE state = 'succeeded' AND progress = 1", "5"),
+        ("DELETE FROM account", "23503"),
+    ];
+    check(&client, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_during_a_rewrite_give_the_rows_of_the_plain_form() {
+    let (cluster, client) = start(1).await;
+    for changes in [
+        "ALTER id TYPE bigint USING -id, ALTER at TYPE timestamptz, ADD twice int GENERATED ALWAYS AS (code * 2) STORED",
+        "DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (code) WITH (hash_shards = 2)",
+        "DROP CONSTRAINT @_pkey",
+    ] {
+        client.batch_execute(SCHEMA).await.unwrap();
+        client.batch_execute("CREATE TABLE twin (LIKE t INCLUDING ALL); INSERT INTO twin TABLE t").await.unwrap();
+        let other = connect(cluster.node(0)).await;
+        other.batch_execute("SET timezone = 'Asia/Tokyo'").await.unwrap();
+        let rewrite = begin_rewrite(other, &changes.replace('@', "t")).await;
+        for statement in WRITES.split(';') {
+            for table in ["t", "twin"] {
+                client.batch_execute(&statement.replace('@', table)).await.expect(statement);
+            }
+        }
+        client.batch_execute("CHECK TABLE t; DELETE FROM closed").await.unwrap();
+        assert_eq!(rewrite.await.unwrap(), "0 rows", "{changes}");
+        let plain = format!("SET timezone = 'Asia/Tokyo'; ALTER TABLE twin {GATED}, {changes}; RESET timezone");
+        client.batch_execute(&plain.replace('@', "twin")).await.unwrap();
+        let differences = "(TABLE t EXCEPT ALL TABLE twin) UNION ALL (TABLE twin EXCEPT ALL TABLE t)";
+        assert_eq!(run(&client, differences).await, "0 rows", "{changes}");
+        client.batch_execute("CHECK TABLE t; DROP TABLE t, twin, closed; DROP FUNCTION gate").await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_node_finishes_the_job_and_the_new_sequence_continues() {
+    let (mut cluster, client) = start(3).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    let changes = "DROP CONSTRAINT t_pkey, ADD number bigserial PRIMARY KEY";
+    begin_rewrite(connect(cluster.node(2)).await, changes).await.abort();
+    // The writer has no privilege on the new sequence, and must not notice it.
+    let write = "CREATE ROLE writer; GRANT ALL ON t TO writer; SET ROLE writer;
+        INSERT INTO t VALUES (0, 0, 0); UPDATE t SET n = 0 WHERE id = 9; RESET ROLE";
+    client.batch_execute(write).await.unwrap();
+    check(&client, &[("SELECT lastval()", "55000")]).await;
+    cluster.stop(2).await;
+    client.batch_execute("DELETE FROM closed").await.unwrap();
+    sleep(Duration::from_secs(20)).await;
+    let cases = [
+        ("SELECT state FROM cairn.jobs", "succeeded"),
+        ("SELECT count(*), pg_get_serial_sequence('t', 'number') FROM t", "1101 public.t_number_seq"),
+        ("SELECT max(number) - min(number) FROM t WHERE id IN (8, 9)", "1"),
+        ("SELECT nextval('t_number_seq') > max(number) FROM t", "t"),
+        ("CHECK TABLE t", "0 rows"),
+    ];
+    check(&client, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rewrite_excludes_other_changes_until_it_is_canceled() {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ADD number serial, ADD UNIQUE (n)").await;
+    let cases = [
+        ("TRUNCATE t", "55006"),
+        ("DROP TABLE t", "55006"),
+        ("CREATE INDEX ON t (n)", "55006"),
+        ("ALTER TABLE CONCURRENTLY t ALTER id TYPE bigint", "55006"),
+        ("ALTER FUNCTION gate RENAME TO door", "55006"),
+        ("DROP FUNCTION gate CASCADE", "55006"),
+        ("INSERT INTO t VALUES (0, 100000)", "22003"),
+        ("INSERT INTO t VALUES (0, 1)", "23505"),
+    ];
+    check(&client, &cases).await;
+    let job = run(&client, "SELECT job_id FROM cairn.jobs").await;
+    client.batch_execute(&format!("CANCEL JOB {job}")).await.unwrap();
+    assert_eq!(rewrite.await.unwrap(), "57014");
+    let cases = [
+        ("SET statement_timeout = '1s'", "0 rows"),
+        ("ALTER TABLE CONCURRENTLY t ALTER n TYPE smallint USING gate(n)", "57014"),
+        ("SELECT state FROM cairn.jobs", "canceled canceled"),
+        ("INSERT INTO t VALUES (0, 100000)", "1 rows"),
+        ("SELECT to_regclass('t_number_seq')", "NULL"),
+        ("DROP FUNCTION gate; DROP TABLE t", "0 rows"),
+    ];
+    check(&client, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_reaches_all_partitions_or_none() {
+    let (_cluster, client) = start(1).await;
+    let schema = "
+        CREATE TABLE p (k int, id int, n int, PRIMARY KEY (k, id)) PARTITION BY LIST (k);
+        CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1);
+        CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2);
+        CREATE TABLE child (k int, id int, FOREIGN KEY (k, id) REFERENCES p);
+        INSERT INTO p VALUES (1, 1, 1), (2, 1, 100000), (2, 2, 100000), (2, 3, NULL);
+        INSERT INTO child VALUES (2, 2);
+        CREATE ROLE stranger";
+    client.batch_execute(schema).await.unwrap();
+    let cases = [
+        ("ALTER TABLE CONCURRENTLY p ALTER n TYPE smallint", "22003"),
+        ("ALTER TABLE CONCURRENTLY p ADD UNIQUE (k, n)", "23505"),
+        ("ALTER TABLE CONCURRENTLY p ALTER n SET NOT NULL", "23502"),
+        ("ALTER TABLE CONCURRENTLY p ALTER id TYPE bigint USING id + 1", "0A000"),
+        ("ALTER TABLE CONCURRENTLY p ADD UNIQUE (id, k) DEFERRABLE", "0A000"),
+        ("ALTER TABLE CONCURRENTLY p OWNER TO stranger", "0A000"),
+        ("ALTER TABLE CONCURRENTLY p RENAME TO q", "0A000"),
+        ("ALTER TABLE CONCURRENTLY p DROP CONSTRAINT p_pkey", "2BP01"),
+        ("SELECT 1; ALTER TABLE CONCURRENTLY p ALTER id TYPE bigint", "25001"),
+        ("ALTER TABLE CONCURRENTLY IF EXISTS absent ALTER id TYPE bigint", "0 rows"),
+        ("ALTER TABLE CONCURRENTLY p ALTER id TYPE bigint", "0 rows"),
+        ("SELECT pg_typeof(id), pg_typeof(n) FROM p1", "bigint integer"),
+        ("SELECT count(*) FROM p", "4"),
+        ("DELETE FROM p2", "23503"),
+        ("CHECK TABLE p, child", "0 rows"),
+        ("SET ROLE stranger", "0 rows"),
+        ("ALTER TABLE CONCURRENTLY p ALTER n TYPE bigint", "42501"),
+    ];
+    check(&client, &cases).await;
+}
