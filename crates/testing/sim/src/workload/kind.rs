@@ -24,6 +24,7 @@ use super::recorder::{Recorded, Recorder};
 use super::regions::Regions;
 use super::register::Register;
 use super::reports::Reports;
+use super::rewrites;
 use super::scripted::Scripted;
 use super::sequence::Sequence;
 use super::sequential::Sequential;
@@ -58,6 +59,7 @@ pub enum Kind {
     Feed,
     Views,
     Migrations,
+    Rewrites,
     Slot,
     Vectors,
     Regions,
@@ -83,6 +85,7 @@ impl Kind {
         (Kind::Vectors, 0.1),
         (Kind::Branches, 0.15),
         (Kind::Views, 0.15),
+        (Kind::Rewrites, 0.15),
     ];
 
     /// Workloads that record a history.
@@ -122,6 +125,7 @@ impl Kind {
             Kind::Feed => "feed",
             Kind::Views => "views",
             Kind::Migrations => "migrations",
+            Kind::Rewrites => "rewrites",
             Kind::Slot => "slot",
             Kind::Vectors => "vectors",
             Kind::Regions => "regions",
@@ -180,6 +184,7 @@ impl Kind {
             Kind::Feed => Feed::boxed(world),
             Kind::Views => Scripted::boxed(world, &views::VIEWS),
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
+            Kind::Rewrites => Scripted::boxed(world, &rewrites::REWRITES),
             Kind::Slot => Slot::boxed(world),
             Kind::Vectors => Scripted::boxed(world, &vectors::VECTORS),
             Kind::Regions => Regions::boxed(world),

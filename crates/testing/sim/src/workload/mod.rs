@@ -35,6 +35,7 @@ mod queue;
 mod regions;
 mod register;
 mod reports;
+mod rewrites;
 mod scripted;
 mod sequence;
 mod sequential;

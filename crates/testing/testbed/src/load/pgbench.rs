@@ -2,7 +2,9 @@
 
 use std::ffi::OsStr;
 use std::fmt;
+use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use super::client::client;
 use crate::error::{Context, Error, Result, ensure};
@@ -53,6 +55,22 @@ impl Pgbench {
     pub fn variables<V: AsRef<OsStr>>(mut self, variables: impl IntoIterator<Item = (&'static str, V)>) -> Pgbench {
         self.command.envs(variables);
         self
+    }
+
+    /// Logs each transaction to files whose names begin with `prefix`.
+    pub fn log_to(mut self, prefix: &Path) -> Pgbench {
+        self.command.args(["--log", "--log-prefix"]).arg(prefix);
+        self
+    }
+
+    /// The longest latency in a directory of such logs.
+    pub fn longest_logged(directory: &Path) -> Result<Duration> {
+        let mut longest: Option<u64> = None;
+        for entry in std::fs::read_dir(directory)? {
+            let log = std::fs::read_to_string(entry?.path())?;
+            longest = longest.max(log.lines().filter_map(|line| line.split(' ').nth(2)?.parse::<u64>().ok()).max());
+        }
+        longest.map(Duration::from_micros).ok_or_else(|| Error::Failed("pgbench has logged no transaction".to_owned()))
     }
 
     fn spawn(mut self, flags: &[&str]) -> Result<Job> {

@@ -11,6 +11,7 @@ mod nemesis;
 mod outage;
 mod regions;
 mod restarts;
+mod rewrite;
 mod rollback;
 mod scaling;
 mod soak;
@@ -86,6 +87,7 @@ pub enum Scenario {
     },
     /// Count the message rounds, intents and timestamps of each kind of commit
     Rounds,
+    Rewrite(rewrite::Arguments),
     Regions(regions::Arguments),
     /// Time CREATE TABLE, and change schemas from two nodes while pgbench runs on the third
     Ddl,
@@ -133,6 +135,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Hotkey { seconds, reads } => contention::hotkey(&bed, seconds, reads),
         Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),
         Scenario::Rounds => transactions::rounds(&bed),
+        Scenario::Rewrite(arguments) => rewrite::run(&bed, &arguments),
         Scenario::Regions(arguments) => regions::run(&bed, &arguments),
         Scenario::Ddl => transactions::ddl(&bed),
         Scenario::Training => training::run(&bed),
