@@ -32,7 +32,8 @@ const FUNCTIONS: Table = &[
     }),
     scalar!("metaphone", |text: &str, length: i32| metaphone::encode(text, length)),
     scalar!("dmetaphone", |text: &str| double_metaphone(text).primary()),
-    scalar!("dmetaphone_alt", |text: &str| double_metaphone(text).alternate()),
+    // The crate writes a blank for a final J.
+    scalar!("dmetaphone_alt", |text: &str| double_metaphone(text).alternate().trim_end().to_owned()),
     scalar!("daitch_mokotoff", |text: &str| daitch_mokotoff(text)),
 ];
 
@@ -89,9 +90,11 @@ fn soundex(text: &str) -> String {
     std::iter::once(first.to_ascii_uppercase()).chain(digits).take(SOUNDEX_LENGTH).map(char::from).collect()
 }
 
-/// PostgreSQL reads bytes and knows only ASCII letters. The crate would cut other characters apart.
+/// PostgreSQL reads bytes and knows only ASCII letters. The crate would cut other characters apart, and trim blanks.
 fn double_metaphone(text: &str) -> DoubleMetaphoneResult {
-    let ascii: String = text.bytes().map(|byte| if byte.is_ascii() { char::from(byte) } else { '?' }).collect();
+    let is_kept = |at: usize, byte: u8| byte.is_ascii_graphic() || byte == b' ' && at > 0 && at + 1 < text.len();
+    let ascii: String =
+        text.bytes().enumerate().map(|(at, byte)| if is_kept(at, byte) { char::from(byte) } else { '?' }).collect();
     DoubleMetaphone::default().double_metaphone(&ascii)
 }
 

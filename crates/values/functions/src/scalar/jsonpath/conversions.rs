@@ -30,6 +30,8 @@ pub(super) fn convert(method: &str, modifiers: &[i32], item: Item<'_>, ctx: &Eva
         (Json(Jsonb::Number(_)), SqlType::BOOL) => {
             Datum::parse(&text, SqlType::INT4, ctx).map(|it| Datum::Bool(!matches!(it, Datum::Int4(0))))
         }
+        // Unlike a cast, the method allows no blanks around a Boolean value.
+        (_, SqlType::BOOL) if text.trim().len() < text.len() => Err(error(String::new())),
         _ => Datum::parse(&text, ty, ctx),
     };
     Ok(match value.map_err(invalid)? {
