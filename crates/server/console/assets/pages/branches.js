@@ -1,14 +1,14 @@
 // The databases that are branches of others, and the space that they take.
 
 /** @import { Branch } from "../api.js" */
-/** @import { Context, Page } from "../route.js" */
+/** @import { Page } from "../route.js" */
 /** @import { Column } from "../table.js" */
 
 import { view } from "../api.js";
 import { bytes, count, time } from "../format.js";
 import { href } from "../route.js";
 import { sortedTable } from "../table.js";
-import { action, badge, card, link, matches, muted, searchBox } from "../widgets.js";
+import { badge, card, link, matches, muted, searchBox } from "../widgets.js";
 
 /** @type {Page} */
 export async function branches(context) {
@@ -22,18 +22,14 @@ export async function branches(context) {
       body: card(
         `${count(rows.length)} ${rows.length === 1 ? "branch" : "branches"}`,
         "Shared data is kept until the branch is detached or dropped",
-        sortedTable(context, columns(context), rows, "As of", none),
+        sortedTable(context, columns(), rows, "As of", none),
       ),
     };
   };
 }
 
-/** @param {Context} context @returns {Column<Branch>[]} */
-function columns(context) {
-  const detach = (/** @type {Branch} */ { name, state }) => {
-    const statement = `CALL cairn.detach_branch(E'${name.replace(/['\\]/g, "$&$&")}')`;
-    return state === "attached" && action(context, "Detach", "Copy the shared data into this branch?", statement);
-  };
+/** @returns {Column<Branch>[]} */
+function columns() {
   /** @type {(name: string, order: (row: Branch) => number) => Column<Branch>} */
   const size = (name, order) => ({ name, look: "number optional", order, cell: (it) => bytes(order(it)) });
   const name = (/** @type {Branch} */ it) => link(href("tables", { filter: `${it.name}.` }), it.name);
@@ -46,6 +42,5 @@ function columns(context) {
     { name: "Shared tables", look: "number optional", cell: (it) => count(it.shared_tables) },
     size("Own data", (it) => Number(it.stored_bytes)),
     size("Shared data", (it) => Number(it.shared_bytes)),
-    { name: "", cell: detach },
   ];
 }

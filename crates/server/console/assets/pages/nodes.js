@@ -163,7 +163,7 @@ function charts(context, axis, { series }) {
     {},
     chart(context, "Processor", columns, [line("node", "cpu"), line("machine", "machine_cpu", "second")], percent, 1),
     chart(context, "Wait for a core", columns, [line("of a task", "delay_ms")], duration),
-    chart(context, "Memory", columns, [line("process", "resident_bytes"), line("SQL", "sql_bytes", "second")], bytes),
+    chart(context, "Memory", columns, [line("all", "resident_bytes"), line("SQL", "sql_bytes", "second")], bytes),
     chart(context, "Sync time", columns, [line("mean", "sync_ms")], duration),
     chart(
       context,
