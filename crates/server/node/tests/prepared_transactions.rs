@@ -126,3 +126,17 @@ async fn the_limit_counts_for_the_cluster() {
     ];
     check(&connect(cluster.node(1)).await, &cases).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_does_not_weaken_the_lock_on_its_row_or_descriptor() {
+    let (_cluster, client) = start(VERSIONS).await;
+    client.batch_execute("SET lock_timeout = 50").await.unwrap();
+    prepare(&client, "SELECT FROM t WHERE id = 1 FOR UPDATE; UPDATE t SET n = 1 WHERE id IN (1, 2)").await;
+    let children = [("INSERT INTO child VALUES (1, 1)", "55P03"), ("INSERT INTO child VALUES (2, 2)", "1 rows")];
+    check(&client, &children).await;
+    client.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+
+    prepare(&client, "ALTER TABLE t DROP n").await;
+    let view = "CREATE VIEW v AS SELECT n FROM t";
+    check(&client, &[(view, "55P03"), ("COMMIT PREPARED 'x'", "0 rows"), (view, "42703")]).await;
+}

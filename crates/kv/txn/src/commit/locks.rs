@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use keyspace::{Key, Span};
-use rpc::range::{CommitRequest, LockTableId, LockedKey, RangeBody, RangeReply};
+use rpc::range::{CommitRequest, LockMode, LockTableId, LockedKey, RangeBody, RangeReply};
 
 use super::Commit;
 use crate::error::unexpected;
@@ -38,12 +38,22 @@ impl Commit<'_> {
     /// The first locks to validate from `start` on. A written key is omitted if its mutation names the lock table, or if
     /// the check against the snapshot covers it. Only READ COMMITTED has locks that are older than the snapshot.
     pub(super) fn lock_page(&self, start: &Key) -> TxnResult<LockPage> {
+        self.lock_page_with(start, None)
+    }
+
+    /// The first locks that a prepared transaction stores. An intent may admit KEY SHARE, so it does not replace FOR UPDATE.
+    pub(super) fn durable_lock_page(&self, start: &Key) -> TxnResult<LockPage> {
+        self.lock_page_with(start, Some(LockMode::Update))
+    }
+
+    /// Locks in `kept_mode` are included even if their keys are written.
+    fn lock_page_with(&self, start: &Key, kept_mode: Option<LockMode>) -> TxnResult<LockPage> {
         let state = self.core.state.lock();
         let (mut locks, mut page) = (state.locks.counting(start).peekable(), LockPage::default());
         let Some(first) = locks.peek() else { return Ok(page) };
         let is_covered_by_write = |lock: &LockedKey| {
             let is_older = self.core.isolation == Isolation::ReadCommitted && lock.seen < self.snapshot;
-            lock.lock_table != LockTableId::NONE || !is_older
+            kept_mode != Some(lock.mode) && (lock.lock_table != LockTableId::NONE || !is_older)
         };
         if state.locks.len() >= MERGED_LOCKS_MIN {
             state.buffer.visit(&Span::new(first.key.clone(), Key::MAX), false, CommandId::MAX, |written| {

@@ -93,7 +93,7 @@ impl Commit<'_> {
         let work = async {
             let (mut locks, mut rest) = (locks, Some(Key::MIN));
             while let Some(from) = rest {
-                let page = self.lock_page(&from)?;
+                let page = self.durable_lock_page(&from)?;
                 locks.extend(page.locked.into_iter().map(|lock| (Span::point(lock.key), lock.mode)));
                 self.store_locks(std::mem::take(&mut locks)).await?;
                 rest = page.rest;
