@@ -140,3 +140,13 @@ async fn a_write_does_not_weaken_the_lock_on_its_row_or_descriptor() {
     let view = "CREATE VIEW v AS SELECT n FROM t";
     check(&client, &[(view, "55P03"), ("COMMIT PREPARED 'x'", "0 rows"), (view, "42703")]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_exclusive_table_lock_keeps_out_row_locks() {
+    let (_cluster, client) = start(VERSIONS).await;
+    for (mode, expected) in [("SHARE", "0"), ("EXCLUSIVE", "55P03")] {
+        prepare(&client, &format!("LOCK t IN {mode} MODE")).await;
+        let lock = "SELECT n FROM t WHERE id = 1 FOR KEY SHARE NOWAIT";
+        check(&client, &[(lock, expected), ("SELECT sum(n) FROM t", "0"), ("ROLLBACK PREPARED 'x'", "0 rows")]).await;
+    }
+}

@@ -161,7 +161,8 @@ async fn lock_tables(
         } else if !mode.is_compatible_with(LockMode::RowExclusive) {
             let committed = cx.guard(cx.server().catalogs.latest(None)).await?;
             let storage = committed.table(*table).and_then(|table| table.storage());
-            frozen.extend(storage.map(|storage| (table_span(storage), LockMode::Share)));
+            let of_rows = if mode.is_compatible_with(LockMode::RowShare) { LockMode::Share } else { LockMode::Update };
+            frozen.extend(storage.map(|storage| (table_span(storage), of_rows)));
         }
     }
     Ok(modes.into_iter().map(|(table, mode)| TableLock { table: table.0, mode: mode as u32 }).collect())
