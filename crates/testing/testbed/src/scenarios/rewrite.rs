@@ -22,9 +22,9 @@ pub struct Arguments {
     /// Rows of the table, in units of 100,000
     #[arg(long, default_value_t = 20, value_parser = value_parser!(u32).range(1..=1000))]
     scale: u32,
-    /// Let the node lead ranges when it is killed. Transactions with locks in those then fail, with or without a rewrite
+    /// Move all leaders off the node before it is killed, so that only the job is lost and no row lock
     #[arg(long)]
-    kill_leaders: bool,
+    spare_leaders: bool,
 }
 
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
@@ -65,12 +65,14 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
 }
 
 fn kill_runner(bed: &Bed, cluster: &Cluster, node: Node, arguments: &Arguments) -> Result<()> {
-    if !arguments.kill_leaders {
+    if arguments.spare_leaders {
         cluster.pin_leaders("true", cluster.id_of(1)?)?;
     }
     let runners: Vec<u64> = cluster.session(1)?.column(&format!("SELECT node_id {JOB} AND state = 'running'"))?;
     ensure(runners == [cluster.id_of(node)?], format_args!("the job has ended, or does not run on node {node}"))?;
-    bed.say(format_args!("killing node {node}, which runs the job"));
+    let led = format!("SELECT count(*) FROM cairn.ranges WHERE leader = {}", runners[0]);
+    let led: u64 = cluster.session(1)?.value(&led)?;
+    bed.say(format_args!("killing node {node}, which runs the job and leads {led} ranges"));
     cluster.kill(&[node])
 }
 
