@@ -316,6 +316,9 @@ impl<'a> Commit<'a> {
                 // Blind writes: concurrent catalog changes conflict on their descriptors, not here (rule 33).
                 _ if is_version || changes_key.as_ref() == Some(&key) => Some(Timestamp::MAX),
                 Some(seen) => Some(seen),
+                None if is_repeatable_read && state.derived.iter().any(|span| span.contains(&key)) => {
+                    seen.or((!write.must_be_absent).then_some(Timestamp::MAX))
+                }
                 // First committer wins: a version newer than the snapshot is not overwritten, even under a lock.
                 None => seen.map(|seen| if is_repeatable_read { seen.min(self.snapshot) } else { seen }),
             };

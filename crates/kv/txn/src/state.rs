@@ -63,6 +63,8 @@ pub(crate) struct State {
     pub copies: Copies,
     /// The former storage of the existing tables that were truncated or rewritten.
     pub replaced_tables: Vec<Span>,
+    /// See [`Transaction::mark_derived`].
+    pub derived: Vec<Span>,
     /// Spans that must not change after a timestamp at any isolation level, each with the command that pinned it.
     pub pins: Vec<(CommandId, Timestamp, Span)>,
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
@@ -137,6 +139,7 @@ impl State {
             reads: ReadSet::default(),
             copies: Copies::default(),
             replaced_tables: Vec::new(),
+            derived: Vec::new(),
             pins: Vec::new(),
             owned: Owned::default(),
             locks: LockSet::default(),

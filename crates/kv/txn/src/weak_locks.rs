@@ -52,6 +52,15 @@ impl Transaction {
         release::keys(&core.client, core.id, keys).await
     }
 
+    /// Declares that the writes to `span` follow from rows elsewhere, which the transaction has locked. Those rows decide its
+    /// conflicts, so REPEATABLE READ may overwrite a version in `span` that is newer than its snapshot.
+    pub fn mark_derived(&self, span: &Span) {
+        let derived = &mut self.core().state.lock().derived;
+        if !derived.contains(span) {
+            derived.push(span.clone());
+        }
+    }
+
     /// Fails with `Serialization` if another transaction has changed one of `keys`, which ascend, since `snapshot`.
     pub fn require_unchanged(&self, snapshot: Snapshot, keys: Vec<Key>) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {

@@ -187,6 +187,8 @@ pub(super) enum ExclusionScope {
 pub(crate) struct RewritePlan {
     pub source: Arc<TableFormat>,
     pub target: Arc<WritePlan>,
+    /// All keys of the new storage, including `links`.
+    pub(super) span: Span,
     pub links: Span,
     /// One for each position in a row of `target`.
     pub(super) columns: Vec<ColumnSource>,

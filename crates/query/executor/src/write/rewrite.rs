@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use catalog::{Table, TableRewrite};
 use env::BoxFuture;
-use keyspace::{IndexId, Key, PackedWrite, Span, index_span};
+use keyspace::{IndexId, Key, PackedWrite, Span, index_span, table_span};
 use planner::plan::expression;
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{LockMode, ScanSpec, Snapshot};
@@ -132,10 +132,12 @@ impl RewritePlan {
                 (None, None) => ColumnSource::Null,
             });
         }
+        let storage = rewrite.target.storage().ok_or_else(|| missing("storage"))?;
         Ok(RewritePlan {
             source: source.clone(),
             target: Arc::new(WritePlan::build(ctx, &rewrite.target)?),
-            links: index_span(rewrite.target.storage().ok_or_else(|| missing("storage"))?, IndexId::REWRITE_LINKS),
+            span: table_span(storage),
+            links: index_span(storage, IndexId::REWRITE_LINKS),
             columns,
         })
     }
@@ -167,6 +169,7 @@ impl RewritePlan {
         changes: &'a [Change],
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
+            ctx.txn().mark_derived(&self.span);
             let mut linked = Vec::with_capacity(changes.len());
             for change in changes {
                 let (old, new) = (self.with_link(change.old.as_ref())?, self.with_link(change.new.as_ref())?);
