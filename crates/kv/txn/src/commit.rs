@@ -322,12 +322,18 @@ impl<'a> Commit<'a> {
                 // First committer wins: a version newer than the snapshot is not overwritten, even under a lock.
                 None => seen.map(|seen| if is_repeatable_read { seen.min(self.snapshot) } else { seen }),
             };
+            // The row's version and the refresh check all that such a lock has protected (rule 19).
+            let may_reacquire = self.core.isolation == Isolation::Serializable
+                && value.is_some()
+                && !write.changes_key
+                && !write.must_be_absent
+                && state.locks.is_no_key_update(&key);
             Mutation {
                 key,
                 value,
                 changes_key: write.changes_key,
                 must_be_absent: write.must_be_absent,
-                lock_table: lock_table.unwrap_or(LockTableId::NONE),
+                lock_table: lock_table.filter(|_| !may_reacquire).unwrap_or(LockTableId::NONE),
                 seen,
             }
         };

@@ -108,12 +108,14 @@ impl Undone {
     }
 }
 
-/// Adds a further grant of a key. Returns false, without a change, if an earlier one was lost in between.
+/// Adds a further grant of a key. Returns false, without a change, if an earlier one was lost in between and the commit
+/// would therefore fail.
 fn add_grant(grants: &mut Grants, new: Grant) -> bool {
     // KEY SHARE lets others update non-key columns. Every stronger mode has kept the row unchanged.
     let guard = grants.iter().rev().find(|grant| grant.counts && grant.mode != LockMode::KeyShare).copied();
-    if guard.is_some_and(|guard| guard.table != new.table) {
-        return false;
+    if let Some(lost) = guard.filter(|guard| guard.table != new.table) {
+        // The commit validates the earlier grant, and may be able to reacquire it.
+        return lost.mode == LockMode::NoKeyUpdate && lost.mode.includes(new.mode);
     }
     let last = grants.last_mut().expect("a key without a grant is not in the set");
     let new = Grant { mode: last.mode.with(new.mode), seen: guard.map_or(new.seen, |guard| guard.seen), ..new };
@@ -263,6 +265,11 @@ impl LockSet {
     /// versions are known. `None` if no such lock needs validation.
     pub fn table_of(&self, key: impl AsRef<[u8]>) -> Option<(LockTableId, Timestamp)> {
         table_of(self.grants(key.as_ref())?)
+    }
+
+    /// True if `key` has the lock of an update that keeps the row's keys, and no stronger one.
+    pub fn is_no_key_update(&self, key: &Key) -> bool {
+        self.grants(key).and_then(strongest) == Some(LockMode::NoKeyUpdate)
     }
 
     /// [`LockSet::table_of`] for strictly ascending keys, with fewer searches.

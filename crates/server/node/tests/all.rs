@@ -21,6 +21,7 @@ mod large_values;
 mod local_cluster;
 #[cfg(debug_assertions)]
 mod lock_counts;
+mod lost_locks;
 mod on_disk;
 mod online_rewrites;
 mod piped_client;

@@ -11,6 +11,7 @@
 //! * At every timestamp a row has a link if and only if it has a copy, and the copy shows the row as it is then.
 //! * A row without a link has had its key since before the rewrite began, and the job has not reached it yet.
 //! * A transaction that changes or copies a row locks the key of its link, whether or not the link exists.
+//! * Every write of a link counts as a change of its key, so KEY SHARE is enough to keep the job away from a row.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use env::BoxFuture;
 use keyspace::{IndexId, Key, PackedWrite, Span, index_span, table_span};
 use planner::plan::expression;
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
-use txn::{LockMode, ScanSpec, Snapshot};
+use txn::{LockMode, LockSpec, ScanSpec, Snapshot};
 use types::{Datum, Row};
 
 use super::change::{Change, differ};
@@ -38,6 +39,9 @@ use crate::row_format::TableFormat;
 
 /// How long a batch waits for a lock while it holds others. In a deadlock a writer could be the victim.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// The lock on a link that stays as it is. Unlike a stronger lock it survives the loss of its leader (protocol rule 19).
+const KEEP_LINK: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::KeyShare) };
 
 /// Consecutive rows that the job copies in one transaction.
 pub struct CopyBatch {
@@ -199,13 +203,17 @@ impl RewritePlan {
             .collect();
         links.sort_unstable();
         links.dedup();
-        let found = latest::get(ctx, &links, Some(CLAIM)).await?;
+        let (link_lock, copy_mode) = match changes.iter().all(|change| change.keeps_key()) {
+            true => (KEEP_LINK, LockMode::NoKeyUpdate),
+            false => (CLAIM, LockMode::Update),
+        };
+        let found = latest::get(ctx, &links, Some(link_lock)).await?;
         let wanted: Vec<Option<Key>> = changes
             .iter()
             .map(|change| found[links.binary_search(&change.old.as_ref()?.0).ok()?].clone().map(Key::new))
             .collect();
         let keys: Vec<Key> = wanted.iter().flatten().cloned().collect();
-        let copies = latest::rows(ctx, self.target.format(), &keys, Some(row_lock(LockMode::Update)), ALL).await?;
+        let copies = latest::rows(ctx, self.target.format(), &keys, Some(row_lock(copy_mode)), ALL).await?;
         let mut copies: BTreeMap<Key, Row> = copies.into_iter().collect();
         for (change, key) in changes.iter_mut().zip(wanted) {
             change.copy = key.map(|key| copies.remove_entry(&key).ok_or_else(has_ended)).transpose()?;
@@ -217,6 +225,7 @@ impl RewritePlan {
         if linked.is_empty() {
             return Ok(());
         }
+        let are_links_claimed = !linked.iter().all(|change| change.keeps_key());
         let rows = self.convert(ctx, &linked).await?;
         let (mut changes, mut links) = (Vec::with_capacity(rows.len()), BTreeMap::<Key, Option<Key>>::new());
         for (change, mut new) in linked.into_iter().zip(rows) {
@@ -237,6 +246,10 @@ impl RewritePlan {
             changes.push(Change { old_key, ..Change::new(&self.target, old, new) });
         }
         store(ctx, snapshot, &changes, StoreOptions { allows_swaps: true, ..StoreOptions::default() }).await?;
+        if !are_links_claimed && !links.is_empty() {
+            let keys: Vec<Key> = links.keys().cloned().collect();
+            latest::get(ctx, &keys, Some(CLAIM)).await?;
+        }
         write_links(ctx, snapshot, &links)?;
         self.check_exclusions(ctx, &changes).await
     }
@@ -302,7 +315,7 @@ impl RewritePlan {
 fn write_links(ctx: &Context, snapshot: Snapshot, links: &BTreeMap<Key, Option<Key>>) -> SqlResult<()> {
     let writes = links.iter().map(|(link, copy)| {
         let value = copy.as_deref();
-        (&link[..], PackedWrite { value, changes_key: value.is_none(), must_be_absent: false, is_locked: false })
+        (&link[..], PackedWrite { value, changes_key: true, must_be_absent: false, is_locked: false })
     });
     Ok(ctx.txn().put_batch(snapshot, writes)?)
 }
