@@ -27,6 +27,7 @@ pub struct KeyName<'c> {
 impl<'c> KeyNames<'c> {
     pub fn new(catalog: &'c Catalog) -> KeyNames<'c> {
         let tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
+        let tables = tables.flat_map(|table| table.rewrite.iter().map(|rewrite| &rewrite.target).chain([table]));
         KeyNames { catalog, tables: tables.filter_map(|table| Some((table.storage()?, table))).collect() }
     }
 
