@@ -40,6 +40,12 @@ fn parse_watermark(row: &[u8]) -> TxnResult<Timestamp> {
 }
 
 impl Transaction {
+    /// True if the key must be read before it is inserted, because a commit does not see inherited rows.
+    #[inline]
+    pub fn may_inherit(&self, key: &[u8]) -> bool {
+        self.core().client.router.may_inherit(key)
+    }
+
     pub async fn link(&self, storage: TableId) -> TxnResult<Option<Link>> {
         let row = self.get(self.snapshot(), &[Link::key(storage)], None).await?.pop().flatten();
         row.map(|row| Link::from_row(&row).ok_or_else(corrupt)).transpose()

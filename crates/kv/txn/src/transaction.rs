@@ -358,6 +358,7 @@ impl Transaction {
 
     /// Buffers a write without reading the key. The commit fails with `KeyExists` if the key has a live version.
     pub fn put_new(&self, key: Key, value: Bytes) -> TxnResult<()> {
+        assert!(!self.may_inherit(&key), "a commit does not see inherited rows");
         self.buffer(key, Write { value: Some(value), changes_key: false, must_be_absent: true }, None)
     }
 

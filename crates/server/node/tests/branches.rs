@@ -168,3 +168,18 @@ async fn inherited_rows_are_locked_and_streamed_like_stored_ones() {
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert_eq!(run(&other, changes).await, expected);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_insert_waits_for_the_deletion_of_an_inherited_row() {
+    let (cluster, root) = with_ten_rows().await;
+    execute(&root, &["CREATE DATABASE b TEMPLATE cairn"]).await;
+    let (deleter, inserter) = (connect_to(cluster.node(0), "b").await, connect_to(cluster.node(0), "b").await);
+    for (end, expected) in [("ROLLBACK", "23505"), ("COMMIT", "1 rows")] {
+        execute(&deleter, &["BEGIN; DELETE FROM t WHERE id = 1"]).await;
+        let finish = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            execute(&deleter, &[end]).await;
+        };
+        assert_eq!(tokio::join!(run(&inserter, "INSERT INTO t VALUES (1, 2)"), finish).0, expected);
+    }
+}

@@ -25,7 +25,7 @@ const UPPER_ROWS_MAX: u64 = 256;
 impl Router {
     #[inline]
     pub fn may_scan_at_base(&self, scan: &ScanOp) -> bool {
-        self.links.may_inherit(&scan.span.start) && !scan.reverse
+        self.may_inherit(&scan.span.start) && !scan.reverse
     }
 
     /// `read` has one scan and no lock. `None` leaves it to the general path.

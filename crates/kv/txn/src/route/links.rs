@@ -46,13 +46,7 @@ pub(super) struct Rebase<'a> {
 }
 
 impl LinkCache {
-    /// False if `key` is known to have no base. That takes one comparison for an ordinary table.
-    #[inline]
-    pub fn may_inherit(&self, key: &[u8]) -> bool {
-        self.may_inherit_at(key, Timestamp::MAX)
-    }
-
-    /// Like [`LinkCache::may_inherit`], for a replica that may lack whatever was written after `at`.
+    /// False if `key` is known to have had no base at `at`. That takes one comparison for an ordinary table.
     #[inline]
     pub fn may_inherit_at(&self, key: &[u8], at: Timestamp) -> bool {
         let Some(storage) = storage_of(key) else { return false };

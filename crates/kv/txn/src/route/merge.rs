@@ -16,13 +16,13 @@ use std::sync::Arc;
 
 use env::{BoxFuture, probe};
 use futures::future::join_all;
-use keyspace::branch::{INHERITED, storage_of};
-use keyspace::{Block, Key, PackedWrite, Span, TableId, Timestamp, TxnId};
+use keyspace::branch::storage_of;
+use keyspace::{Key, Span, TableId, Timestamp};
 use rpc::branch::{Layer, LayerRow, Link};
 use rpc::leader::{Backoff, call_leader};
 use rpc::range::{
-    Candidates, CommitRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue, LockSpec, LockWait,
-    PrewriteRequest, RangeBody, RangeReply, ReadOp, ReadRequest, RunOutcome, ScanOp, SkipLockedRequest, Writes,
+    Candidates, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue, LockSpec, LockWait, RangeBody,
+    RangeReply, ReadOp, ReadRequest, ScanOp, SkipLockedRequest,
 };
 use rpc::{KvError, KvResult};
 use smallvec::SmallVec;
@@ -56,17 +56,11 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         },
         RangeBody::Export(export) => export.after.is_none() && !export.span.is_empty() && test(&export.span.start),
         RangeBody::Changes(changes) => changes.spans.iter().any(|span| test(&span.start)),
-        RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
-            inserted(writes).any(|key| test(key))
-        }
-        RangeBody::CommitColocated(commit) => {
-            commit.parts.iter().any(|part| inserted(&part.writes).any(|key| test(key)))
-        }
-        RangeBody::PrewriteRun(prewrite) => Block::decode(prewrite.run.clone()).is_some_and(|run| {
-            // The keys of branches follow all others.
-            storage_of(&run.last_key()).is_some()
-                && run.entries().iter().any(|(key, write)| PackedWrite::decode(write).must_be_absent && test(key))
-        }),
+        // An insert has read its key before, if that may be inherited.
+        RangeBody::CommitOneRange(_)
+        | RangeBody::CommitColocated(_)
+        | RangeBody::Prewrite(_)
+        | RangeBody::PrewriteRun(_) => false,
         // These concern only locks and later writes. A sequence has no base.
         RangeBody::Refresh(_)
         | RangeBody::ReleaseLocks(_)
@@ -81,20 +75,6 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         | RangeBody::Close(_)
         | RangeBody::Admin(_) => false,
     }
-}
-
-fn inserted(writes: &Writes) -> impl Iterator<Item = &Key> {
-    writes.mutations.iter().filter(|mutation| mutation.must_be_absent).map(|mutation| &mutation.key)
-}
-
-/// The keys of [`depends_on`] that have one of these links.
-fn linked_keys(body: &RangeBody, links: &LinkSet) -> Vec<Key> {
-    let mut keys = Vec::new();
-    depends_on(body, |key| {
-        keys.extend(links.of(key).map(|_| Key::from(key)));
-        false
-    });
-    keys
 }
 
 /// The reads, and the layer that has their inherited rows.
@@ -122,6 +102,12 @@ fn whole(span: Span) -> ScanOp {
 }
 
 impl Router {
+    /// False if `key` is known to have no base, which is permanent.
+    #[inline]
+    pub fn may_inherit(&self, key: &[u8]) -> bool {
+        self.links.may_inherit_at(key, Timestamp::MAX)
+    }
+
     pub(super) fn needs_merge(&self, body: &RangeBody) -> bool {
         // A follower may have closed a timestamp before the inherited rows were copied in.
         let at = if let RangeBody::FollowerRead(follower) = body { follower.read.at } else { Timestamp::MAX };
@@ -155,15 +141,7 @@ impl Router {
 
     /// True if a request that cannot carry inherited rows has been found to need none.
     pub(super) fn inherits_nothing(&self, body: RangeBody) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            let Ok(links) = self.links_of(&body).await else { return false };
-            match &body {
-                RangeBody::CommitColocated(_) => {
-                    self.inherited_among(&links, linked_keys(&body, &links)).await.is_ok_and(|keys| keys.is_empty())
-                }
-                _ => !self.needs_merge(&body),
-            }
-        })
+        Box::pin(async move { self.links_of(&body).await.is_ok() && !self.needs_merge(&body) })
     }
 
     /// A page of the rows that `span` inherits, and the rest of the span. `linked_at` is when the link was read.
@@ -248,32 +226,14 @@ struct Merge<'m> {
 
 impl<'m> Merge<'m> {
     async fn send(self, backoff: &mut Backoff, body: &RangeBody) -> Outcome {
-        let Merge { router, route, links } = self;
         match body {
             RangeBody::Read(read) => return self.read(backoff, read, RangeBody::Read).await,
             RangeBody::LockRow(read) => return self.read(backoff, read, RangeBody::LockRow).await,
             RangeBody::SkipLocked(wanted) => return self.skip_locked(backoff, wanted).await,
             RangeBody::Export(export) => return self.export(backoff, export).await,
-            RangeBody::CommitOneRange(CommitRequest { writes })
-            | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
-                // A key that has a version keeps one, and the range checks that.
-                let keys = router.inherited_among(links, linked_keys(body, links)).await?;
-                let ops = keys.into_iter().map(|key| ReadOp::Writer { key }).collect();
-                let at = writes.mutations.iter().filter_map(|it| it.seen).fold(writes.snapshot, Timestamp::max);
-                let Some(rows) = self.rows_at(at, Some(writes.txn), ops).await? else { return Ok(None) };
-                if let Some(row) = rows.into_iter().find(|row| row.at == INHERITED) {
-                    return Err(KvError::KeyExists { key: row.key });
-                }
-            }
-            RangeBody::PrewriteRun(_) => {
-                let keys = router.inherited_among(links, linked_keys(body, links)).await?;
-                if !keys.is_empty() {
-                    return Ok(Some(RangeReply::RunPrewritten(RunOutcome::Declined)));
-                }
-            }
             _ => {}
         }
-        let Some(reply) = router.deliver(route, backoff, body.clone()).await? else { return Ok(None) };
+        let Some(reply) = self.router.deliver(self.route, backoff, body.clone()).await? else { return Ok(None) };
         self.complete(body, reply).await
     }
 
@@ -282,7 +242,7 @@ impl<'m> Merge<'m> {
         match (body, &mut reply) {
             (RangeBody::FreshGet { key }, RangeReply::FreshValue { timestamp, value }) if value.is_none() => {
                 let get = vec![ReadOp::Get { key: key.clone(), program: None }];
-                let Some(mut rows) = self.rows_at(timestamp.first, None, get).await? else { return Ok(None) };
+                let Some(mut rows) = self.rows_at(timestamp.first, get).await? else { return Ok(None) };
                 *value = rows.pop().map(|row| row.value);
             }
             (_, RangeReply::FreshLock { read, .. }) => {
@@ -326,7 +286,7 @@ impl<'m> Merge<'m> {
     /// The export of a snapshot is a scan.
     async fn export(self, backoff: &mut Backoff, export: &ExportRequest) -> Outcome {
         let scan = whole(export.span.intersection(self.route.span()));
-        let read = self.request(export.at, None, vec![ReadOp::Scan(scan.clone())]);
+        let read = self.request(export.at, vec![ReadOp::Scan(scan.clone())]);
         let Some(mut reply) = read_reply(self.read(backoff, &read, RangeBody::Read).await?)? else { return Ok(None) };
         let result = reply.results.swap_remove(0);
         let rest = rest_after(&whole(export.span.clone()), reached(&scan, &result).clone());
@@ -351,7 +311,7 @@ impl<'m> Merge<'m> {
                 && let Some((at, ops)) = wanted.pop_first()
             {
                 timestamps.push(at);
-                reads.push(self.rows_at(at.before(), None, ops));
+                reads.push(self.rows_at(at.before(), ops));
             }
             let responses = join_all(reads).await;
             for (at, rows) in timestamps.into_iter().zip(responses) {
@@ -363,14 +323,9 @@ impl<'m> Merge<'m> {
     }
 
     /// The rows that these reads of single keys find. `None` if the range has changed.
-    fn rows_at(
-        self,
-        at: Timestamp,
-        txn: Option<TxnId>,
-        ops: Vec<ReadOp>,
-    ) -> BoxFuture<'m, KvResult<Option<Vec<KeyValue>>>> {
+    fn rows_at(self, at: Timestamp, ops: Vec<ReadOp>) -> BoxFuture<'m, KvResult<Option<Vec<KeyValue>>>> {
         Box::pin(async move {
-            let (mut read, mut backoff, mut rows) = (self.request(at, txn, ops), Backoff::new(), Vec::new());
+            let (mut read, mut backoff, mut rows) = (self.request(at, ops), Backoff::new(), Vec::new());
             while !read.reads.is_empty() {
                 let reply = self.read(&mut backoff, &read, RangeBody::Read).await?;
                 let Some(reply) = read_reply(reply)? else { return Ok(None) };
@@ -381,7 +336,14 @@ impl<'m> Merge<'m> {
         })
     }
 
-    fn request(self, at: Timestamp, txn: Option<TxnId>, reads: Vec<ReadOp>) -> ReadRequest {
-        ReadRequest { at, txn, reads, lock: None, bytes_max: self.router.env.knobs().scan_page_bytes, layer: None }
+    fn request(self, at: Timestamp, reads: Vec<ReadOp>) -> ReadRequest {
+        ReadRequest {
+            at,
+            txn: None,
+            reads,
+            lock: None,
+            bytes_max: self.router.env.knobs().scan_page_bytes,
+            layer: None,
+        }
     }
 }

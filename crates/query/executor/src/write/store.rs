@@ -103,6 +103,7 @@ pub(super) async fn store(
     // The commit must report a duplicate exactly as the statement would, although it knows only the key.
     let is_checked_at_commit = options.is_last_write
         && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
+        && !ctx.txn().may_inherit(writes.key(claims[0]))
         && ctx.fast_paths().take(FastPath::CheckAtCommit)
         || writes.may_claim_unlocked(ctx, &claims, options).await?;
     let is_checked_later = is_checked_at_commit || writes.postpone_claims(ctx, &claims, changes, options)?;
