@@ -78,6 +78,11 @@ pub enum RangeBody {
     FreshGet {
         key: Key,
     },
+    /// [`RangeBody::FreshGet`] with the row that the key inherits. Requires cluster version 8.
+    FreshGetInBranch {
+        key: Key,
+        layer: Box<Layer>,
+    },
     /// Begins a transaction at a fresh timestamp, which the leader fetches, and locks one row for it unless that is locked. A
     /// copy leaves an orphaned lock, which the next waiter removes. Requires cluster version 8.
     FreshLock {

@@ -1,14 +1,19 @@
 //! A branch behaves like a copy of its template, stores only its changes, and keeps only one snapshot of its parent.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
+use keyspace::cluster_version::V7;
 use keyspace::{FIRST_USER_TABLE, Key, RangeId, Span, table_span};
-use node::Cluster;
+use node::{Cluster, ClusterOptions, Disk};
+use placement::version::VERSIONS;
+use rpc::cluster::Versions;
 use tokio_postgres::Client;
 
+use crate::host::TestHost;
 use crate::piped_client::single_node;
-use crate::sql_client::{connect, connect_to, run};
+use crate::sql_client::{connect, connect_to, requests, run};
 
 const CONTENT: &str = "
     CREATE TYPE size AS ENUM ('small', 'large');
@@ -50,6 +55,7 @@ const WRITES: [&str; 15] = [
     "CREATE INDEX ON item (n)",
 ];
 
+const TEN_ROWS: &str = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 10), 1";
 const COLLECT: &str = "CALL cairn.collect_garbage()";
 
 async fn execute(client: &Client, statements: &[&str]) {
@@ -103,8 +109,7 @@ async fn each_branch_of_a_chain_equals_a_copy() {
 async fn with_ten_rows() -> (Cluster, Client) {
     let cluster = single_node(Knobs::default()).await;
     let root = connect(cluster.node(0)).await;
-    execute(&root, &["CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 10), 1"])
-        .await;
+    execute(&root, &[TEN_ROWS]).await;
     (cluster, root)
 }
 
@@ -181,5 +186,24 @@ async fn an_insert_waits_for_the_deletion_of_an_inherited_row() {
             execute(&deleter, &[end]).await;
         };
         assert_eq!(tokio::join!(run(&inserter, "INSERT INTO t VALUES (1, 2)"), finish).0, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_point_read_costs_one_request_for_each_layer_and_version_7_copies() {
+    const GATEWAY: usize = 2;
+    for (versions, layers) in [(VERSIONS, 2), (Versions { max: V7, ..VERSIONS }, 1)] {
+        let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
+        let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        execute(&connect(cluster.node(0)).await, &[TEN_ROWS, "CREATE DATABASE b TEMPLATE cairn"]).await;
+        let branch = connect_to(cluster.node(GATEWAY), "b").await;
+        execute(&branch, &["DELETE FROM t WHERE id = 2; UPDATE t SET n = 5 WHERE id = 3"]).await;
+        for (id, expected) in [(1, "1"), (2, "0 rows"), (3, "5")] {
+            let query = format!("SELECT n FROM t WHERE id = {id}");
+            execute(&branch, &[&query, &query]).await;
+            let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
+            assert_eq!((&*found, sent), (expected, vec!["range"; layers]));
+        }
     }
 }

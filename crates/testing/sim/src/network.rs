@@ -463,9 +463,11 @@ fn name_of(request: &Request) -> &'static str {
         Request::Cluster(ClusterRequest::Forward(_)) => "Forward",
         Request::Cluster(_) => "Cluster",
         Request::Range(request) => match &request.body {
-            RangeBody::Read(_) | RangeBody::LockRow(_) | RangeBody::FreshGet { .. } | RangeBody::FreshLock { .. } => {
-                "Read"
-            }
+            RangeBody::Read(_)
+            | RangeBody::LockRow(_)
+            | RangeBody::FreshGet { .. }
+            | RangeBody::FreshGetInBranch { .. }
+            | RangeBody::FreshLock { .. } => "Read",
             RangeBody::Refresh(_) => "Refresh",
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",

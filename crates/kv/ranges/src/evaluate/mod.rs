@@ -135,7 +135,9 @@ fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
             Candidates::Scan(scan) => load.note_span(env, from, &scan.span),
             Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| load.note_key(env, from, key)),
         },
-        RangeBody::FreshGet { key } | RangeBody::FreshLock { key, .. } => load.note_key(env, from, key),
+        RangeBody::FreshGet { key } | RangeBody::FreshGetInBranch { key, .. } | RangeBody::FreshLock { key, .. } => {
+            load.note_key(env, from, key)
+        }
         RangeBody::Sequence(sequence) => load.note_key(env, from, &sequence.key),
         RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
             writes.mutations.iter().for_each(|mutation| load.note_key(env, from, &mutation.key));
@@ -149,7 +151,8 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
     match body {
         RangeBody::Read(read) => read::read(&request, read).await.map(RangeReply::Read),
         RangeBody::LockRow(read) => point::lock_row(&request, read).await,
-        RangeBody::FreshGet { key } => point::fresh_get(&request, key).await,
+        RangeBody::FreshGet { key } => point::fresh_get(&request, key, None).await,
+        RangeBody::FreshGetInBranch { key, layer } => point::fresh_get(&request, key, Some(layer)).await,
         RangeBody::FreshLock { key, mode } => point::fresh_lock(&request, key, mode).await,
         RangeBody::Refresh(refresh) => refresh::refresh(&request, refresh).await.map(|()| RangeReply::Refreshed),
         RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use env::{buggify, probe};
 use keyspace::{Key, TxnId};
+use rpc::branch::Layer;
 use rpc::cluster::TimestampReply;
 use rpc::range::{
     KeyValue, LockMode, LockSpec, LockWait, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, Reread,
@@ -133,13 +134,12 @@ pub async fn fresh_lock(request: &Evaluation<'_>, key: Key, mode: LockMode) -> K
 }
 
 /// Reads a key at a timestamp that is fetched here.
-pub async fn fresh_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeReply> {
+pub async fn fresh_get(request: &Evaluation<'_>, key: Key, layer: Option<Box<Layer>>) -> KvResult<RangeReply> {
     let timestamp = senders_timestamp(request).await?;
     probe!("read_at_leaders_timestamp");
     let reads = vec![ReadOp::Get { key, program: None }];
     let reply =
-        serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0, layer: None })
-            .await?;
+        serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0, layer }).await?;
     let value = reply.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
     Ok(RangeReply::FreshValue { timestamp, value })
 }

@@ -34,6 +34,7 @@ wire_enum!(RangeBody {
     16 => LockRow(request),
     17 => FreshGet { key },
     40 => FreshLock { key, mode },
+    41 => FreshGetInBranch { key, layer },
     24 => Changes(request),
     25 => CommitColocated(request),
     50 => StoreLocks(request),

@@ -207,9 +207,11 @@ fn is_brief(request: &Request) -> bool {
         RangeBody::CommitOneRange(commit) => {
             commit.writes.mutations.len() + commit.writes.locked.len() <= BRIEF_KEYS_MAX
         }
-        RangeBody::LockRow(_) | RangeBody::FreshGet { .. } | RangeBody::FreshLock { .. } | RangeBody::Sequence(_) => {
-            true
-        }
+        RangeBody::LockRow(_)
+        | RangeBody::FreshGet { .. }
+        | RangeBody::FreshGetInBranch { .. }
+        | RangeBody::FreshLock { .. }
+        | RangeBody::Sequence(_) => true,
         _ => false,
     }
 }

@@ -56,6 +56,8 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         },
         RangeBody::Export(export) => export.after.is_none() && !export.span.is_empty() && test(&export.span.start),
         RangeBody::Changes(changes) => changes.spans.iter().any(|span| test(&span.start)),
+        // It has its inherited row already.
+        RangeBody::FreshGetInBranch { .. } => false,
         // An insert has read its key before, if that may be inherited.
         RangeBody::CommitOneRange(_)
         | RangeBody::CommitColocated(_)
@@ -78,13 +80,13 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
 }
 
 /// The reads, and the layer that has their inherited rows.
-fn with_layer(links: &LinkSet, reads: Vec<Inherited>) -> (Vec<ReadOp>, Option<Box<Layer>>) {
+fn with_layer(links: &LinkSet, reads: Vec<Inherited>) -> (Vec<ReadOp>, Box<Layer>) {
     let (mut ops, mut layer) = (Vec::with_capacity(reads.len()), links.layer(None));
     for Inherited { op, rows } in reads {
         layer.below.extend(rows.into_iter().map(|row| LayerRow::new(row.key, &row.value)));
         ops.push(op);
     }
-    (ops, Some(layer))
+    (ops, layer)
 }
 
 /// Makes the resume spans of the `sent` scans reach to the ends of the `wanted` ones.
@@ -227,28 +229,25 @@ struct Merge<'m> {
 impl<'m> Merge<'m> {
     async fn send(self, backoff: &mut Backoff, body: &RangeBody) -> Outcome {
         match body {
-            RangeBody::Read(read) => return self.read(backoff, read, RangeBody::Read).await,
-            RangeBody::LockRow(read) => return self.read(backoff, read, RangeBody::LockRow).await,
-            RangeBody::SkipLocked(wanted) => return self.skip_locked(backoff, wanted).await,
-            RangeBody::Export(export) => return self.export(backoff, export).await,
-            _ => {}
+            RangeBody::Read(read) => self.read(backoff, read, RangeBody::Read).await,
+            RangeBody::LockRow(read) => self.read(backoff, read, RangeBody::LockRow).await,
+            RangeBody::FreshGet { key } => self.fresh_get(backoff, key).await,
+            RangeBody::SkipLocked(wanted) => self.skip_locked(backoff, wanted).await,
+            RangeBody::Export(export) => self.export(backoff, export).await,
+            _ => match self.router.deliver(self.route, backoff, body.clone()).await? {
+                Some(reply) => self.complete(reply).await,
+                None => Ok(None),
+            },
         }
-        let Some(reply) = self.router.deliver(self.route, backoff, body.clone()).await? else { return Ok(None) };
-        self.complete(body, reply).await
     }
 
     /// Corrects a response that has taken inherited rows for absent.
-    async fn complete(self, body: &RangeBody, mut reply: RangeReply) -> Outcome {
-        match (body, &mut reply) {
-            (RangeBody::FreshGet { key }, RangeReply::FreshValue { timestamp, value }) if value.is_none() => {
-                let get = vec![ReadOp::Get { key: key.clone(), program: None }];
-                let Some(mut rows) = self.rows_at(timestamp.first, get).await? else { return Ok(None) };
-                *value = rows.pop().map(|row| row.value);
-            }
-            (_, RangeReply::FreshLock { read, .. }) => {
+    async fn complete(self, mut reply: RangeReply) -> Outcome {
+        match &mut reply {
+            RangeReply::FreshLock { read, .. } => {
                 *read = read.take().filter(|read| read.results.iter().any(|result| !result.rows.is_empty()));
             }
-            (_, RangeReply::Changed(page)) => {
+            RangeReply::Changed(page) => {
                 let Some(mut old) = self.old_rows(&page.changes).await? else { return Ok(None) };
                 for change in page.changes.iter_mut().filter(|change| change.old.is_none()) {
                     change.old = old.remove(&(change.at, change.key.clone()));
@@ -261,10 +260,16 @@ impl<'m> Merge<'m> {
 
     async fn read(self, backoff: &mut Backoff, read: &ReadRequest, body: fn(ReadRequest) -> RangeBody) -> Outcome {
         let (sent, layer) = with_layer(self.links, self.router.inherit(self.links, read.reads.clone()).await?);
-        let request = body(ReadRequest { reads: sent.clone(), layer, ..*read });
+        let request = body(ReadRequest { reads: sent.clone(), layer: Some(layer), ..*read });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
         extend_resume_spans(&mut reply, &read.reads, &sent);
         Ok(reply)
+    }
+
+    async fn fresh_get(self, backoff: &mut Backoff, key: &Key) -> Outcome {
+        let get = vec![ReadOp::Get { key: key.clone(), program: None }];
+        let (_, layer) = with_layer(self.links, self.router.inherit(self.links, get).await?);
+        self.router.deliver(self.route, backoff, RangeBody::FreshGetInBranch { key: key.clone(), layer }).await
     }
 
     async fn skip_locked(self, backoff: &mut Backoff, wanted: &SkipLockedRequest) -> Outcome {
@@ -277,7 +282,7 @@ impl<'m> Merge<'m> {
             [ReadOp::Scan(scan)] => Candidates::Scan(scan.clone()),
             _ => wanted.candidates.clone(),
         };
-        let request = RangeBody::SkipLocked(SkipLockedRequest { candidates, layer, ..*wanted });
+        let request = RangeBody::SkipLocked(SkipLockedRequest { candidates, layer: Some(layer), ..*wanted });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
         extend_resume_spans(&mut reply, &ops, &sent);
         Ok(reply)
