@@ -43,7 +43,7 @@ impl Work {
 impl Service {
     /// Starts the job, or returns the one that is running.
     pub async fn detach(&self, database: &DatabaseDescriptor, user: String) -> SqlResult<Job> {
-        if self.txn.links().await?.of(database.large_object_storage()).is_none() {
+        if self.txn.links_of(vec![database.large_object_storage()]).await?.is_empty() {
             let message = format!("database \"{}\" is not a branch", database.name);
             return Err(
                 SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message).with_hint("The view cairn.branches lists them.")

@@ -1,5 +1,5 @@
-//! What it takes to create, measure and detach a branch. The router merges it with its bases. All but [`TxnClient::links`]
-//! require cluster version 8.
+//! What it takes to create, measure and detach a branch. The router merges it with its bases. All but reading links
+//! requires cluster version 8.
 
 use std::collections::BTreeMap;
 
@@ -84,6 +84,29 @@ impl TxnClient {
             }
             drop(scan);
             txn.commit().await?;
+            Ok(links)
+        })
+    }
+
+    /// The attached links of these storages, at a fresh timestamp.
+    pub fn links_of(&self, mut storages: Vec<TableId>) -> BoxFuture<'_, TxnResult<BTreeMap<TableId, Link>>> {
+        storages.retain(|storage| storage.may_have_base());
+        storages.sort_unstable();
+        let keys: Vec<_> = storages.into_iter().map(Link::key).collect();
+        Box::pin(async move {
+            let mut links = BTreeMap::new();
+            if keys.is_empty() {
+                return Ok(links);
+            }
+            let txn = self.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+            let rows = txn.get(txn.snapshot(), &keys, None).await?;
+            txn.commit().await?;
+            for row in rows.into_iter().flatten() {
+                let link = Link::from_row(&row).ok_or_else(corrupt)?;
+                if !link.is_detached {
+                    links.insert(TableId(link.storage), link);
+                }
+            }
             Ok(links)
         })
     }

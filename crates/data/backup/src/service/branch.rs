@@ -14,7 +14,7 @@ use env::BoxFuture;
 use futures::future::try_join_all;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span, table_span};
 use sqlstate::SqlResult;
-use txn::{Base, Link, Links, Transaction, TxnOptions, TypeOid};
+use txn::{Base, Link, Transaction, TxnOptions, TypeOid};
 use types::Oid;
 
 use super::Service;
@@ -40,8 +40,8 @@ pub struct Branch {
 }
 
 /// True unless a branch of `template` would have too many bases.
-pub(super) fn may_branch(links: &Links, template: &DatabaseDescriptor) -> bool {
-    links.of(template.large_object_storage()).is_none_or(|link| link.bases.len() < BASES_MAX)
+pub(super) fn may_branch(links: &BTreeMap<TableId, Link>, template: &DatabaseDescriptor) -> bool {
+    links.get(&template.large_object_storage()).is_none_or(|link| link.bases.len() < BASES_MAX)
 }
 
 impl Service {
@@ -51,7 +51,7 @@ impl Service {
         &self,
         txn: &Transaction,
         at: Timestamp,
-        existing: &Links,
+        existing: &BTreeMap<TableId, Link>,
         parent: Oid,
         copy: &Restored,
         plan: &mut RestorePlan,
@@ -68,7 +68,7 @@ impl Service {
             let have_rows = try_join_all(closing).await?;
             for (relocation, has_rows) in group.iter_mut().zip(have_rows) {
                 let (old, new) = (TableId(relocation.old_storage), TableId(relocation.new_storage).for_branch());
-                let older = existing.of(old);
+                let older = existing.get(&old);
                 if relations.get(&old).is_some_and(|table| !table.stores_rows() || !has_rows && older.is_none()) {
                     continue;
                 }
@@ -91,15 +91,23 @@ impl Service {
         databases: Vec<Arc<DatabaseDescriptor>>,
     ) -> BoxFuture<'a, SqlResult<Vec<Branch>>> {
         Box::pin(async move {
-            let (links, mut branches) = (self.txn.links().await?, Vec::new());
+            let markers: Vec<TableId> = databases.iter().map(|database| database.large_object_storage()).collect();
+            let (markers, mut branches) = (self.txn.links_of(markers).await?, Vec::new());
+            // Siblings mostly share the same spans.
+            let mut measured = BTreeMap::<Vec<Span>, u64>::new();
             for database in databases {
-                let Some(marker) = links.of(database.large_object_storage()) else { continue };
+                let Some(marker) = markers.get(&database.large_object_storage()) else { continue };
                 let tables: Vec<TableId> =
                     catalog.relations(database.oid).iter().filter_map(|it| it.storage()).collect();
-                let shared_tables = tables.iter().filter(|storage| links.of(**storage).is_some()).count();
+                let links = self.txn.links_of(tables.clone()).await?;
                 let own: Vec<Span> = tables.into_iter().chain([TableId(marker.storage)]).map(table_span).collect();
-                let stored_bytes = self.txn.stored_bytes(own).await?;
-                let shared_bytes = self.txn.stored_bytes(shared_spans(&links, database.oid)).await?;
+                let (shared_tables, stored_bytes) = (links.len(), self.txn.stored_bytes(own).await?);
+                let shared = shared_spans(links.values().chain([marker]));
+                let shared_bytes = match measured.get(&shared).copied() {
+                    Some(bytes) => bytes,
+                    None => self.txn.stored_bytes(shared.clone()).await?,
+                };
+                measured.insert(shared, shared_bytes);
                 let (parent, as_of) = (Oid(marker.parent), Timestamp(marker.bases[0].at));
                 branches.push(Branch { database, parent, as_of, shared_tables, stored_bytes, shared_bytes });
             }
@@ -124,9 +132,9 @@ fn bases_of(relocation: &Relocation, at: Timestamp, older: Option<&Link>, types:
     bases
 }
 
-fn shared_spans(links: &Links, database: Oid) -> Vec<Span> {
+fn shared_spans<'l>(links: impl Iterator<Item = &'l Link>) -> Vec<Span> {
     let mut spans = BTreeSet::new();
-    for base in links.attached().filter(|link| link.database == database.0).flat_map(|link| &link.bases) {
+    for base in links.flat_map(|link| &link.bases) {
         spans.extend(base.indexes.iter().map(|index| index_span(TableId(base.storage), IndexId(*index))));
     }
     spans.into_iter().collect()

@@ -9,7 +9,7 @@ use keyspace::cluster_version::V3;
 use keyspace::{IndexId, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
 use sqlstate::SqlResult;
-use txn::{IdKind, Links, ScanSpec, Transaction, TxnClient};
+use txn::{IdKind, ScanSpec, Transaction, TxnClient};
 
 use super::catalog_history::Source;
 use super::publish::allocate_oids;
@@ -46,7 +46,9 @@ pub fn copy_database<'a>(
         let oid_count = select(source, catalog, &scope, FIRST_USER_OID)?.oid_count;
         let mut copy = select(source, catalog, &scope, allocate_oids(client, oid_count).await?)?;
         copy.roles.clear();
-        let links = if branches.is_some() { client.links().await? } else { Links::default() };
+        let storages: Vec<TableId> =
+            copy.stored_relations().into_keys().chain([template.large_object_storage()]).collect();
+        let links = client.links_of(storages).await?;
         let branches = branches.filter(|_| branch::may_branch(&links, template));
         let first =
             ScanSpec { rows_max: 1, ..ScanSpec::new(reader.snapshot(), table_span(template.large_object_storage())) };

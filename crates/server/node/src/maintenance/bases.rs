@@ -4,6 +4,8 @@
 //! Whatever removes versions under a GC threshold honours every link that was attached at any time above that threshold. So the
 //! links are read after the threshold, and a detached link counts until the threshold has passed its end.
 
+use std::collections::BTreeMap;
+
 use keyspace::{IndexId, TableId, Timestamp};
 use mvcc::Pins;
 use txn::{Link, Links, TxnClient, TxnOptions, TxnResult};
@@ -11,13 +13,19 @@ use txn::{Link, Links, TxnClient, TxnOptions, TxnResult};
 pub struct Bases {
     links: Links,
     threshold: Timestamp,
+    /// For each base, the storages that have linked to it.
+    branches: BTreeMap<TableId, Vec<TableId>>,
 }
 
 impl Bases {
     /// `threshold` is the lowest that the caller uses. `None` if it is too old for the links that remain.
     pub async fn read(client: &TxnClient, threshold: Timestamp) -> TxnResult<Option<Bases>> {
         let links = client.links().await?;
-        Ok((links.watermark <= threshold).then_some(Bases { links, threshold }))
+        let mut branches = BTreeMap::<TableId, Vec<TableId>>::new();
+        for (storage, (link, _)) in &links.by_storage {
+            link.bases.iter().for_each(|base| branches.entry(TableId(base.storage)).or_default().push(*storage));
+        }
+        Ok((links.watermark <= threshold).then_some(Bases { links, threshold, branches }))
     }
 
     pub fn pins(&self) -> Pins {
@@ -34,7 +42,8 @@ impl Bases {
 
     /// True if a branch reads this storage, or this index of it.
     pub fn include(&self, storage: TableId, index: Option<IndexId>) -> bool {
-        let mut bases = self.in_use().flat_map(|link| &link.bases);
+        let links = self.branches.get(&storage).into_iter().flatten().filter_map(|it| self.links.by_storage.get(it));
+        let mut bases = links.filter(|stored| self.is_in_use(stored)).flat_map(|(link, _)| &link.bases);
         bases.any(|base| base.storage == storage.0 && index.is_none_or(|index| base.indexes.contains(&index.0)))
     }
 

@@ -124,9 +124,10 @@ impl GarbageCollection {
     fn is_due(&mut self, status: &ReplicaStatus, thresholds: &Thresholds) -> bool {
         let (range, span) = (status.descriptor.id, &status.descriptor.span);
         let last = self.passes.remove(&range).or_else(|| self.inherit(status));
-        let Some(last) = last.filter(|last| last.span == status.descriptor.epoch.span) else { return true };
+        let Some(mut last) = last.filter(|last| last.span == status.descriptor.epoch.span) else { return true };
         if last.pins != 0 && last.pins != self.pins.fingerprint(span) {
-            return true;
+            // A branch may have released versions, which counts like a small write.
+            last.applied = 0;
         }
         // Garbage that a split would release counts too, until a pass has looked for it.
         let highest = thresholds.held_back(span).into_iter().map(|(_, threshold)| threshold).max();

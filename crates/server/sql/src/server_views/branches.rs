@@ -13,7 +13,9 @@ use crate::services::EPOCH_MS;
 
 pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
-    let branches = service.backup.branches(cx.catalog, visible_databases(cx)).await?;
+    let mut databases = visible_databases(cx);
+    databases.retain(|database| equal.text("name").is_none_or(|name| database.name == name));
+    let branches = service.backup.branches(cx.catalog, databases).await?;
     let jobs = if branches.is_empty() { Vec::new() } else { service.jobs.active().await?.0 };
     let rows = branches.iter().map(|branch| {
         let subject = Some(u64::from(branch.database.oid.0));

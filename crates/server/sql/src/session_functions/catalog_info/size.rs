@@ -192,8 +192,7 @@ async fn measure(server: &Arc<Server>, ctx: &Context, extents: &[Extent]) -> Sql
                 ranges = Some(cluster.ranges().await?);
             }
             // The ranges of a branch do not have its inherited rows.
-            let has_all_rows =
-                !extent.storage.may_have_base() || server.config.txn.links().await?.of(extent.storage).is_none();
+            let has_all_rows = server.config.txn.links_of(vec![extent.storage]).await?.is_empty();
             for range in ranges.iter().flatten() {
                 if has_all_rows && from <= range.start && range.end <= end && range.size_bytes > 0 {
                     size.scan(ctx, Span::new(from, range.start.clone()), u64::MAX).await?;
