@@ -1,7 +1,9 @@
 //! Where CREATE DATABASE reads its template, and `CALL cairn.detach_branch`.
 
+use std::sync::Arc;
+
 use backup::Template;
-use catalog::{Catalog, Descriptor};
+use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use ddl::DatabaseCopy;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
@@ -9,8 +11,11 @@ use syntax::ast::Call;
 use txn::{Transaction, TxnOptions};
 use types::{Datum, SqlType};
 
+use super::online_index::in_transaction;
 use super::prepare;
 use crate::statement::{Command, Execution, StatementContext, history, snapshot, transaction};
+
+const DETACH_TAG: &str = "CALL cairn.detach_branch";
 
 /// See [`ddl::DdlHost::copy_database`].
 pub async fn copy_database(
@@ -42,7 +47,23 @@ pub async fn copy_database(
 
 /// Waits for the job. That goes on if the statement is cancelled.
 pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) -> SqlResult<Execution> {
-    transaction::forbid_block(cx, "CALL cairn.detach_branch")?;
+    transaction::forbid_block(cx, DETACH_TAG)?;
+    // The transaction ends before the wait, so that it does not hold back garbage collection.
+    let database = in_transaction(cx, Box::pin(database_to_detach(cx, call, command))).await?;
+    let user = cx.state().role().name.to_string();
+    let service = cx.guard(cx.server().job_service()).await?;
+    let id = cx.guard(service.backup.detach(&database, user)).await?.id;
+    let hint = format!("Job {id} continues. CANCEL JOB {id} ends it.");
+    let job = cx.guard(service.jobs.wait(id)).await.map_err(|error| error.with_hint(hint))?;
+    job.failure().map_or(Ok(Execution::done("CALL")), Err)
+}
+
+async fn database_to_detach(
+    cx: &StatementContext,
+    call: &Call,
+    command: Command<'_>,
+) -> SqlResult<Arc<DatabaseDescriptor>> {
+    transaction::require_read_write(cx, DETACH_TAG)?;
     let snapshot = snapshot::begin_statement(cx).await?;
     let values = prepare::evaluate(cx, &snapshot, &call.args, &[SqlType::TEXT], command).await?;
     let [Datum::Text(name)] = &values[..] else {
@@ -55,11 +76,5 @@ pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) ->
     if !cx.principal(&snapshot.catalog).has_privileges_of(database.owner) {
         return Err(SqlError::permission_denied(format!("must be owner of database {name}")));
     }
-    let user = cx.state().role().name.to_string();
-    let service = cx.server().job_service().await?;
-    let job = cx.guard(service.backup.detach(database, user)).await?;
-    match cx.guard(service.jobs.wait(job.id)).await?.failure() {
-        Some(error) => Err(error),
-        None => Ok(Execution::done("CALL")),
-    }
+    Ok(database.clone())
 }
