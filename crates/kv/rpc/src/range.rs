@@ -218,6 +218,8 @@ pub struct ReadReply {
     pub waits: Waits,
     /// The table that holds the locks; see [`LockTableId`].
     pub lock_table: LockTableId,
+    /// The branch had replaced or deleted all inherited rows of the request by this timestamp.
+    pub overwritten_at: Option<Timestamp>,
 }
 
 /// The response to a [`RangeBody::LockRow`] whose statement must restart, with what the restart needs.

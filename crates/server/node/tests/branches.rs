@@ -106,6 +106,16 @@ async fn each_branch_of_a_chain_equals_a_copy() {
     assert_eq!(run(&root, listed).await, "0 rows");
 }
 
+/// The node of three that leads nothing.
+const GATEWAY: usize = 2;
+
+async fn three_nodes(versions: Versions) -> Cluster {
+    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
+    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster
+}
+
 async fn with_ten_rows() -> (Cluster, Client) {
     let cluster = single_node(Knobs::default()).await;
     let root = connect(cluster.node(0)).await;
@@ -191,11 +201,8 @@ async fn an_insert_waits_for_the_deletion_of_an_inherited_row() {
 
 #[tokio::test(start_paused = true)]
 async fn a_point_read_costs_one_request_for_each_layer_and_version_7_copies() {
-    const GATEWAY: usize = 2;
     for (versions, layers) in [(VERSIONS, 2), (Versions { max: V7, ..VERSIONS }, 1)] {
-        let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-        let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        let cluster = three_nodes(versions).await;
         execute(&connect(cluster.node(0)).await, &[TEN_ROWS, "CREATE DATABASE b TEMPLATE cairn"]).await;
         let branch = connect_to(cluster.node(GATEWAY), "b").await;
         execute(&branch, &["DELETE FROM t WHERE id = 2; UPDATE t SET n = 5 WHERE id = 3"]).await;
@@ -206,4 +213,26 @@ async fn a_point_read_costs_one_request_for_each_layer_and_version_7_copies() {
             assert_eq!((&*found, sent), (expected, vec!["range"; layers]));
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_does_not_fetch_its_deleted_rows_again() {
+    let cluster = three_nodes(VERSIONS).await;
+    let fill = "INSERT INTO t SELECT generate_series(11, 5000)";
+    execute(&connect(cluster.node(0)).await, &[TEN_ROWS, fill, "CREATE DATABASE b TEMPLATE cairn"]).await;
+    let (branch, old) = (connect_to(cluster.node(GATEWAY), "b").await, connect_to(cluster.node(GATEWAY), "b").await);
+    execute(&old, &["BEGIN READ ONLY; SELECT FROM t LIMIT 1"]).await;
+    execute(&branch, &["DELETE FROM t WHERE id <> 2500"]).await;
+    for order in ["ASC LIMIT 1", "DESC LIMIT 1", "ASC LIMIT 1 FOR UPDATE SKIP LOCKED"] {
+        let query = format!("SELECT id FROM t ORDER BY id {order}");
+        execute(&branch, &[&query, "BEGIN; SELECT FROM t WHERE id = 0"]).await;
+        let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
+        // Two known spans, and a page of each layer.
+        assert!(sent.iter().filter(|name| **name == "range").count() <= 4, "{query}: {sent:?}");
+        assert_eq!(found, "2500");
+        execute(&branch, &["COMMIT"]).await;
+    }
+    execute(&branch, &["INSERT INTO t VALUES (7), (4000)"]).await;
+    let summary = "SELECT count(*), min(id), max(id) FROM t";
+    assert_eq!([run(&branch, summary).await, run(&old, summary).await], ["3 7 4000", "5000 1 5000"]);
 }

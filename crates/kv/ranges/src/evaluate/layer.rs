@@ -14,7 +14,7 @@ use storage::Snapshot;
 use types::stored::{Malformed, remap_row};
 use types::{Oid, UserTypeId};
 
-use super::engine_error;
+use super::{Evaluation, engine_error};
 
 /// The most inherited rows that [`get`] should have to search.
 const SEARCHED_ROWS_MAX: usize = 8;
@@ -24,6 +24,20 @@ const SEARCHED_ROWS_MAX: usize = 8;
 /// The copy of an inherited row does not count. It is written below running readers, whose iterators may miss it.
 pub fn is_overwritten(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> KvResult<bool> {
     Ok(mvcc::head_at(snapshot, key, at).map_err(engine_error)?.is_some_and(|head| head.at > INHERITED))
+}
+
+/// See [`rpc::range::ReadReply::overwritten_at`]. Only versions count, because an intent may be aborted.
+pub fn overwritten_at(request: &Evaluation<'_>, layer: Option<&Layer>, at: Timestamp) -> KvResult<Option<Timestamp>> {
+    let Some(layer) = layer.filter(|layer| !layer.is_base) else { return Ok(None) };
+    let (latest, mut newest) = (request.latest(), None);
+    // A queue reaches the last row last.
+    for row in layer.below.iter().rev() {
+        match mvcc::head_at(&latest, &row.key, at).map_err(engine_error)? {
+            Some(head) if head.at > INHERITED => newest = Some(head.at).max(newest),
+            _ => return Ok(None),
+        }
+    }
+    Ok(newest)
 }
 
 /// True if [`get`] does all that the layer asks for.

@@ -18,7 +18,7 @@ use super::page::{
 };
 use super::prefetch::prefetch;
 use super::resolve::resolve_in_background;
-use super::{Evaluation, Obstacle};
+use super::{Evaluation, Obstacle, layer};
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
@@ -71,8 +71,9 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
                     waits += locking.waits;
                     newer = locking.newer;
                 }
+                let overwritten_at = layer::overwritten_at(request, read.layer.as_deref(), read.at)?;
                 if fenced.confirm(&ticket, read.oldest()).await? {
-                    return Ok(ReadReply { results, newer, waited, waits, lock_table });
+                    return Ok(ReadReply { results, newer, waited, waits, lock_table, overwritten_at });
                 }
                 probe!("read_reevaluated");
             }

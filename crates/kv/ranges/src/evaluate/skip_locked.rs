@@ -45,9 +45,10 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
                 vec![locker.scan_between(&ticket, scan, below)?]
             }
         };
+        let overwritten_at = layer::overwritten_at(request, wanted.layer.as_deref(), wanted.at)?;
         request.replica.check_gc_threshold(oldest)?;
         if request.confirm(&ticket).await {
-            return Ok(ReadReply { results, lock_table, ..ReadReply::default() });
+            return Ok(ReadReply { results, lock_table, overwritten_at, ..ReadReply::default() });
         }
     }
 }

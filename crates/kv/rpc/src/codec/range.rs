@@ -91,7 +91,7 @@ wire_enum!(LockWait {
     2 => NoWait,
     3 => SkipLocked,
 });
-wire_struct!(ReadReply { results, newer, waited, waits, lock_table });
+wire_struct!(ReadReply { results, newer, waited, waits, lock_table } since 3 { overwritten_at });
 wire_struct!(Reread { first, timestamp, second });
 wire_struct!(Newer { at, key, by });
 wire_struct!(Waits { locks, writers });

@@ -25,7 +25,7 @@ const UPPER_ROWS_MAX: u64 = 256;
 impl Router {
     #[inline]
     pub fn may_scan_at_base(&self, scan: &ScanOp) -> bool {
-        self.may_inherit(&scan.span.start) && !scan.reverse
+        self.may_inherit(&scan.span.start) && !scan.reverse && !self.overwritten.touch(&scan.span.start)
     }
 
     /// `read` has one scan and no lock. `None` leaves it to the general path.
@@ -69,6 +69,10 @@ impl Router {
 
         let mut scan = ScanOp { span: writes.span, ..wanted.clone() };
         let Some(result) = self.scan_base(&links, oldest, &mut scan, Some(&above)).await? else { return Ok(None) };
+        if own.resume.is_some() && result.rows.is_empty() && result.filtered == 0 {
+            // The page had only deletions. The general path remembers such spans, and jumps over them.
+            return Ok(None);
+        }
         reply.results.push(ReadResult { resume: rest_after(wanted, scan.span.end), ..result });
         Ok(Some(reply))
     }

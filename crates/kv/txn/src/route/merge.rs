@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use env::{BoxFuture, probe};
+use env::{BoxFuture, Caching, buggify, probe};
 use futures::future::join_all;
 use keyspace::branch::storage_of;
 use keyspace::{Key, Span, TableId, Timestamp};
@@ -28,7 +28,7 @@ use rpc::{KvError, KvResult};
 use smallvec::SmallVec;
 
 use super::inherit::{Inherited, read_reply};
-use super::links::{KnownLink, LinkSet, first_key, reached, rest_after};
+use super::links::{KnownLink, LinkSet, end_at, first_key, reached, rest_after};
 use super::search::RangeSearch;
 use super::{Route, Router};
 
@@ -40,6 +40,9 @@ const TRIES_MAX: u32 = 4;
 
 /// The transactions of a page of changes whose old rows are read at the same time.
 const CONCURRENT_READS: usize = 32;
+
+/// Fewer overwritten rows are cheaper to fetch again than to remember.
+const OVERWRITTEN_ROWS_MIN: usize = 64;
 
 /// True if `test` holds for a key, or the start of a span, whose inherited rows would change the response.
 #[inline]
@@ -259,11 +262,38 @@ impl<'m> Merge<'m> {
     }
 
     async fn read(self, backoff: &mut Backoff, read: &ReadRequest, body: fn(ReadRequest) -> RangeBody) -> Outcome {
-        let (sent, layer) = with_layer(self.links, self.router.inherit(self.links, read.reads.clone()).await?);
+        let (sent, layer) = self.inherit(&read.reads, read.at).await?;
+        let inherited_rows = layer.below.len();
         let request = body(ReadRequest { reads: sent.clone(), layer: Some(layer), ..*read });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
+        self.note_overwritten(reply.as_ref(), &sent, inherited_rows);
         extend_resume_spans(&mut reply, &read.reads, &sent);
         Ok(reply)
+    }
+
+    /// The reads to send in place of `ops`, and their inherited rows.
+    async fn inherit(self, ops: &[ReadOp], at: Timestamp) -> KvResult<(Vec<ReadOp>, Box<Layer>)> {
+        if let [ReadOp::Scan(scan)] = ops
+            && let Some(boundary) = self.router.overwritten.end_of_first_part(scan, at)
+        {
+            let mut part = scan.clone();
+            end_at(&mut part, boundary);
+            return Ok((vec![ReadOp::Scan(part)], self.links.layer(None)));
+        }
+        Ok(with_layer(self.links, self.router.inherit(self.links, ops.to_vec()).await?))
+    }
+
+    fn note_overwritten(self, reply: Option<&RangeReply>, sent: &[ReadOp], inherited_rows: usize) {
+        let env = &self.router.env;
+        if let (Some(RangeReply::Read(reply)), [ReadOp::Scan(scan)]) = (reply, sent)
+            && let Some(since) = reply.overwritten_at
+            && env.knobs().caches.has(Caching::EmptySpans)
+            && (inherited_rows >= OVERWRITTEN_ROWS_MIN || buggify!(env, "few_keys_are_many", 0.5))
+        {
+            // The keys may be slices of a large response.
+            let span = Span::new(Key::from(&scan.span.start[..]), Key::from(&scan.span.end[..]));
+            self.router.overwritten.add(span, since);
+        }
     }
 
     async fn fresh_get(self, backoff: &mut Backoff, key: &Key) -> Outcome {
@@ -277,13 +307,15 @@ impl<'m> Merge<'m> {
             Candidates::Scan(scan) => vec![ReadOp::Scan(scan.clone())],
             Candidates::Keys { keys, .. } => keys.iter().map(|key| ReadOp::Writer { key: key.clone() }).collect(),
         };
-        let (sent, layer) = with_layer(self.links, self.router.inherit(self.links, ops.clone()).await?);
+        let (sent, layer) = self.inherit(&ops, wanted.at).await?;
+        let inherited_rows = layer.below.len();
         let candidates = match &sent[..] {
             [ReadOp::Scan(scan)] => Candidates::Scan(scan.clone()),
             _ => wanted.candidates.clone(),
         };
         let request = RangeBody::SkipLocked(SkipLockedRequest { candidates, layer: Some(layer), ..*wanted });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
+        self.note_overwritten(reply.as_ref(), &sent, inherited_rows);
         extend_resume_spans(&mut reply, &ops, &sent);
         Ok(reply)
     }

@@ -17,6 +17,7 @@ mod forward;
 mod inherit;
 mod links;
 mod merge;
+mod overwritten;
 mod search;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,7 @@ use crate::TxnResult;
 use crate::metrics::Metrics;
 use crate::readers::Readers;
 use links::LinkCache;
+use overwritten::OverwrittenSpans;
 use search::RangeSearch;
 
 /// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
@@ -122,6 +124,7 @@ pub(crate) struct Router {
     /// True once a range was seen to have a replica on another node.
     has_peers: AtomicBool,
     links: LinkCache,
+    overwritten: OverwrittenSpans,
     pub readers: Readers,
     /// Sentences about what keeps old versions on the disks, for [`KvError::DiskFull`].
     pub space_holders: RwLock<String>,
@@ -135,8 +138,8 @@ impl Router {
         directory: Arc<dyn Directory>,
         metrics: Arc<Metrics>,
     ) -> Router {
-        let (routes, has_peers, links, readers, space_holders) = Default::default();
-        Router { env, node, network, directory, routes, metrics, has_peers, links, readers, space_holders }
+        let (routes, has_peers, links, overwritten, readers, space_holders) = Default::default();
+        Router { env, node, network, directory, routes, metrics, has_peers, links, overwritten, readers, space_holders }
     }
 
     pub fn cluster_version(&self) -> u32 {

@@ -113,7 +113,7 @@ impl SharedRequest {
 
     /// Every read learns of a newer version of any locked row, as it would in a request of its own for all these rows.
     fn divide(self, reply: ReadReply, backoff: &Backoff) -> Vec<QueuedRead> {
-        let ReadReply { results, newer, waited, mut waits, lock_table } = reply;
+        let ReadReply { results, newer, waited, mut waits, lock_table, overwritten_at } = reply;
         let (mut results, mut unread) = (results.into_iter(), Vec::new());
         for (position, read) in self.reads.into_iter().enumerate() {
             let results: Vec<_> = results.by_ref().take(read.request.reads.len()).collect();
@@ -121,8 +121,14 @@ impl SharedRequest {
                 unread.push(read);
                 continue;
             }
-            let reply =
-                ReadReply { results, newer: newer.clone(), waited, waits: std::mem::take(&mut waits), lock_table };
+            let reply = ReadReply {
+                results,
+                newer: newer.clone(),
+                waited,
+                waits: std::mem::take(&mut waits),
+                lock_table,
+                overwritten_at,
+            };
             let outcome = Ok(Sent::Reply(RangeReply::Read(reply)));
             let share = ResponseShare { outcome, backoff: backoff.clone(), is_first: position == 0 };
             let _read_was_dropped = read.response.send(share);
