@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use tokio_postgres::Client;
 
 use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, connect_to, run};
 
 /// While `closed` has a row, a job that converts `n` by `gate` copies its first batch, and keeps retrying the second.
 const SCHEMA: &str = "
@@ -190,4 +190,70 @@ async fn a_change_reaches_all_partitions_or_none() {
         ("ALTER TABLE CONCURRENTLY p ALTER n TYPE bigint", "42501"),
     ];
     check(&client, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_after_the_snapshot_of_a_writer_is_no_conflict() {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(&format!("{SCHEMA}; CREATE INDEX ON t (at)")).await.unwrap();
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (code)").await;
+    let mut writers = Vec::new();
+    for (id, level) in [(1095, "REPEATABLE READ"), (1097, "SERIALIZABLE"), (1099, "READ COMMITTED")] {
+        let writer = connect(cluster.node(0)).await;
+        // This write keeps the job from ending.
+        let begin = format!("BEGIN ISOLATION LEVEL {level}; UPDATE t SET n = 0 WHERE id = {id} - 1000");
+        writer.batch_execute(&begin).await.unwrap();
+        writers.push((writer, id, level));
+    }
+    client.batch_execute("DELETE FROM closed").await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    check(&client, &[("SELECT state, progress FROM cairn.jobs", "running 0.99")]).await;
+    for (writer, id, level) in writers {
+        let writes =
+            format!("UPDATE t SET code = -id, body = 'x' WHERE id = {id}; DELETE FROM t WHERE id = {id} + 1; COMMIT");
+        assert_eq!(run(&writer, &writes).await, "0 rows", "{level}");
+    }
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    let codes = "SELECT code FROM t WHERE id >= 1095 ORDER BY id";
+    check(&client, &[(codes, "-1095 -1097 -1099"), ("CHECK TABLE t", "0 rows")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn branches_views_slots_and_prepared_transactions_follow() {
+    let (cluster, client) = start(1).await;
+    for statement in [
+        SCHEMA,
+        "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS SELECT min(code) FROM t",
+        "SELECT pg_create_logical_replication_slot('slot', 'test_decoding')",
+    ] {
+        client.batch_execute(statement).await.expect(statement);
+    }
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ALTER id TYPE bigint").await;
+    for statement in [
+        "CREATE DATABASE branch TEMPLATE cairn",
+        "BEGIN; UPDATE t SET code = -id WHERE id IN (1, 1100); PREPARE TRANSACTION 'p'",
+        "DELETE FROM closed",
+        "SELECT pg_sleep(3)",
+        "COMMIT PREPARED 'p'",
+    ] {
+        client.batch_execute(statement).await.expect(statement);
+    }
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    let sent = r"SELECT substring(data FROM 'id\[\w+\]:\d+') FROM pg_logical_slot_get_changes('slot', NULL, NULL)
+        WHERE data LIKE '%code[integer]:-%' LIMIT 2";
+    let cases = [
+        ("REFRESH MATERIALIZED VIEW v", "0 rows"),
+        ("TABLE v", "-1100"),
+        (sent, "id[integer]:1 id[integer]:1100"),
+        ("INSERT INTO t VALUES (1e10, 0, -2)", "1 rows"),
+        (sent, "id[bigint]:10000000000"),
+        ("CHECK TABLE t, v", "0 rows"),
+    ];
+    check(&client, &cases).await;
+    let cases = [
+        ("ALTER TABLE CONCURRENTLY t ALTER n TYPE numeric", "0 rows"),
+        ("SELECT count(*), min(code), pg_typeof(min(id)) FROM t", "1100 1 integer"),
+        ("CHECK TABLE t", "0 rows"),
+    ];
+    check(&connect_to(cluster.node(0), "branch").await, &cases).await;
 }
