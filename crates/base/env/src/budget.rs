@@ -12,9 +12,18 @@ pub struct Budget(Arc<Pool>);
 
 #[derive(Debug)]
 struct Pool {
-    limit_bytes: usize,
+    scope: BudgetScope,
+    limit_bytes: AtomicUsize,
     used_bytes: AtomicUsize,
     parent: Option<Budget>,
+}
+
+/// The users that share a budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BudgetScope {
+    Node,
+    ResourceGroup,
+    Own,
 }
 
 /// A charge exceeded the budget.
@@ -22,8 +31,7 @@ struct Pool {
 pub struct BudgetExceeded {
     pub wanted_bytes: usize,
     pub limit_bytes: usize,
-    /// True if the shared parent budget was exceeded, and not the caller's own.
-    pub is_shared: bool,
+    pub scope: BudgetScope,
 }
 
 impl fmt::Display for BudgetExceeded {
@@ -36,9 +44,14 @@ impl std::error::Error for BudgetExceeded {}
 
 impl From<BudgetExceeded> for SqlError {
     fn from(error: BudgetExceeded) -> SqlError {
-        let hint = match error.is_shared {
-            true => "All statements of the node share this memory. Retry when others are done, or raise --sql-memory.",
-            false => "Make the statement smaller, or raise statement_memory.",
+        let hint = match error.scope {
+            BudgetScope::Node => {
+                "All statements of the node share this memory. Retry when others are done, or raise --sql-memory."
+            }
+            BudgetScope::ResourceGroup => {
+                "The statements of the resource group share this memory. Retry, or raise its limit."
+            }
+            BudgetScope::Own => "Make the statement smaller, or raise statement_memory.",
         };
         SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(error.to_string()).with_hint(hint)
     }
@@ -46,11 +59,25 @@ impl From<BudgetExceeded> for SqlError {
 
 impl Budget {
     pub fn new(limit_bytes: usize) -> Budget {
-        Budget(Arc::new(Pool { limit_bytes, used_bytes: AtomicUsize::new(0), parent: None }))
+        Budget::of(BudgetScope::Node, limit_bytes, None)
     }
 
     pub fn child(&self, limit_bytes: usize) -> Budget {
-        Budget(Arc::new(Pool { limit_bytes, used_bytes: AtomicUsize::new(0), parent: Some(self.clone()) }))
+        Budget::of(BudgetScope::Own, limit_bytes, Some(self.clone()))
+    }
+
+    /// The child for a resource group. It has no limit of its own until [`Budget::set_limit`].
+    pub fn group(&self) -> Budget {
+        Budget::of(BudgetScope::ResourceGroup, usize::MAX, Some(self.clone()))
+    }
+
+    fn of(scope: BudgetScope, limit_bytes: usize, parent: Option<Budget>) -> Budget {
+        Budget(Arc::new(Pool { scope, limit_bytes: limit_bytes.into(), used_bytes: AtomicUsize::new(0), parent }))
+    }
+
+    /// Existing reservations stay, even beyond the new limit.
+    pub fn set_limit(&self, limit_bytes: usize) {
+        self.0.limit_bytes.store(limit_bytes, Ordering::Relaxed);
     }
 
     pub fn used_bytes(&self) -> usize {
@@ -58,7 +85,7 @@ impl Budget {
     }
 
     pub fn limit_bytes(&self) -> usize {
-        self.0.limit_bytes
+        self.0.limit_bytes.load(Ordering::Relaxed)
     }
 
     /// The most that can be charged now, to this budget and its parent.
@@ -77,10 +104,9 @@ impl Budget {
             parent.take(bytes)?;
         }
         let before = self.0.used_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if before.saturating_add(bytes) > self.0.limit_bytes {
+        if before.saturating_add(bytes) > self.limit_bytes() {
             self.give_back(bytes);
-            let Pool { limit_bytes, parent, .. } = &*self.0;
-            return Err(BudgetExceeded { wanted_bytes: bytes, limit_bytes: *limit_bytes, is_shared: parent.is_none() });
+            return Err(BudgetExceeded { wanted_bytes: bytes, limit_bytes: self.limit_bytes(), scope: self.0.scope });
         }
         Ok(())
     }
@@ -143,12 +169,12 @@ mod tests {
         let mut held = statement.reservation();
         held.grow(50).unwrap();
         assert_eq!(node.used_bytes(), 50);
-        let own = BudgetExceeded { wanted_bytes: 20, limit_bytes: 60, is_shared: false };
+        let own = BudgetExceeded { wanted_bytes: 20, limit_bytes: 60, scope: BudgetScope::Own };
         assert_eq!(held.grow(20), Err(own));
         assert_eq!((node.used_bytes(), statement.used_bytes()), (50, 50));
         assert_eq!((statement.available_bytes(), node.child(100).available_bytes()), (10, 50));
         let mut other = node.child(100).reservation();
-        assert!(other.grow(51).is_err_and(|error| error.is_shared));
+        assert!(other.grow(51).is_err_and(|error| error.scope == BudgetScope::Node));
         held.shrink(30);
         assert_eq!((held.bytes(), node.used_bytes()), (20, 20));
         drop(held);

@@ -21,9 +21,10 @@ mod places;
 mod probe;
 mod sabotage;
 pub mod sync;
+mod task_priority;
 mod workers;
 
-pub use budget::{Budget, BudgetExceeded, Reservation};
+pub use budget::{Budget, BudgetExceeded, BudgetScope, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
 pub use caches::{CacheSwitches, Caching};
 pub use fast_paths::{FastPath, FastPathMode, FastPaths};
@@ -36,6 +37,7 @@ pub use probe::{PROBES, ProbePlace, probe_hits, sabotage_reached};
 pub use sabotage::sabotage;
 #[cfg(feature = "sabotage")]
 pub use sabotage::set_sabotage;
+pub use task_priority::{TaskPriority, urgent};
 pub use workers::node_runtime;
 
 use std::fmt;
@@ -224,6 +226,23 @@ impl Env {
 
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.host.spawn(name, Box::pin(task));
+    }
+
+    /// A task does not inherit a priority. One that does part of a statement's work is given [`TaskPriority::current`].
+    pub fn spawn_at(
+        &self,
+        priority: TaskPriority,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let task: BoxFuture<'static, ()> = Box::pin(task);
+        match priority {
+            TaskPriority::Normal => self.host.spawn(name, task),
+            TaskPriority::Low => self.spawn(name, async move {
+                priority.adopt().await;
+                task.await;
+            }),
+        }
     }
 
     pub fn spawn_thread(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {

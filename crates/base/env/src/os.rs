@@ -11,7 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::Notify;
 
-use crate::workers::supervised;
+use crate::task_priority::{OF_THREAD, TaskPriority};
+use crate::workers::{low_priority_runtime, supervised};
 use crate::{BoxFuture, Host, Mono, POLL_INTERVAL};
 
 /// Beside one busy thread, this leaves a seventh of the core.
@@ -108,7 +109,12 @@ impl Host for Os {
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        let job = self.runtime.spawn_blocking(move || interrupt::Account::default().charge(work));
+        // A new thread inherits the priority of this one, so it must not join the pool of the other runtime.
+        let runtime = match OF_THREAD.get() {
+            TaskPriority::Normal => &self.runtime,
+            TaskPriority::Low => low_priority_runtime(),
+        };
+        let job = runtime.spawn_blocking(move || interrupt::Account::default().charge(work));
         Box::pin(async move {
             if let Err(error) = job.await
                 && error.is_panic()

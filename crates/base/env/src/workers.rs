@@ -7,7 +7,10 @@
 #![expect(clippy::disallowed_methods, reason = "this is where the operating system's threads enter")]
 
 use std::cell::Cell;
+use std::pin::Pin;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use interrupt::{Account, Worker};
@@ -15,12 +18,16 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::block_in_place;
 
 use crate::BoxFuture;
+use crate::task_priority::{IS_URGENT, OF_TASK, OF_THREAD, TaskPriority};
 
 /// Only the pages that a deep recursion touches take memory. Unoptimised code has larger frames.
 const STACK_BYTES: usize = if cfg!(debug_assertions) { 128 << 20 } else { 64 << 20 };
 
 /// Threads for disk access, as in tokio's default.
 const BLOCKING_THREADS: usize = 512;
+
+/// The threads that tasks of low priority may occupy with long computations. Further ones delay each other.
+const LOW_PRIORITY_THREADS: usize = 4096;
 
 /// Five of the executor's time slices.
 const POLL_TIME_MAX: Duration = Duration::from_millis(10);
@@ -35,8 +42,11 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 const WATCH_BUSY: Duration = Duration::from_millis(10);
 const WATCH_IDLE: Duration = Duration::from_millis(100);
 
-/// The polls that are running and have exceeded [`POLL_TIME_MAX`].
-static LONG_POLLS: AtomicU32 = AtomicU32::new(0);
+/// The polls of this thread's runtime that are running and have exceeded [`POLL_TIME_MAX`].
+fn long_polls() -> &'static AtomicU32 {
+    static BY_PRIORITY: [AtomicU32; 2] = [const { AtomicU32::new(0) }; 2];
+    &BY_PRIORITY[OF_THREAD.get() as usize]
+}
 
 #[derive(Clone, Copy)]
 enum Polling {
@@ -56,11 +66,32 @@ thread_local! {
 
 /// The runtime of a node with up to `sessions` sessions, each of which may occupy a thread.
 pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
-    let runtime = Builder::new_multi_thread()
+    start_runtime(&mut Builder::new_multi_thread(), sessions, TaskPriority::Normal)
+}
+
+/// It starts with its first task. It leaves one core alone, because priorities count neither against other control groups
+/// nor against a container's quota.
+pub(crate) fn low_priority_runtime() -> &'static Handle {
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads((cores - 1).max(1)).thread_name("low priority");
+        start_runtime(&mut builder, LOW_PRIORITY_THREADS, TaskPriority::Low).expect("the system starts threads for us")
+    });
+    RUNTIME.handle()
+}
+
+fn start_runtime(builder: &mut Builder, sessions: usize, priority: TaskPriority) -> std::io::Result<Runtime> {
+    let runtime = builder
         .enable_all()
         .thread_stack_size(STACK_BYTES)
         .max_blocking_threads(BLOCKING_THREADS + sessions)
-        .on_thread_start(|| interrupt::supervise_thread(STACK_BYTES, &TokioWorker))
+        .on_thread_start(move || {
+            interrupt::supervise_thread(STACK_BYTES, &TokioWorker);
+            if priority == TaskPriority::Low {
+                lower_thread();
+            }
+        })
         .on_thread_park(release_stack)
         .on_thread_stop(interrupt::end_thread)
         .build()?;
@@ -69,22 +100,66 @@ pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
     Ok(runtime)
 }
 
-/// Gives a task its memory account, and times its polls.
-pub(crate) fn supervised(mut task: BoxFuture<'static, ()>) -> impl Future<Output = ()> + Send {
-    let mut account = Account::default();
-    std::future::poll_fn(move |cx| {
+/// Where a sandbox refuses the idle scheduling class, the highest niceness is the next best.
+fn lower_thread() {
+    OF_THREAD.set(TaskPriority::Low);
+    // SAFETY: zeros are a valid `sched_param`, which the call only reads. On Linux both calls concern only this thread.
+    unsafe {
+        let parameters: libc::sched_param = std::mem::zeroed();
+        if libc::sched_setscheduler(0, libc::SCHED_IDLE, &raw const parameters) != 0 {
+            libc::nice(19);
+        }
+    }
+}
+
+/// Gives a task its memory account, times its polls, and moves it to the runtime of its priority.
+pub(crate) fn supervised(future: BoxFuture<'static, ()>) -> impl Future<Output = ()> + Send {
+    Supervised(Some(Task { future, account: Account::default(), priority: TaskPriority::Normal, home: None }))
+}
+
+/// Empty once the task has moved.
+struct Supervised(Option<Task>);
+
+struct Task {
+    future: BoxFuture<'static, ()>,
+    account: Account,
+    priority: TaskPriority,
+    /// The runtime to return to, while the task is on that of the low priority.
+    home: Option<Handle>,
+}
+
+impl Future for Supervised {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(Task { future, account, priority, .. }) = &mut self.0 else { return Poll::Ready(()) };
         POLLING.set(Polling::Untimed);
+        OF_TASK.set(Some(*priority));
         let _end = EndOfPoll;
-        account.charge(|| task.as_mut().poll(cx))
-    })
+        let progress = account.charge(|| future.as_mut().poll(cx));
+        *priority = TaskPriority::current();
+        let wanted = if IS_URGENT.get() { TaskPriority::Normal } else { *priority };
+        let Some(mut task) = self.0.take_if(|_| progress.is_pending() && wanted != OF_THREAD.get()) else {
+            return progress;
+        };
+        let runtime = task.home.take().unwrap_or_else(|| {
+            task.home = Some(Handle::current());
+            low_priority_runtime().clone()
+        });
+        // Its first poll there replaces the wakers that it has registered here.
+        runtime.spawn(Supervised(Some(task)));
+        Poll::Ready(())
+    }
 }
 
 struct EndOfPoll;
 
 impl Drop for EndOfPoll {
     fn drop(&mut self) {
+        OF_TASK.set(None);
+        IS_URGENT.set(false);
         if let Polling::Timed { periods: 1.., .. } = POLLING.replace(Polling::No) {
-            LONG_POLLS.fetch_sub(1, Relaxed);
+            long_polls().fetch_sub(1, Relaxed);
             release_stack();
         }
     }
@@ -101,7 +176,7 @@ fn release_stack() {
     let here = std::hint::black_box(&raw mut local);
     let length = STACK_BYTES - 4 * MARGIN_BYTES;
     let start = here.wrapping_sub(here.addr() % MARGIN_BYTES + MARGIN_BYTES + length);
-    // SAFETY: only the threads of `node_runtime` report a peak, and their stacks grow down for `STACK_BYTES`. Between
+    // SAFETY: only the threads of `start_runtime` report a peak, and their stacks grow down for `STACK_BYTES`. Between
     // polls less than the margin is in use, so the span is within this thread's stack and holds no frame.
     unsafe { libc::madvise(start.cast(), length, libc::MADV_DONTNEED) };
 }
@@ -113,7 +188,7 @@ impl Worker for TokioWorker {
         let periods = match POLLING.get() {
             Polling::Untimed => 0,
             Polling::Timed { since, periods } if since.elapsed() >= POLL_TIME_MAX => {
-                LONG_POLLS.fetch_add(u32::from(periods == 0), Relaxed);
+                long_polls().fetch_add(u32::from(periods == 0), Relaxed);
                 step_aside(periods + 1);
                 periods + 1
             }
@@ -134,7 +209,7 @@ impl Worker for TokioWorker {
 /// about as many cores as there are workers.
 fn step_aside(periods: u32) {
     let workers = Handle::current().metrics().num_workers() as u32;
-    let turns_of_others = POLL_TIME_MAX * LONG_POLLS.load(Relaxed).saturating_sub(workers) / workers;
+    let turns_of_others = POLL_TIME_MAX * long_polls().load(Relaxed).saturating_sub(workers) / workers;
     let handover = if periods.is_power_of_two() { HANDOVER_TIME } else { Duration::ZERO };
     block_in_place(|| std::thread::sleep(turns_of_others.clamp(handover, PAUSE_MAX)));
 }

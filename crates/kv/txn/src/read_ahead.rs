@@ -51,7 +51,7 @@ impl ReadAhead {
             let _cannot_fail = sender.send(reply);
             return;
         }
-        env.spawn("read ahead", async move {
+        env.spawn_at(env::TaskPriority::current(), "read ahead", async move {
             let reply = tokio::select! {
                 biased;
                 () = sender.closed() => return,

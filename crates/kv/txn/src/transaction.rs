@@ -524,7 +524,7 @@ impl Transaction {
 
     /// Commits, and returns the commit timestamp. For a transaction without writes that is the last statement's timestamp.
     pub async fn commit(self) -> TxnResult<Timestamp> {
-        commit::commit(&self.core).await.map_err(|error| self.core.client.classify(error))
+        env::urgent(commit::commit(&self.core)).await.map_err(|error| self.core.client.classify(error))
     }
 
     pub async fn rollback(self) {

@@ -113,7 +113,7 @@ impl CatalogCache {
 
     /// Reads a version and caches it.
     fn load<'a>(&'a self, reader: Reader<'a>, version: Timestamp) -> BoxFuture<'a, TxnResult<Arc<Catalog>>> {
-        Box::pin(async move {
+        env::urgent(Box::pin(async move {
             let _protection = self.client.protect_reads(reader.at);
             let _loading = self.loading.lock().await;
             if let Some(snapshot) = self.cached(version) {
@@ -127,7 +127,7 @@ impl CatalogCache {
                 snapshots.pop_front();
             }
             Ok(catalog)
-        })
+        }))
     }
 
     async fn read(&self, reader: Reader<'_>, version: Timestamp) -> TxnResult<Arc<Catalog>> {

@@ -11,7 +11,10 @@ pub struct ClusterOracle(pub Placement);
 
 impl Oracle for ClusterOracle {
     fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>> {
-        Box::pin(async move { self.0.timestamps().fresh().await.map(CatalogTimestamp::from).map_err(unavailable) })
+        // One caller fetches the timestamps of a whole batch.
+        env::urgent(Box::pin(async move {
+            self.0.timestamps().fresh().await.map(CatalogTimestamp::from).map_err(unavailable)
+        }))
     }
 
     fn try_fresh(&self) -> Option<CatalogTimestamp> {

@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::TaskPriority;
 use futures::{FutureExt, Stream, StreamExt};
 use keyspace::NodeId;
 use tonic::{Status, Streaming};
@@ -176,7 +177,7 @@ fn serve_request(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64
         let _peer_is_gone = outbox.push_refusal(id, "the node is not ready");
         return;
     };
-    let is_brief = is_brief(&request);
+    let is_brief = peer.priority == TaskPriority::Normal && is_brief(&request);
     let mut work = async move { service.call(peer.peer, request).await }.boxed();
     if is_brief && let Some(response) = work.as_mut().now_or_never() {
         if outbox.push(Kind::Response, id, &response, peer.version).is_ok() {
@@ -186,6 +187,7 @@ fn serve_request(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64
     }
     let outbox = outbox.clone();
     shared.scheduler.spawn("rpc request", async move {
+        peer.priority.adopt().await;
         let response = work.await;
         send_response(&outbox, id, &response, peer.version).await;
     });

@@ -1,5 +1,6 @@
 //! The handshake, in which peers identify themselves and negotiate a version.
 
+use env::TaskPriority;
 use keyspace::NodeId;
 
 use super::proto;
@@ -18,6 +19,8 @@ pub struct Handshake {
     pub peer: NodeId,
     /// The highest version that both speak.
     pub version: u8,
+    /// That of the peer's requests on this connection.
+    pub priority: TaskPriority,
 }
 
 impl Identity {
@@ -28,6 +31,7 @@ impl Identity {
             cluster: self.cluster,
             node: self.node.0,
             to: to.0,
+            is_low_priority: false,
         }
     }
 
@@ -52,7 +56,8 @@ impl Identity {
             });
         }
         let version = u8::try_from(version).expect("it is not above ours");
-        Ok(Handshake { peer: NodeId(greeting.node), version })
+        let priority = if greeting.is_low_priority { TaskPriority::Low } else { TaskPriority::Normal };
+        Ok(Handshake { peer: NodeId(greeting.node), version, priority })
     }
 
     /// As [`Identity::accept`], and it must be a node of our cluster.

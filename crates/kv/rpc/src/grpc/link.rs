@@ -23,9 +23,9 @@ use keyspace::NodeId;
 use tokio::sync::{Notify, oneshot, watch};
 use tonic::Streaming;
 
-use super::proto::Frame;
 use super::proto::frame::Content;
 use super::proto::peer_client::PeerClient;
+use super::proto::{Frame, Greeting};
 use super::{Class, Shared, endpoint, reason, socket};
 use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, OUTBOX_BYTES_MAX, Outbox};
 use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
@@ -289,12 +289,13 @@ impl Link {
             PeerClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX).max_encoding_message_size(usize::MAX);
 
         let outbox = Arc::new(Outbox::default());
-        let greeting = Frame { content: Some(Content::Greeting(identity.greeting(self.peer))) };
+        let greeting = Greeting { is_low_priority: self.class == Class::LowPriority, ..identity.greeting(self.peer) };
+        let greeting = Frame { content: Some(Content::Greeting(greeting)) };
         let batches = Frames(outbox.clone()).map(|batch| Frame { content: Some(Content::Batch(batch)) });
         let frames = futures::stream::iter([greeting]).chain(batches);
         let greet = async {
             let reply = match self.class {
-                Class::Timestamps | Class::Requests(_) => client.requests(frames).await,
+                Class::Timestamps | Class::Requests(_) | Class::LowPriority => client.requests(frames).await,
                 Class::Raft(_) => client.raft(frames).await,
             };
             let mut incoming = reply?.into_inner();

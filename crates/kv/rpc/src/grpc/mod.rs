@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use env::TaskPriority;
 use env::sync::{ReadMostly, RwLock};
 use futures::{Stream, StreamExt, future};
 use keyspace::NodeId;
@@ -39,6 +40,7 @@ use tonic::transport::{Endpoint, Server};
 use crate::batch::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
 use crate::network::is_open_to_strangers;
+use crate::range::{RangeBody, RangeRequest};
 use crate::{
     AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Request, Response, Scheduler, Service, Transport,
     codec,
@@ -71,6 +73,8 @@ enum Class {
     Timestamps,
     /// The number is below [`REQUEST_LINKS`].
     Requests(u8),
+    /// The reads of tasks of low priority, whose large responses must not delay others.
+    LowPriority,
     Raft(Lane),
 }
 
@@ -163,6 +167,9 @@ impl Shared {
         if matches!(request, Request::Cluster(ClusterRequest::Timestamps { .. })) {
             return self.link(to, Class::Timestamps);
         }
+        if TaskPriority::current() == TaskPriority::Low && keeps_priority(request) {
+            return self.link(to, Class::LowPriority);
+        }
         let links = || (0..REQUEST_LINKS).map(|number| self.link(to, Class::Requests(number)));
         let free = links().find(|link| link.pending_calls() < PENDING_CALLS_MAX);
         free.or_else(|| links().min_by_key(|link| link.pending_calls())).expect("there is a link")
@@ -185,6 +192,11 @@ impl Shared {
     }
 }
 
+/// True if the request runs at the priority of its sender. The others take resources for which any transaction may wait.
+fn keeps_priority(request: &Request) -> bool {
+    matches!(request, Request::Range(RangeRequest { body: RangeBody::Read(_) | RangeBody::FollowerRead(_), .. }))
+}
+
 /// The configuration of a connection to `address`.
 fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?
@@ -200,6 +212,9 @@ impl Network for GrpcNetwork {
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
         if to == self.0.identity().node {
             return match self.0.service() {
+                Some(service) if TaskPriority::current() == TaskPriority::Low && !keeps_priority(&request) => {
+                    Box::pin(async move { Ok(env::urgent(service.call(to, request)).await) })
+                }
                 Some(service) => Box::pin(async move { Ok(service.call(to, request).await) }),
                 None => Box::pin(future::ready(Err(NetworkError::Unreachable(to)))),
             };

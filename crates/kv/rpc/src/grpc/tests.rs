@@ -237,3 +237,42 @@ async fn garbage_on_the_port_is_harmless() {
     }
     assert!(Echo::ask(&one.network, NodeId(2), 1).await.is_ok());
 }
+
+/// Notes the priority at which each request runs.
+#[derive(Default)]
+struct Priorities(env::sync::Mutex<Vec<TaskPriority>>);
+
+impl Service for Priorities {
+    fn call(&self, _from: NodeId, _request: Request) -> BoxFuture<'_, Response> {
+        Box::pin(async {
+            self.0.lock().push(TaskPriority::current());
+            Response::Range(Err(crate::KvError::RangeNotFound { range: RangeId(9) }))
+        })
+    }
+
+    fn raft(&self, _from: NodeId, _envelopes: Vec<RaftEnvelope>) {}
+}
+
+#[tokio::test]
+async fn only_reads_run_at_the_low_priority_of_their_sender() {
+    let (tasks, seen) = (env::Env::os(), Arc::new(Priorities::default()));
+    let scheduler =
+        Scheduler::new(move |name, task| tasks.spawn(name, task), |time| Box::pin(tokio::time::sleep(time)));
+    let address: SocketAddr = "127.0.0.1:0".parse().unwrap();
+    let (one, two) = (start_on(scheduler.clone(), 7, 1, address).await, start_on(scheduler, 7, 2, address).await);
+    introduce(&[&one, &two]);
+    one.network.serve(seen.clone());
+    two.network.serve(seen.clone());
+    let (network, at) = (one.network.clone(), keyspace::Timestamp(1));
+    let read = crate::range::ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 1, layer: None };
+    env::Env::os().spawn_at(TaskPriority::Low, "sender", async move {
+        for node in [1, 2] {
+            for body in [RangeBody::Read(read.clone()), RangeBody::Admin(AdminRequest::Describe)] {
+                let request = RangeRequest { range: RangeId(9), epoch: Default::default(), body };
+                let _response = network.call(NodeId(node), Request::Range(request)).await;
+            }
+        }
+    });
+    until(|| seen.0.lock().len() == 4).await;
+    assert_eq!(*seen.0.lock(), [TaskPriority::Low, TaskPriority::Normal].repeat(2));
+}
