@@ -28,6 +28,7 @@ mod piped_client;
 mod prepared_transactions;
 mod processes;
 mod regions;
+mod resource_groups;
 mod retention;
 mod round_trips;
 mod shuffles;

@@ -16,13 +16,17 @@ pub async fn connect(node: &Node) -> Client {
 }
 
 pub async fn connect_to(node: &Node, database: &str) -> Client {
+    connect_as(node, "root", database).await
+}
+
+pub async fn connect_as(node: &Node, user: &str, database: &str) -> Client {
     let (server, cluster) = (node.sql().clone(), node.cluster());
     let gateway = move || Some(Gateway { server: server.clone(), cluster });
     let security = Security::start(node.env(), Default::default()).unwrap();
     let front = Front::new(node.env().clone(), gateway, security, Limits::default());
     let (near, far) = tokio::io::duplex(1 << 16);
     tokio::spawn(async move { front.serve(far, Some(([127, 0, 0, 1], 1).into())).await });
-    let (client, connection) = Config::new().user("root").dbname(database).connect_raw(near, NoTls).await.unwrap();
+    let (client, connection) = Config::new().user(user).dbname(database).connect_raw(near, NoTls).await.unwrap();
     tokio::spawn(connection);
     client
 }

@@ -37,6 +37,8 @@ pub use self::workers::Workers;
 pub struct Shuffling {
     /// The fewest rows that a join must hash, or the fewest groups. With 0, a node without peers shuffles too.
     pub rows_min: u64,
+    /// The group whose priority and memory the tasks have on other nodes.
+    pub resource_group: Option<Arc<str>>,
     pub workers: Arc<dyn LocalTasks>,
     pub peers: Arc<dyn Peers>,
 }

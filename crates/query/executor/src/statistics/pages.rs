@@ -84,7 +84,7 @@ impl<'t> Pages<'t> {
         let (scans, (sender, receiver)) = (Arc::new(Mutex::new(scans)), mpsc::channel(self.tasks));
         for _ in 0..self.tasks {
             let (scans, sender) = (scans.clone(), sender.clone());
-            self.env.spawn("analyze", async move {
+            self.env.spawn_at(env::TaskPriority::current(), "analyze", async move {
                 let outcome = tokio::select! {
                     biased;
                     () = sender.closed() => return,

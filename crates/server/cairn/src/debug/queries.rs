@@ -24,6 +24,7 @@ pub const OF_CLUSTER: &[Query] = &[
         redacted: &[("action", sentence), ("key_name", key_name), ("reason", sentence), ("failure", sentence)],
     },
     Query { name: "settings", sql: "SELECT name, setting, unit, source FROM pg_settings", redacted: &[] },
+    Query { name: "resource_groups", sql: "SELECT * FROM cairn.resource_groups", redacted: &[] },
     Query { name: "databases", sql: "SELECT * FROM pg_stat_database", redacted: &[] },
     // The server keeps these two without constants.
     Query { name: "statements", sql: "SELECT * FROM cairn.statements ORDER BY total_ms DESC", redacted: &[] },

@@ -54,6 +54,7 @@ impl Node {
         }
         expose_statements(&self.0.sql, &mut out);
         expose_sessions(&self.0.sql, &mut out);
+        expose_resource_groups(&self.0.sql, &mut out);
         let pinned = self.0.txn.pinned_memory().used_bytes();
         out.gauge("lock_memory_bytes", "Memory that row locks and foreign key actions hold", pinned);
         self.expose_replicas(&mut out);
@@ -163,6 +164,20 @@ fn expose_sessions(sql: &Server, out: &mut Exposition) {
         load.memory_bytes_max,
     );
     out.gauge("sql_spilled_bytes", "Size of the temporary files of running statements", load.spilled_bytes);
+}
+
+fn expose_resource_groups(sql: &Server, out: &mut Exposition) {
+    let groups = sql.resource_group_usage();
+    let admitted = groups.iter().map(|group| (&group.name, group.admitted));
+    out.counters("resource_group_admitted", "Slots that were granted, by `group`", "group", admitted);
+    let memory_bytes = groups.iter().map(|group| (&group.name, group.memory_bytes));
+    out.gauges("resource_group_memory_bytes", "Memory that running statements hold, by `group`", "group", memory_bytes);
+    let queued = groups.iter().map(|group| (&group.name, group.queued));
+    out.gauges("resource_group_queued", "Sessions that wait for a slot, by `group`", "group", queued);
+    let running = groups.iter().map(|group| (&group.name, group.running));
+    out.gauges("resource_group_running", "Sessions that have a slot, by `group`", "group", running);
+    let waits = groups.iter().map(|group| (&group.name, group.waits));
+    out.counters("resource_group_waits", "Requests for a slot that had to wait, by `group`", "group", waits);
 }
 
 /// An engine in memory has none of these.

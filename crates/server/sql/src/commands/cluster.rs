@@ -9,7 +9,7 @@ use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
 
-use super::{branch, prepare};
+use super::{branch, prepare, resource_group};
 use crate::monitor::KeyNames;
 use crate::services::providers::Operation;
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
@@ -40,11 +40,14 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     if (name, count) == ("detach_branch", 1) && call.arg_names.is_empty() {
         return Box::pin(branch::detach(cx, call, command)).await;
     }
+    if matches!(name, resource_group::SET | resource_group::DROP) {
+        return Box::pin(resource_group::call(cx, name, call, command)).await;
+    }
     let found = PROCEDURES.iter().find(|known| (known.0, known.1) == (name, count) && call.arg_names.is_empty());
     let Some((_, _, operation)) = found else {
         let message = format!("procedure cairn.{name} with {count} arguments does not exist");
         return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message)
-                .with_hint("There are split_range(range), merge_range(range), check_range(range), collect_garbage(), detach_branch(name), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
+                .with_hint("There are split_range(range), merge_range(range), check_range(range), collect_garbage(), detach_branch(name), set_resource_group(name, priority, concurrency, memory), drop_resource_group(name), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
     };
     transaction::forbid_block(cx, &format!("CALL cairn.{name}"))?;
     let snapshot = snapshot::begin_statement(cx).await?;

@@ -21,6 +21,7 @@ mod online_index;
 mod online_rewrite;
 mod placement_warning;
 mod prepare;
+mod resource_group;
 mod schema_change;
 mod schema_locks;
 mod snapshot_import;

@@ -437,7 +437,14 @@ impl DdlHost for Host<'_> {
     }
 
     fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {
-        settings::stored_text(catalog, name, values)
+        let (name, text) = settings::stored_text(catalog, name, values)?;
+        // No error, so that a dump can be restored before its groups exist.
+        if name == crate::services::resource_groups::MEMBERSHIP
+            && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)
+        {
+            self.cx.notice(warning);
+        }
+        Ok((name, text))
     }
 
     fn is_setting(&self, name: &str) -> bool {

@@ -22,6 +22,7 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
         "incremental_views" => super::incremental::rows(cx, equal).await?,
         "statements" => statements::statements(cx, equal).await,
         "statement_plans" => statements::plans(cx, equal).await,
+        "resource_groups" => super::resource_groups::rows(cx, equal).await,
         "fast_paths" => stat::fast_paths(cx, equal),
         "settings" => settings(cx, equal),
         _ => return Ok(None),

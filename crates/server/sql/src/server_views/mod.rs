@@ -10,6 +10,7 @@ mod locks;
 mod monitoring;
 mod prepared_xacts;
 mod progress;
+mod resource_groups;
 mod sessions;
 mod slots;
 mod stat;

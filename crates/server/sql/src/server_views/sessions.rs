@@ -24,6 +24,7 @@ pub(super) async fn activity(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
     let graph = WaitGraph::new(&waits, []);
     let make = |session: Session| {
         let wait = match session.is_active() {
+            true if session.is_queued => Some(("IPC", "ResourceGroup")),
             true => graph.waits_of(session.owner()).next().map(|wait| ("Lock", Locked::at(&wait.key).kind())),
             false => Some(("Client", "ClientRead")),
         };
@@ -77,6 +78,7 @@ pub(super) async fn sessions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
             transaction_id: Some(session.transaction).filter(|id| *id != 0),
             blocked_by: array(types::SqlType::INT4, blockers),
             waiting_for: wanted,
+            resource_group: session.resource_group,
         }
     };
     Ok(sessions.into_iter().map(make).collect())

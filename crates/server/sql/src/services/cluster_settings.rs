@@ -19,6 +19,7 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOpt
 use super::Server;
 use super::proto::SettingsChanged;
 use super::proto::broadcast::Event;
+use super::resource_groups::STORED_PREFIX;
 use crate::settings::ClusterValues;
 
 /// The settings that override a flag of `cairn start`.
@@ -95,6 +96,7 @@ impl Server {
             return;
         }
         *current_at = read_at;
+        self.resource_groups.apply(stored, &self.config.memory);
         let mut values = ClusterValues::parse(current.generation + 1, stored);
         for (name, knob) in KNOBS {
             let knob = knob(self.config.env.knobs());
@@ -109,7 +111,7 @@ impl Server {
         }
     }
 
-    /// Stores the text of a setting. No text removes its value, and no name removes all values.
+    /// Stores the text of a setting. No text removes its value, and no name removes all but the resource groups.
     pub(crate) async fn store_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
         if let Some(name @ (HISTORY_RETENTION | PRIMARY_REGION)) = name
             && !self.is_version_active(V8).await
@@ -124,7 +126,10 @@ impl Server {
         txn.begin_statement().await?;
         let keys = match name {
             Some(name) => vec![setting_key(name)],
-            None => stored_settings(&txn).await?.iter().map(|(name, _)| setting_key(name)).collect(),
+            None => {
+                let names = stored_settings(&txn).await?.into_iter().map(|(name, _)| name);
+                names.filter(|name| !name.starts_with(STORED_PREFIX)).map(|name| setting_key(&name)).collect()
+            }
         };
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
         txn.get_latest(txn.snapshot(), &keys, Some(lock)).await?;

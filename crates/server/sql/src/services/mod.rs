@@ -21,6 +21,7 @@ pub mod providers;
 pub(crate) mod proxies;
 mod random;
 pub(crate) mod registry;
+pub(crate) mod resource_groups;
 mod running;
 pub(crate) mod sequence;
 mod server;

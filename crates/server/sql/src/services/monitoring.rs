@@ -14,7 +14,7 @@ use super::Server;
 use super::activity::Phase;
 use super::providers::{OwnerRow, Views};
 use crate::monitor::proto::request::Kind;
-use crate::monitor::proto::{ErrorCount, IndexAdvice, Nothing, Period, Report, Request, Session};
+use crate::monitor::proto::{ErrorCount, GroupUsage, IndexAdvice, Nothing, Period, Report, Request, Session};
 use crate::monitor::{EventLog, Totals};
 
 /// The first byte of these requests and of their responses.
@@ -56,6 +56,7 @@ fn report(views: &Views, kind: &Kind) -> Report {
         Kind::Sessions(_) => report.sessions = sessions.map(|sessions| sessions.activity()).unwrap_or_default(),
         Kind::Usage(_) => report.usage = views.usage.report(),
         Kind::Databases(_) => report.databases = sessions.map(|sessions| sessions.databases()).unwrap_or_default(),
+        Kind::ResourceGroups(_) => report.resource_groups = views.resource_groups.usage(),
         Kind::ResetStatements(which) => views.statements.reset(which),
         Kind::ResetUsage(which) => {
             views.usage.reset(&which.relations);
@@ -123,6 +124,10 @@ impl Server {
         let table = catalog.table(table)?;
         let (statistics, _) = self.statistics.get(table)?;
         Some(self.statement_statistics.index_advice(table, &statistics))
+    }
+
+    pub fn resource_group_usage(&self) -> Vec<GroupUsage> {
+        self.resource_groups.usage()
     }
 
     pub fn load_now(&self) -> Load {

@@ -25,6 +25,8 @@ pub struct Views {
     pub(crate) statements: Arc<StatementStatistics>,
     /// `pg_stat_user_tables` and `pg_stat_user_indexes`.
     pub(crate) usage: Arc<TableUsage>,
+    /// `cairn.resource_groups`.
+    pub(crate) resource_groups: Arc<super::resource_groups::ResourceGroups>,
     /// `pg_stats` and `pg_class.reltuples`.
     pub statistics: Arc<executor::statistics::StatisticsCache>,
     /// `cairn.jobs`: set when the node starts its job runner.

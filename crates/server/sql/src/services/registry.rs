@@ -232,6 +232,8 @@ impl SessionView for Registry {
                 transaction: owner.txn.0,
                 advisory_owner: owner.advisory.0,
                 progress: activity.progress,
+                resource_group: session.active().resource_group.as_deref().map(str::to_owned),
+                is_queued: session.is_queued.load(Ordering::Relaxed),
             }
         };
         self.all().iter().map(row).collect()

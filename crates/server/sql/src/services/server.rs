@@ -19,12 +19,14 @@ use super::cluster_settings::copy::ClusterSettings;
 use super::notify::{Channels, Publisher};
 use super::providers::{ClusterView, SessionView, Views};
 use super::registry::Registry;
+use super::resource_groups::ResourceGroups;
 use super::running::Running;
 use super::table_locks::TableLocks;
 use super::vector_backlogs::VectorBacklogs;
 use crate::monitor::proto::Period;
 use crate::monitor::{EventLog, StatementStatistics, TableUsage};
 use crate::prepared::StatementCache;
+use crate::settings::Active;
 
 /// The parts that `node` provides.
 pub struct ServerConfig {
@@ -66,6 +68,7 @@ pub struct Server {
     pub(crate) period: Mutex<Period>,
     pub(super) events: EventLog,
     pub(crate) settings: ClusterSettings,
+    pub(crate) resource_groups: Arc<ResourceGroups>,
     /// The disk space for the temporary files of all queries.
     pub(crate) spill_quota: Budget,
     pub(crate) shuffle_workers: Arc<Workers>,
@@ -90,7 +93,11 @@ impl Server {
         let started_at = micros_since_2000(&config.env);
         let spill_quota = Budget::new(config.env.knobs().spill_bytes_max);
         let spill_space = config.txn.scratch().map(|scratch| SpillSpace { scratch, quota: spill_quota.clone() });
+        let resource_groups = Arc::new(ResourceGroups::default());
+        let (groups, memory) = (resource_groups.clone(), config.memory.clone());
+        let resources = Box::new(move |group: &str, bytes: usize| groups.resources(Some(group), &memory, bytes));
         Arc::new(Server {
+            resource_groups,
             statistics: Arc::default(),
             statement_statistics: Arc::new(StatementStatistics::new(started_at)),
             usage: Arc::new(TableUsage::new(catalogs.clone())),
@@ -100,7 +107,7 @@ impl Server {
             settings: ClusterSettings::default(),
             spill_quota,
             vector_backlogs: VectorBacklogs::default(),
-            shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), config.memory.clone(), spill_space),
+            shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), resources, spill_space),
             started_at,
             config,
             catalogs,
@@ -115,6 +122,12 @@ impl Server {
             publisher: Publisher::default(),
             refusing_until: Mutex::default(),
         })
+    }
+
+    /// The budget of a statement that runs under these settings.
+    pub(crate) fn statement_budget(&self, settings: &Active) -> Budget {
+        let group = settings.resource_group.as_deref();
+        self.resource_groups.resources(group, &self.config.memory, settings.statement_memory).1
     }
 
     /// Refuses new sessions for `time`, and returns the number of open ones.
@@ -161,6 +174,7 @@ impl Server {
             statistics: self.statistics.clone(),
             statements: self.statement_statistics.clone(),
             usage: self.usage.clone(),
+            resource_groups: self.resource_groups.clone(),
             ..Views::default()
         }
     }

@@ -37,6 +37,8 @@ pub(crate) struct SessionState {
     misses_client: Option<AtomicBool>,
     pub advisory: Arc<AdvisoryLocks>,
     pub cancel: Arc<CancelToken>,
+    /// The session waits for a slot of its resource group.
+    pub is_queued: AtomicBool,
     pub random: SeededRandom,
     /// The time in the last UUID of version 7.
     pub uuid_time: Mutex<i64>,
@@ -131,6 +133,7 @@ impl SessionState {
             misses_client: None,
             advisory: Arc::default(),
             cancel: CancelToken::new(),
+            is_queued: AtomicBool::new(false),
             random: SeededRandom::default(),
             ddl: DdlScope::default(),
             uuid_time: Mutex::new(i64::MIN),

@@ -14,8 +14,8 @@ use super::Server;
 pub(super) const FORMAT: u8 = 32;
 
 impl Server {
-    pub(crate) fn shuffling(self: &Arc<Self>, rows_min: u64) -> Shuffling {
-        Shuffling { rows_min, workers: self.shuffle_workers.clone(), peers: self.clone() }
+    pub(crate) fn shuffling(self: &Arc<Self>, rows_min: u64, resource_group: Option<Arc<str>>) -> Shuffling {
+        Shuffling { rows_min, resource_group, workers: self.shuffle_workers.clone(), peers: self.clone() }
     }
 }
 

@@ -171,6 +171,7 @@ impl Session {
         // While it is borrowed, the portal survives a retry of its transaction.
         let mut borrowed = cx.session().portals.borrow(name).ok_or_else(|| no_such_portal(name))?;
         let portal = &mut *borrowed;
+        self.admission.admit(cx, &portal.prepared).await?;
         if let Progress::Bound(params) = &portal.progress {
             let request = Request { described: portal.described.as_deref(), ..Request::new(&portal.prepared, params) };
             let execution = retry(cx, Unit::Statement, &mut OpenPortal { request, first: rows_max }).await?;
@@ -226,9 +227,11 @@ impl Session {
                 let committed = commit_pipeline(&self.statement_context(Placement::default())).await;
                 self.context.state.totals(|totals| totals.count_transaction(committed.is_ok()));
                 self.context.state.set_phase(Phase::Idle, None, self.context.server.now_micros());
+                self.admission.release(&self.context);
                 committed.map_err(|error| self.failed(error, "COMMIT"))?;
             }
         }
+        self.admission.release(&self.context);
         self.report(out)
     }
 
@@ -237,6 +240,7 @@ impl Session {
         Box::pin(async move {
             self.forget_lookahead();
             transaction::fail(&self.context).await;
+            self.admission.release(&self.context);
         })
     }
 

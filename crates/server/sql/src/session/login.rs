@@ -7,6 +7,7 @@ use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable
 use env::BoxFuture;
 use sqlstate::{Notice, SqlError, SqlResult};
 
+use super::admission::Admission;
 use super::{Reported, Session, fatal};
 use crate::commands::{Dispatcher, fire_login_triggers};
 use crate::services::{Server, SessionState, peers};
@@ -88,8 +89,9 @@ impl Server {
             self.sessions.add(&state, cancel_key);
             let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
             let reported = Reported { generation, values: reported };
-            let session = Session {
+            let mut session = Session {
                 context,
+                admission: Admission::new(startup.is_job),
                 reported,
                 sync_follows: false,
                 execute_follows: false,
@@ -102,6 +104,7 @@ impl Server {
                     fire_login_triggers(&session.statement_context(Placement::default())).await.map_err(fatal)?;
                 }
             }
+            session.admission.follow_group(&session.context).await;
             Ok(session)
         })
     }

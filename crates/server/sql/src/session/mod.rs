@@ -6,6 +6,7 @@
 //! [`Session::simple`] handles its own failures. When another method fails, the caller must call [`Session::fail`], skip
 //! messages up to Sync, and then call [`Session::sync`].
 
+mod admission;
 mod extended;
 mod forwarded;
 mod function_call;
@@ -28,6 +29,7 @@ pub use sqlstate::Notice;
 use sqlstate::{Severity, SqlError, SqlResult};
 pub use syntax::ast::CopyFormat;
 
+use self::admission::Admission;
 pub use self::inspect::SizeEstimate;
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
 pub use crate::services::notify::Notification;
@@ -39,6 +41,7 @@ use crate::statement::{Placement, SessionContext, StatementContext, audit, trans
 /// One connection. One task uses it at a time; others can only cancel its statement or terminate it.
 pub struct Session {
     context: Arc<SessionContext>,
+    admission: Admission,
     reported: Reported,
     sync_follows: bool,
     execute_follows: bool,

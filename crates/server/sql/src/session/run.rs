@@ -30,7 +30,9 @@ impl Session {
         if result.is_err() {
             results.fail()?;
         }
-        end_statement(&cx, request, true, result).await.map(|()| stored)
+        let result = end_statement(&cx, request, true, result).await;
+        self.admission.release(&self.context);
+        result.map(|()| stored)
     }
 
     async fn run_and_send(
@@ -40,6 +42,7 @@ impl Session {
         results: &mut ResultWriter<'_>,
         stored: &mut Option<Box<StoredResult>>,
     ) -> SqlResult<Produced> {
+        self.admission.admit(cx, request.prepared).await?;
         let mut scope = None;
         let execution = retry(cx, Unit::Statement, &mut Drain { request, results, scope: &mut scope }).await?;
         if let (Some(fields), Some(scope)) = (execution.fields(), &scope) {

@@ -31,6 +31,7 @@ impl Session {
             let result = self.run_text(text, out).await.map_err(|error| self.failed(error, text));
             if result.is_err() {
                 transaction::fail(&self.context).await;
+                self.admission.release(&self.context);
                 self.report(out)?;
             }
             result

@@ -1,5 +1,6 @@
 //! The settings that every statement reads, decoded.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use syntax::ast::IsolationLevel;
@@ -17,6 +18,7 @@ pub(crate) struct Active {
     pub event_triggers: bool,
     /// Bytes that a statement may hold.
     pub statement_memory: usize,
+    pub resource_group: Option<Arc<str>>,
     pub idle_in_transaction: Option<Duration>,
     pub idle_session: Option<Duration>,
     pub default_isolation: IsolationLevel,
@@ -69,6 +71,7 @@ impl Active {
             transaction_timeout: None,
             event_triggers: true,
             statement_memory: usize::MAX,
+            resource_group: None,
             idle_in_transaction: None,
             idle_session: None,
             default_isolation: IsolationLevel::Serializable,
@@ -108,6 +111,7 @@ impl Active {
             transaction_timeout: limit(IDS.transaction_timeout),
             event_triggers: flag(IDS.event_triggers),
             statement_memory: (number(IDS.statement_memory) as usize) << 10,
+            resource_group: Some(text(IDS.resource_group)).filter(|name| !name.is_empty()),
             idle_in_transaction: limit(IDS.idle_in_transaction),
             idle_session: limit(IDS.idle_session),
             default_isolation: isolation(&text(IDS.default_isolation)),

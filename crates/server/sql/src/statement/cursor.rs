@@ -44,7 +44,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     };
     let described = execution.planned().cloned();
     let scrolls = options.scroll.unwrap_or(!described.as_ref().is_some_and(|planned| planned.locks));
-    let memory = cx.server().config.memory.child(cx.state().active().statement_memory);
+    let memory = cx.server().statement_budget(&cx.state().active());
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
     let cursor = Cursor { options, declared_at: cx.started_at, fields, seen, current: None, position: 0 };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);

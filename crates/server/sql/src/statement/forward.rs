@@ -7,7 +7,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use env::FastPath;
+use env::{FastPath, TaskPriority};
 use keyspace::{Key, Timestamp};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
@@ -33,6 +33,8 @@ struct Expected {
 pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
     let applies = matches!(request.prepared.statement, Some(Statement::Update(_) | Statement::Delete(_)))
         && cx.fast_paths().are_enabled()
+        // A proxy would run the statement at the normal priority.
+        && TaskPriority::current() == TaskPriority::Normal
         && cx.server().config.txn.may_begin_elsewhere();
     if !applies {
         return Ok(None);

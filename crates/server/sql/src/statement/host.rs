@@ -35,7 +35,7 @@ pub fn executor_context(
     let functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
     let memory = match &cx.caller {
         Some(caller) => caller.memory.clone(),
-        None => config.memory.child(functions.active.statement_memory),
+        None => cx.server().statement_budget(&functions.active),
     };
     let block = cx.session.block(|block| (block.began_at, block.deferred.clone(), block.explicit, block.status()));
     let (transaction_time, deferred, explicit, status) = block.expect("a transaction is part of a block");
@@ -290,7 +290,8 @@ impl Host for SessionHost {
     }
 
     fn shuffling(&self) -> Option<Shuffling> {
-        Some(self.functions.server.shuffling(self.functions.active.shuffle_rows?))
+        let active = &self.functions.active;
+        Some(self.functions.server.shuffling(active.shuffle_rows?, active.resource_group.clone()))
     }
 
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {

@@ -65,7 +65,8 @@ impl Stage {
         if nodes.is_empty() || !ctx.shared.host.is_version_active(V7).await {
             return Ok(None);
         }
-        let Some(tasks) = self.tasks(ctx, reduction).await? else { return Ok(None) };
+        let Some(mut tasks) = self.tasks(ctx, reduction).await? else { return Ok(None) };
+        tasks.common.resource_group = shuffling.resource_group.as_deref().unwrap_or_default().to_owned();
         let inputs = (0..tasks.inputs.len()).map(|input| self.step.input(input));
         let plans = inputs.chain([self.step.clone(), self.top.clone()]).collect();
         Ok(Some(Box::new(Gather::new(tasks, nodes, shuffling, plans, scope))))

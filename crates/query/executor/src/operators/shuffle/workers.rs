@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::sync::Mutex;
-use env::{Budget, Env, Mono};
+use env::{Budget, Env, Mono, TaskPriority};
 use prost::Message as _;
 use sqlstate::SqlResult;
 use tokio::sync::mpsc;
@@ -22,12 +22,14 @@ use crate::SpillSpace;
 /// The gateway of a task that has had no request for this long is taken for dead.
 const IDLE_TIME: Duration = Duration::from_secs(5);
 
+/// Gives a task of another node its priority and its budget, by its resource group and the bytes that it requests.
+type Resources = Box<dyn Fn(&str, usize) -> (TaskPriority, Budget) + Send + Sync>;
+
 pub struct Workers {
     env: Env,
     txn: TxnClient,
     spill_space: Option<SpillSpace>,
-    /// The budget of all statements of the node.
-    memory: Budget,
+    resources: Resources,
     /// The tasks of other nodes, by their ids, each with the time of its last request.
     served: Mutex<BTreeMap<u64, (Mono, Arc<tokio::sync::Mutex<Outbox>>)>>,
 }
@@ -38,8 +40,8 @@ struct Outbox {
 }
 
 impl Workers {
-    pub fn new(env: Env, txn: TxnClient, memory: Budget, spill_space: Option<SpillSpace>) -> Arc<Workers> {
-        Arc::new(Workers { env, txn, spill_space, memory, served: Mutex::default() })
+    pub fn new(env: Env, txn: TxnClient, resources: Resources, spill_space: Option<SpillSpace>) -> Arc<Workers> {
+        Arc::new(Workers { env, txn, spill_space, resources, served: Mutex::default() })
     }
 
     /// Handles a request of another node.
@@ -70,8 +72,10 @@ impl Workers {
     fn outbox(self: &Arc<Self>, id: u64, start: Option<Task>) -> Option<Arc<tokio::sync::Mutex<Outbox>>> {
         let (served, now) = (&mut *self.served.lock(), self.env.now());
         if let Some(task) = start.filter(|_| !served.contains_key(&id)) {
-            let memory = self.memory.child(usize::try_from(task.memory_bytes).unwrap_or(usize::MAX));
-            served.insert(id, (now, Arc::new(Outbox { messages: self.clone().start(task, memory), sent: 0 }.into())));
+            let bytes = usize::try_from(task.memory_bytes).unwrap_or(usize::MAX);
+            let (priority, memory) = (self.resources)(&task.resource_group, bytes);
+            let messages = self.start_at(priority, task, memory);
+            served.insert(id, (now, Arc::new(Outbox { messages, sent: 0 }.into())));
             self.env.spawn("shuffle expiry", self.clone().expire(id));
         }
         let (requested_at, outbox) = served.get_mut(&id)?;
@@ -86,12 +90,15 @@ impl Workers {
         }
         self.served.lock().remove(&id);
     }
-}
 
-impl LocalTasks for Workers {
-    fn start(self: Arc<Self>, task: Task, memory: Budget) -> mpsc::Receiver<SqlResult<Message>> {
+    fn start_at(
+        self: &Arc<Self>,
+        priority: TaskPriority,
+        task: Task,
+        memory: Budget,
+    ) -> mpsc::Receiver<SqlResult<Message>> {
         let (workers, (sender, receiver)) = (self.clone(), mpsc::channel(1));
-        self.env.spawn("shuffle task", async move {
+        self.env.spawn_at(priority, "shuffle task", async move {
             tokio::select! {
                 biased;
                 () = sender.closed() => {}
@@ -99,5 +106,11 @@ impl LocalTasks for Workers {
             }
         });
         receiver
+    }
+}
+
+impl LocalTasks for Workers {
+    fn start(self: Arc<Self>, task: Task, memory: Budget) -> mpsc::Receiver<SqlResult<Message>> {
+        self.start_at(TaskPriority::current(), task, memory)
     }
 }

@@ -30,7 +30,7 @@ impl Prefetch {
     pub fn start(env: &Env, mut part: Part, memory: Budget, bytes_max: u32) -> Prefetch {
         part.track_rest();
         let ((sender, receiver), room) = (mpsc::unbounded_channel(), Arc::new(Semaphore::new(bytes_max as usize)));
-        env.spawn("scan fragment", async move {
+        env.spawn_at(env::TaskPriority::current(), "scan fragment", async move {
             let read = async {
                 while let Some(page) = part.next().await? {
                     let mut held = memory.reservation();

@@ -138,6 +138,10 @@ impl AdvisoryLocks {
         Ok(locks)
     }
 
+    pub fn holds_any(&self) -> bool {
+        self.locks.lock().values().any(|counts| counts.covers(true))
+    }
+
     /// The locks that are held, once for each mode: the name, and whether the mode is shared.
     pub fn list(&self) -> Vec<(LockName, bool)> {
         let mut list = Vec::new();
