@@ -72,6 +72,7 @@ pub enum Scenario {
     Pgbench(transactions::PgbenchArguments),
     Contention(contention::Arguments),
     Views(views::Arguments),
+    Groups(bench::groups::Arguments),
     /// Update one row while all three nodes read it
     Hotkey {
         #[arg(long, default_value_t = 30)]
@@ -131,6 +132,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Connections { count } => footprint::connections(&bed, count),
         Scenario::Pgbench(arguments) => transactions::pgbench(&bed, &arguments),
         Scenario::Contention(arguments) => contention::compare(&bed, &arguments),
+        Scenario::Groups(arguments) => bench::groups::run(&bed, &arguments),
         Scenario::Views(arguments) => views::run(&bed, &arguments),
         Scenario::Hotkey { seconds, reads } => contention::hotkey(&bed, seconds, reads),
         Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),

@@ -3,6 +3,7 @@
 mod backup;
 mod bulk;
 mod comparison;
+pub mod groups;
 mod growth;
 mod large;
 mod options;

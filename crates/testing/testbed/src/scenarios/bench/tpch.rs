@@ -16,7 +16,7 @@ use crate::system::job::{self, Job};
 const TABLES: [&str; 8] = ["customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"];
 
 /// The statements of `tpch.sql` that begin with `prefix`.
-fn statements(prefix: &str) -> impl Iterator<Item = &'static str> {
+pub(super) fn statements(prefix: &str) -> impl Iterator<Item = &'static str> {
     let paragraphs = include_str!("tpch.sql").split("\n\n");
     paragraphs.filter(move |paragraph| paragraph.starts_with(prefix))
 }
@@ -24,9 +24,7 @@ fn statements(prefix: &str) -> impl Iterator<Item = &'static str> {
 pub fn run(comparison: &Comparison) -> Result<()> {
     let Comparison { bed, options, .. } = comparison;
     let data = bed.dir().join("tpch");
-    let mut generator = Command::new("tpchgen-cli");
-    generator.args(["csv", "-s", &options.tpch_scale.to_string(), "--output-dir"]).arg(&data);
-    Job::start(&mut generator).or_unsupported("tpchgen-cli is missing (pip install tpchgen-cli)")?.finish()?;
+    generate(&options.tpch_scale.to_string(), &data)?;
     statements("create table").try_for_each(|statement| comparison.prepare(statement))?;
     if comparison.duration("tpch-load", 1, |server| load(server, &data))?.is_none() {
         return Ok(());
@@ -53,7 +51,13 @@ pub fn run(comparison: &Comparison) -> Result<()> {
     comparison.unless_failed("tpch-point-read", point_reads_beside_queries(comparison)).map(drop)
 }
 
-fn load(server: &Server, data: &Path) -> Result<()> {
+pub(super) fn generate(scale: &str, data: &Path) -> Result<()> {
+    let mut generator = Command::new("tpchgen-cli");
+    generator.args(["csv", "-s", scale, "--output-dir"]).arg(data);
+    Job::start(&mut generator).or_unsupported("tpchgen-cli is missing (pip install tpchgen-cli)")?.finish().map(drop)
+}
+
+pub(super) fn load(server: &Server, data: &Path) -> Result<()> {
     for table in TABLES {
         let copy = format!("\\copy {table} from {table}.csv csv header");
         job::run(psql(&server.url()).args(["-c", &copy]).current_dir(data))?;
