@@ -9,6 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::word::Kind;
 use types::{CastMethod, Datum, EvalContext, FunctionId, SqlType, operators};
 
+use crate::json_field::JsonField;
 use crate::pattern::TextPattern;
 use crate::{Block, RowIndex, Vector, Words, selected};
 
@@ -43,7 +44,10 @@ impl<'a> Evaluator<'a> {
         {
             return Ok(Vector::Words(words));
         }
-        self.row_by_row(expr, &columns, rows)
+        match JsonField::split(expr, self.block) {
+            Some((fields, rest)) => self.row_by_row(&rest, &columns_of(&rest), &fields, rows),
+            None => self.row_by_row(expr, &columns, &[], rows),
+        }
     }
 
     /// The rows for which a condition is true.
@@ -171,11 +175,22 @@ impl<'a> Evaluator<'a> {
         Ok((rows, unknown))
     }
 
-    fn row_by_row(self, expr: &Expr, columns: &[usize], rows: &[RowIndex]) -> SqlResult<Vector> {
-        let (mut values, mut results) = (vec![Datum::Null; self.block.columns.len()], Vec::with_capacity(rows.len()));
+    /// `fields` count as columns after those of the block.
+    fn row_by_row(
+        self,
+        expr: &Expr,
+        columns: &[usize],
+        fields: &[JsonField<'_>],
+        rows: &[RowIndex],
+    ) -> SqlResult<Vector> {
+        let width = self.block.columns.len();
+        let (mut values, mut results) = (vec![Datum::Null; width + fields.len()], Vec::with_capacity(rows.len()));
         for row in rows {
             for column in columns {
-                values[*column] = self.block.columns[*column].get(*row)?;
+                values[*column] = match self.block.columns.get(*column) {
+                    Some(stored) => stored.get(*row)?,
+                    None => fields[*column - width].value(*row, self.ctx)?,
+                };
             }
             results.push(expr.eval(&values, self.ctx)?);
         }

@@ -11,6 +11,7 @@ mod block;
 mod column;
 mod evaluator;
 pub mod fragment;
+mod json_field;
 mod keys;
 mod patch;
 mod pattern;

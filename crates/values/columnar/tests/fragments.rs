@@ -228,6 +228,47 @@ fn by_rows(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
     }
 }
 
+/// `left operator 'right'` for a document on the left.
+fn json_step(left: Expr, operator: &str, right: &str) -> Expr {
+    let ty = if operator.starts_with('#') { T::TEXT_ARRAY } else { T::TEXT };
+    let is_wanted = |it: &&operators::OperatorEntry| it.left == Some(T::JSONB.oid) && it.right == ty.oid;
+    let entry = operators::by_name(operator).iter().find(is_wanted).unwrap();
+    let value = Datum::parse(right, ty, &EvalContext::detached()).unwrap();
+    Expr::Call { function: entry.function, args: vec![left, Expr::Const { value, ty }], ty: entry.result.into() }
+}
+
+#[test]
+fn fields_of_encoded_documents_agree_with_those_of_decoded_ones() {
+    let deep = format!(r#"{{"a": {}{}, "b": {{"a": 7}}}}"#, "[".repeat(40), "]".repeat(40));
+    let documents = [
+        r#"{"a": {"0": true, "b": "x"}, "b": 1.50, "long": {}}"#,
+        r#"{"a": [{"b": 2}], "b": null}"#,
+        r#"{"a": "b", "b": {"a": {"b": []}}}"#,
+        r#"[{"a": 1}]"#,
+        r#""a""#,
+        "null",
+        "{}",
+        deep.as_str(),
+    ];
+    let documents = documents.map(|text| Datum::parse(text, T::JSONB, &EvalContext::detached()).unwrap());
+    let steps = ["a", "b", "0", "long", "{}", "{a,b}", "{a,0}", "{0,a}", "{a,NULL}"];
+    let step = |left: Expr, right: &str, suffix: &str| {
+        let operator = if right.starts_with('{') { "#>" } else { "->" };
+        json_step(left, &format!("{operator}{suffix}"), right)
+    };
+    let encoded = |rows: Vec<Row>| rows.iter().map(|row| stored(row)).collect::<Vec<_>>();
+    for document in documents.into_iter().chain([Datum::Null]) {
+        let table = [document, Datum::Jsonb(Arc::new(types::Jsonb::Bool(true)))].map(|it| vec![it; COLUMNS.len()]);
+        for first in steps {
+            let inner = step(Expr::Column { index: 1, ty: T::JSONB }, first, "");
+            let keys = steps.iter().flat_map(|second| ["", ">"].map(|it| step(inner.clone(), second, it))).collect();
+            let fragment = fragment(None, Reduction::Aggregate { keys, calls: Vec::new() });
+            let expected = encoded(by_rows(&fragment, &table).unwrap());
+            assert_eq!(encoded(by_blocks(&fragment, &table).unwrap()), expected, "{first} of {:?}", table[0][1]);
+        }
+    }
+}
+
 #[test]
 fn blocks_and_rows_agree() {
     let mut failures = 0;

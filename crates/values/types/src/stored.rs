@@ -160,6 +160,16 @@ pub fn as_text(mut value: &[u8]) -> Result<Option<&str>, Malformed> {
     }
 }
 
+/// The value under nested keys in one encoded jsonb document; `None` for NULL, or if there is none. It also fails if the
+/// path leads into an array or past a very deep value. The caller then has to decode the document.
+pub fn json_field(mut value: &[u8], keys: &[Arc<str>]) -> Result<Option<Jsonb>, Malformed> {
+    match take_u8(&mut value)? {
+        tag::NULL => Ok(None),
+        tag::JSONB => Jsonb::stored_field(take_body(&mut value)?, keys),
+        _ => Err(Malformed),
+    }
+}
+
 /// Skips one value.
 #[inline]
 pub fn skip(input: &mut &[u8]) -> Result<(), Malformed> {

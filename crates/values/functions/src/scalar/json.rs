@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
-use types::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, value_at};
+use types::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, text_of, value_at};
 use types::{ArrayValue, Datum};
 
 use crate::native::{Call, Table, scalar};
@@ -60,15 +60,6 @@ const TEXT_STEPS: Table = &[
         _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
     }),
 ];
-
-/// The result of `->>`. A string is shared with the document.
-fn text_of(value: Option<&Jsonb>) -> Datum {
-    match value {
-        None | Some(Jsonb::Null) => Datum::Null,
-        Some(Jsonb::String(text)) => Datum::Text(text.clone()),
-        Some(other) => Datum::text(other.to_string()),
-    }
-}
 
 const STEPS: Table = &[
     scalar!("jsonb_object_field", |json: &Jsonb, key: &str| json.get(key).map(Cow::into_owned)),

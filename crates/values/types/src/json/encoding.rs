@@ -8,6 +8,7 @@
 //! Reading them later cannot fail.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use super::Jsonb;
 use super::extent::Extent;
@@ -38,6 +39,21 @@ impl Jsonb {
     /// Reads what [`Jsonb::store`] wrote.
     pub(crate) fn from_stored(body: &[u8]) -> Result<Jsonb, Malformed> {
         whole(body, take_undecoded).or_else(|_| whole(body, take_tree))
+    }
+
+    /// The value under nested keys in what [`Jsonb::store`] wrote. Only that value is validated.
+    pub(crate) fn stored_field(mut body: &[u8], keys: &[Arc<str>]) -> Result<Option<Jsonb>, Malformed> {
+        interrupt::advance(body.len());
+        for key in keys {
+            let found = match body.first().copied() {
+                Some(OBJECT) => seek_field(body, key)?,
+                Some(NULL | FALSE | TRUE | STRING | NUMBER) => None,
+                _ => return Err(Malformed),
+            };
+            let Some(rest) = found else { return Ok(None) };
+            body = rest;
+        }
+        take_undecoded(&mut body).map(Some)
     }
 
     /// The stored form of an array or object that was loaded and has not changed.
@@ -91,13 +107,18 @@ pub(super) fn members_of(mut container: &[u8]) -> Result<(usize, &[u8]), Malform
 
 /// The value of a key in a stored object.
 pub(super) fn field_of(object: &[u8], key: &str) -> Result<Option<Jsonb>, Malformed> {
+    seek_field(object, key)?.map(|mut rest| take_undecoded(&mut rest)).transpose()
+}
+
+/// The bytes from the value of a key on.
+fn seek_field<'b>(object: &'b [u8], key: &str) -> Result<Option<&'b [u8]>, Malformed> {
     let (count, mut input) = members_of(object)?;
     for _ in 0..count {
         let found = take_body(&mut input)?;
         match found.len().cmp(&key.len()) {
-            Ordering::Equal if found == key.as_bytes() => return take_undecoded(&mut input).map(Some),
+            Ordering::Equal if found == key.as_bytes() => return Ok(Some(input)),
             Ordering::Greater => break,
-            _ => skip(&mut input)?,
+            _ => skip(&mut input, UNDECODED_DEPTH_MAX)?,
         }
     }
     Ok(None)
@@ -106,7 +127,7 @@ pub(super) fn field_of(object: &[u8], key: &str) -> Result<Option<Jsonb>, Malfor
 /// An element of a stored array that has this position.
 pub(super) fn element_of(array: &[u8], position: usize) -> Result<Jsonb, Malformed> {
     let (_, mut input) = members_of(array)?;
-    (0..position).try_for_each(|_| skip(&mut input))?;
+    (0..position).try_for_each(|_| skip(&mut input, UNDECODED_DEPTH_MAX))?;
     take_undecoded(&mut input)
 }
 
@@ -161,14 +182,17 @@ fn text_length(input: &mut &[u8]) -> Result<usize, Malformed> {
     if text.is_ascii() || std::str::from_utf8(text).is_ok() { Ok(text.len()) } else { Err(Malformed) }
 }
 
-/// Steps over a value that [`measure`] has accepted.
-fn skip(input: &mut &[u8]) -> Result<(), Malformed> {
+/// Steps over a value. Also fails if it has more than `levels` levels.
+fn skip(input: &mut &[u8], levels: usize) -> Result<(), Malformed> {
     match take_u8(input)? {
         STRING => take_body(input).map(drop),
         NUMBER => skip_numeric(input).map(drop),
-        ARRAY => (0..take_count(input)?).try_for_each(|_| skip(input)),
-        OBJECT => (0..take_count(input)?).try_for_each(|_| take_body(input).and_then(|_| skip(input))),
-        _ => Ok(()),
+        ARRAY if levels > 0 => (0..take_count(input)?).try_for_each(|_| skip(input, levels - 1)),
+        OBJECT if levels > 0 => {
+            (0..take_count(input)?).try_for_each(|_| take_body(input).and_then(|_| skip(input, levels - 1)))
+        }
+        NULL | FALSE | TRUE => Ok(()),
+        _ => Err(Malformed),
     }
 }
 
@@ -240,7 +264,7 @@ mod tests {
     fn document() -> impl Strategy<Value = Jsonb> {
         let scalar = "null|true|false|-?[1-9][0-9]{0,45}(\\.[0-9]{1,3})?|\"[xü]{0,3}\"";
         scalar.prop_map(|text| Jsonb::parse(&text).unwrap()).prop_recursive(3, 24, 5, |inner| {
-            let pair = (KEY.prop_map(std::sync::Arc::<str>::from), inner.clone());
+            let pair = (KEY.prop_map(Arc::<str>::from), inner.clone());
             prop_oneof![
                 prop::collection::vec(inner, 0..5).prop_map(|elements| Jsonb::Array(elements.into())),
                 prop::collection::vec(pair, 0..5).prop_map(Jsonb::object),

@@ -18,7 +18,7 @@ pub use extent::Extent;
 pub use members::{Member, Members, Pair};
 pub(crate) use parse::check;
 pub use parse::{Node, NodeKind, parse};
-pub use path::{array_index, node_at, value_at};
+pub use path::{array_index, node_at, text_of, value_at};
 pub(crate) use subscript::{assign, subscript};
 pub use write::{escape_into, write_pretty};
 

@@ -3,11 +3,21 @@
 use std::borrow::Cow;
 
 use super::{Jsonb, Node, NodeKind};
+use crate::Datum;
 
 /// The position of `index` among `len` elements, from the end where negative.
 pub fn array_index(index: i64, len: usize) -> Option<usize> {
     let at = if index < 0 { index.checked_add(i64::try_from(len).ok()?)? } else { index };
     usize::try_from(at).ok().filter(|at| *at < len)
+}
+
+/// The result of `->>`. A string is shared with the document.
+pub fn text_of(value: Option<&Jsonb>) -> Datum {
+    match value {
+        None | Some(Jsonb::Null) => Datum::Null,
+        Some(Jsonb::String(text)) => Datum::Text(text.clone()),
+        Some(other) => Datum::text(other.to_string()),
+    }
 }
 
 /// A step of a path is a key in objects and a position in arrays.
