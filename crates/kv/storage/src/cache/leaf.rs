@@ -12,6 +12,9 @@ pub(super) const LEAF_BYTES: usize = 7_680;
 /// A new leaf has this fraction of its size to spare, so that the first rows that grow do not make it move.
 const SPARE_DIVISOR: usize = 16;
 
+/// A search first looks at this many entries on each side of the position that it expects.
+const NEAR: usize = 8;
+
 /// The newest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Newest<'a> {
@@ -122,7 +125,7 @@ impl Leaf {
         let mut ties = 0..self.slots.len();
         if key.starts_with(&self.span.start[..self.shared]) {
             let wanted = abbreviate(key, self.shared);
-            ties.start = self.abbreviations.partition_point(|own| *own < wanted);
+            ties.start = self.count_below(wanted);
             // Ties are rare, but in a leaf whose span is much wider than its keys, all of them may tie.
             let rest = &self.abbreviations[ties.start..];
             ties.end = match rest.get(1) == Some(&wanted) {
@@ -132,6 +135,26 @@ impl Leaf {
         }
         let found = self.slots[ties.clone()].binary_search_by(|slot| compare_keys(self.key(slot), key));
         found.map(|position| ties.start + position).map_err(|position| ties.start + position)
+    }
+
+    /// The number of abbreviations below `wanted`.
+    ///
+    /// A leaf is seldom in the processor's caches, and a binary search waits for one cache line after another. Keys tend to be
+    /// spread evenly over a leaf's span, so interpolation tells which lines will be needed, and they are loaded at once.
+    #[inline]
+    fn count_below(&self, wanted: u32) -> usize {
+        let (low, high) = (abbreviate(&self.span.start, self.shared), abbreviate(&self.span.end, self.shared));
+        let share = (f64::from(wanted.saturating_sub(low)) / f64::from(high.saturating_sub(low).max(1))).min(1.0);
+        let [expected, offset] = [self.abbreviations.len(), self.data.len()].map(|len| (len as f64 * share) as usize);
+        std::hint::black_box((self.slots.get(expected).map(|slot| slot.offset), self.data.get(offset).copied()));
+        let all = &self.abbreviations[..];
+        let (mut start, mut end) = (expected.saturating_sub(NEAR), all.len().min(expected + NEAR));
+        if all[..start].last().is_some_and(|own| *own >= wanted) {
+            (start, end) = (0, start);
+        } else if all.get(end).is_some_and(|own| *own < wanted) {
+            (start, end) = (end, all.len());
+        }
+        start + all[start..end].partition_point(|own| *own < wanted)
     }
 
     /// The size of the entries and of the gaps between them.
@@ -198,5 +221,30 @@ impl Leaf {
         self.data.extend_from_slice(&entry.suffix);
         self.data.extend_from_slice(entry.value);
         slot
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_finds_keys_however_they_are_spread() {
+        let spreads: [Vec<u16>; 5] = [
+            Vec::new(),
+            (100..1100).step_by(5).collect(),
+            (100..200).collect(),
+            (1000..1100).collect(),
+            (10..33_u16).map(|root| root * root).collect(),
+        ];
+        for numbers in spreads {
+            let keys: Vec<[u8; 2]> = numbers.iter().map(|number| number.to_be_bytes()).collect();
+            let [start, end] = [100_u16, 1100].map(|bound| Key::from(&bound.to_be_bytes()[..]));
+            let entries = keys.iter().map(|key| Newest { key: &key[..], suffix: [0; SUFFIX_LEN], value: &[] });
+            let leaf = Leaf::of(Span::new(start, end), entries);
+            for wanted in 0..1200_u16 {
+                assert_eq!(leaf.search(&wanted.to_be_bytes()), numbers.binary_search(&wanted));
+            }
+        }
     }
 }
