@@ -38,17 +38,23 @@ impl Scan {
             if key_bytes > KEY_BYTES_MAX {
                 break;
             }
-            let holds = |route: &Route| route.contains(&span.start) && span.end <= route.span().end;
-            if let Some(known) = requests.iter().position(|request| request.at == at && holds(&request.route)) {
+            if let Some(known) = requests.iter().position(|request| request.at == at && holds(&request.route, span)) {
                 requests[known].scans.push(scan);
             } else if requests.len() < REQUESTS_MAX
-                && let Some(route) = scan.core.client.router.cached(&span.start).filter(|route| holds(route))
+                && let Some(route) = scan.core.client.router.cached(&span.start).filter(|route| holds(route, span))
             {
                 requests.push(PagesRequest { route, at, scans: vec![scan] });
             }
         }
         let responses = join_all(requests.into_iter().map(PagesRequest::send).collect::<Vec<_>>());
         Box::pin(async move { responses.await.into_iter().collect() })
+    }
+
+    /// True if [`Scan::fetch_pages`] can serve each of these scans, and all at one range.
+    pub fn share_a_range(scans: &[&mut Scan]) -> bool {
+        let route = scans.first().and_then(|scan| scan.core.client.router.cached(&scan.left.as_ref()?.start));
+        let Some(route) = route else { return false };
+        scans.iter().all(|scan| scan.plain_read().is_some_and(|(span, _)| holds(&route, span)))
     }
 
     /// The next rows, perhaps none, if they have been fetched.
@@ -73,6 +79,10 @@ impl Scan {
     fn unread_span(&self) -> Span {
         self.left.clone().expect("the scan has not ended")
     }
+}
+
+fn holds(route: &Route, span: &Span) -> bool {
+    route.contains(&span.start) && span.end <= route.span().end
 }
 
 impl PagesRequest<'_> {

@@ -125,11 +125,30 @@ impl SpanScans {
 
     /// Reads the spans before the first one that has a page.
     async fn read_ahead(&mut self, ctx: &Context) {
-        let mut reads = Vec::with_capacity(self.open.len());
-        for span in self.open.iter_mut().take_while(|span| span.page.is_empty() && span.error.is_none()) {
-            reads.push(span.read());
+        let count = self.open.iter().take_while(|span| span.page.is_empty() && span.error.is_none()).count();
+        if let Err(error) = self.read_in_one_request(count).await {
+            self.open[0].error = Some(error);
+            return;
+        }
+        let mut reads = Vec::new();
+        for span in self.open.range_mut(..count) {
+            if span.page.is_empty() && !span.scan.has_ended() {
+                reads.push(span.read());
+            }
         }
         run_ahead(ctx, reads).await;
+    }
+
+    /// Reads a page of the first `count` spans, if that needs no future for each.
+    async fn read_in_one_request(&mut self, count: usize) -> SqlResult<()> {
+        let scans: Vec<&mut txn::Scan> = self.open.range_mut(..count).map(|span| &mut span.scan).collect();
+        if count > 1 && txn::Scan::share_a_range(&scans) {
+            txn::Scan::fetch_pages(scans).await?;
+            for span in self.open.range_mut(..count) {
+                span.page = span.scan.fetched_page()?;
+            }
+        }
+        Ok(())
     }
 }
 
