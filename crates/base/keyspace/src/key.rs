@@ -65,14 +65,14 @@ impl Key {
 
     /// The first byte string after everything that starts with this one; `MAX` if there is none.
     pub fn prefix_end(&self) -> Key {
-        let mut bytes = self.to_vec();
-        while let Some(last) = bytes.pop() {
-            if last < 0xff {
-                bytes.push(last + 1);
-                return Key::from(bytes);
-            }
+        let Some(last) = self.iter().rposition(|byte| *byte < 0xff) else { return Key::MAX };
+        if let Some(Key(Repr::Inline { len, mut bytes })) = Key::inline(&self[..=last], 0) {
+            bytes[last] += 1;
+            return Key(Repr::Inline { len, bytes });
         }
-        Key::MAX
+        let mut bytes = self[..=last].to_vec();
+        bytes[last] += 1;
+        Key::from(bytes)
     }
 }
 

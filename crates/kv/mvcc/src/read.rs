@@ -1,6 +1,6 @@
 //! Point lookups, and the check whether a span has changed.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use storage::{Family, SUFFIX_LEN, Snapshot, after_entries, entries_end};
 
@@ -81,12 +81,14 @@ pub fn changed_in(
 }
 
 fn version_at(found: Option<([u8; SUFFIX_LEN], Bytes)>) -> Result<Option<Version>> {
-    let Some((found, stored)) = found else { return Ok(None) };
+    let Some((found, mut stored)) = found else { return Ok(None) };
     let head = decode_head(suffix_timestamp(found), &stored)?;
     if head.deleted {
         return Ok(None);
     }
-    Ok(Some(Version { value: stored.slice(HEADER_LEN..), at: head.at, writer: head.writer }))
+    // A slice would allocate a reference count.
+    stored.advance(HEADER_LEN);
+    Ok(Some(Version { value: stored, at: head.at, writer: head.writer }))
 }
 
 fn seek(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> Result<Option<(VersionHead, Bytes)>> {

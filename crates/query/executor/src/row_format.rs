@@ -141,6 +141,20 @@ impl RowLocator<'_> {
         let Some(access) = &self.key_columns else { return Ok(entry.clone()) };
         self.format.primary().point(&decode_row(&access.layout, entry, value)?)?.ok_or_else(|| malformed(entry))
     }
+
+    /// [`RowLocator::row_key`] for many entries, without allocations for each.
+    pub fn row_keys<'e>(&self, entries: impl Iterator<Item = (&'e Key, &'e [u8])>) -> SqlResult<Vec<Key>> {
+        let Some(access) = &self.key_columns else { return Ok(entries.map(|(entry, _)| entry.clone()).collect()) };
+        let (mut keys, mut row, mut key) = (Vec::with_capacity(entries.size_hint().0), Row::new(), Vec::new());
+        for (entry, value) in entries {
+            access.layout.decode(entry, value, &mut row).map_err(|_| malformed(entry))?;
+            if !self.format.primary().put_point(&row, &mut key)? {
+                return Err(malformed(entry));
+            }
+            keys.push(Key::from(&key[..]));
+        }
+        Ok(keys)
+    }
 }
 
 pub fn missing_index() -> SqlError {

@@ -201,14 +201,14 @@ pub async fn bounds_of<'k>(
 /// Sorts the spans, and merges those that overlap or touch.
 pub fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_unstable();
-    let mut out: Vec<Span> = Vec::with_capacity(spans.len());
-    for span in spans {
-        match out.last_mut() {
-            Some(last) if span.start <= last.end => last.end = last.end.clone().max(span.end),
-            _ => out.push(span),
+    spans.dedup_by(|span, last| {
+        let touches = span.start <= last.end;
+        if touches && span.end > last.end {
+            last.end = span.end.clone();
         }
-    }
-    out
+        touches
+    });
+    spans
 }
 
 #[cfg(test)]

@@ -160,14 +160,26 @@ impl IndexFormat {
 
     /// The key of the only entry that can have these values: `None` unless they are a whole unique key without NULLs.
     pub fn point(&self, values: &[Datum]) -> SqlResult<Option<Key>> {
+        let mut out = Vec::new();
+        Ok(self.put_point(values, &mut out)?.then(|| Key::from(out)))
+    }
+
+    /// Replaces `out` with the bytes of [`IndexFormat::point`]. Returns false if there is none.
+    pub(super) fn put_point(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<bool> {
         if !self.unique || values.len() < self.key.len() || values.iter().any(Datum::is_null) {
-            return Ok(None);
+            return Ok(false);
         }
-        let mut out = Vec::with_capacity(self.prefix.len() + 16 * self.key.len());
+        self.put_prefix(values, out)?;
+        self.put_shard(out, self.prefix.len());
+        Ok(true)
+    }
+
+    /// Replaces `out` with the start of a key, without its shard, and leaves room for the usual rest.
+    fn put_prefix(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+        out.clear();
+        out.reserve(self.prefix.len() + 16 * self.key.len());
         out.extend_from_slice(&self.prefix);
-        self.put_columns(values, &mut out)?;
-        self.put_shard(&mut out, self.prefix.len());
-        Ok(Some(Key::from(out)))
+        self.put_columns(values, out)
     }
 
     fn put_columns(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
@@ -207,8 +219,8 @@ impl IndexFormat {
     /// The prefix of the entries whose leading key parts have these values. If not all parts are given, a sharded index
     /// has one prefix for each shard.
     pub fn prefixes_of(&self, values: &[Datum]) -> SqlResult<SmallVec<[Vec<u8>; 1]>> {
-        let mut prefix = self.prefix.clone();
-        self.put_columns(values, &mut prefix)?;
+        let mut prefix = Vec::new();
+        self.put_prefix(values, &mut prefix)?;
         if self.shards.is_none() || values.len() >= self.key.len() {
             self.put_shard(&mut prefix, self.prefix.len());
             return Ok(smallvec![prefix]);

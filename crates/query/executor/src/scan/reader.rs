@@ -181,7 +181,7 @@ impl Reader {
 
     fn primary_keys(&self, entries: &[(Key, Bytes)]) -> SqlResult<Vec<Key>> {
         let locator = self.format.locator(self.index())?;
-        entries.iter().map(|(entry, value)| locator.row_key(entry, value)).collect()
+        locator.row_keys(entries.iter().map(|(entry, value)| (entry, &value[..])))
     }
 
     async fn fetch(&self, ctx: &Context, keys: Vec<Key>, rows: &mut Vec<KeyedRow>) -> SqlResult<()> {

@@ -220,7 +220,7 @@ impl<'f> Postings<'f> {
             Postings::All => unreachable!("the set of all rows is never complete"),
             Postings::List(List { index, entries, .. }) => {
                 let locator = table.locator(index)?;
-                entries.iter().map(|entry| locator.row_key(&entry.key, &entry.value)).collect::<SqlResult<_>>()?
+                locator.row_keys(entries.iter().map(|entry| (&entry.key, &entry.value[..])))?
             }
             Postings::Union(parts) => each(parts)?.into_iter().flatten().collect(),
             Postings::Intersection(parts) => each(parts)?.into_iter().reduce(intersect).unwrap_or_default(),
