@@ -197,6 +197,10 @@ fn objects_are_listed_described_and_completed() {
     assert_eq!(shell(&node.url, &[], &format!("{schema}\n{listings}")).1, "");
     let listed = shell(&node.url, &["--format", "csv", "-c", "\\dt public.i*"], "").0;
     assert_eq!(listed, "Schema,Name,Type,Owner\npublic,invoices,table,root\n");
+    shell(&node.url, &["-c", "CREATE TABLE taxed (rate int GENERATED ALWAYS AS (2) VIRTUAL)"], "");
+    let taxed = shell(&node.url, &["-c", "\\d taxed"], "").0;
+    assert!(taxed.contains("generated always as (2)"), "{taxed}");
+    shell(&node.url, &["-c", "DROP TABLE taxed"], "");
     let described = shell(&node.url, &["-c", "\\d \"It's\""], "").0;
     for part in ["Table \"public.It's\"", " total  | numeric(5,2) | not null |", "CHECK (", "invoices FOREIGN KEY (it)"]
     {
