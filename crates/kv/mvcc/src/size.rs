@@ -84,15 +84,22 @@ pub fn measure(snapshot: &dyn Snapshot, span: &Span) -> Result<Measured> {
     Ok(measured)
 }
 
-/// The highest timestamp of any version, intent or record in the span. It reads every key.
-pub fn highest_timestamp(snapshot: &dyn Snapshot) -> Result<Timestamp> {
-    let (all, mut highest) = (Span::all(), Timestamp::ZERO);
-    let mut iter = snapshot.iter(Family::Data, &all.start, &all.end);
-    iter.seek(&all.start)?;
+/// The highest timestamp of any version in the span, or zero. It reads every key.
+pub fn last_commit(snapshot: &dyn Snapshot, span: &Span) -> Result<Timestamp> {
+    let mut highest = Timestamp::ZERO;
+    let mut iter = snapshot.iter(Family::Data, &span.start, &span.end);
+    iter.seek(&span.start)?;
     while iter.valid() {
         highest = highest.max(split_data_key(iter.key())?.1);
         iter.next()?;
     }
+    Ok(highest)
+}
+
+/// The highest timestamp of any version, intent or record in the span. It reads every key.
+pub fn highest_timestamp(snapshot: &dyn Snapshot) -> Result<Timestamp> {
+    let all = Span::all();
+    let mut highest = last_commit(snapshot, &all)?;
     let mut intents = Intents::new(snapshot, &all)?;
     while let Some((_, intent)) = intents.next()? {
         highest = highest.max(intent.at).max(intent.txn.start());

@@ -101,7 +101,7 @@ fn apply(data: &Path, keys: &KeySource, file: &Path, yes: bool) -> Result<(), Fa
     match with_store(data, keys, |store| store.apply(&plan))? {
         None => println!("This plan was applied here before. Nothing has changed."),
         Some(Changed { alone, removed, made }) => println!(
-            "Applied: {alone} ranges go on from here alone, {removed} replicas are gone, {made} new ranges have no row."
+            "Applied: {alone} ranges continue from this node, {removed} replicas were removed, {made} empty ranges were created."
         ),
     }
     Ok(())
@@ -118,7 +118,9 @@ fn accept_loss(data: &Path, keys: &KeySource, yes: bool) -> Result<(), Failure> 
     match recovery::accept_loss(data, block_on(keys.load())?.as_ref())? {
         None => println!("Nothing is missing from its log. Nothing has changed."),
         Some(Left { alone, shared }) => {
-            println!("Start the node: {alone} ranges go on with what is left, {shared} replicas wait to be replaced.")
+            println!(
+                "Start the node: {alone} ranges continue without the lost writes, {shared} replicas wait to be replaced."
+            )
         }
     }
     Ok(())

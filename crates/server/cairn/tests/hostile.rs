@@ -614,7 +614,7 @@ fn a_damaged_log_stops_the_start() {
     };
     says(accept(&[]), &["--yes"]);
     let (code, text) = accept(&["--yes"]);
-    assert!(code == Some(0) && text.contains("2 ranges go on with what is left, 0 replicas wait"), "{text}");
+    assert!(code == Some(0) && text.contains("2 ranges continue without the lost writes, 0 replicas wait"), "{text}");
     let (code, text) = accept(&["--yes"]);
     assert!(code == Some(0) && text.contains("Nothing is missing"), "{text}");
     let node = Node::start(&data, &[]);

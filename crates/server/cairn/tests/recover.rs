@@ -69,11 +69,12 @@ fn a_cluster_is_recovered_from_one_node_of_three() {
         code == Some(0) && notes.contains("Permanently excluded: n1, n3.") && notes.contains("start n2 first"),
         "{notes}"
     );
+    assert!(notes.contains("r2 on n2, last written at 20") && notes.contains(": cairn.public.t\n"), "{notes}");
     std::fs::write(&plan, planned).expect("it can be written");
     fails(&["recover", "apply", "--data", &two, &plan], "--yes");
     fails(&["recover", "apply", "--data", &one, &plan, "--yes"], "the plan is not for n1");
     let applied = says(&["recover", "apply", "--data", &two, &plan, "--yes"]);
-    assert!(applied.starts_with("Applied: 2 ranges go on from here alone, 0 replicas are gone"), "{applied}");
+    assert!(applied.starts_with("Applied: 2 ranges continue from this node, 0 replicas were removed"), "{applied}");
     assert!(says(&["recover", "apply", "--data", &two, &plan, "--yes"]).contains("was applied here before"));
 
     let left = Node::start(Path::new(&two), &[]);

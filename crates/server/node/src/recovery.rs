@@ -14,6 +14,7 @@
 
 mod file;
 mod plan;
+mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -131,7 +132,12 @@ impl Stopped {
             highest_timestamp: mvcc::highest_timestamp(&*snapshot)?.max(bound).0,
             highest_table: highest_table(&*snapshot)?,
             nodes: load_peers(&*self.engine)?.into_iter().map(place).collect(),
-            replicas: recovery::remains(&self.engine)?.iter().map(replica).collect(),
+            replicas: recovery::remains(&self.engine)?
+                .iter()
+                .map(|remains| replica(&*snapshot, remains))
+                .collect::<storage::Result<_>>()?,
+            // The names only explain a plan, so a damaged catalog must not prevent one.
+            tables: tables::read(&*snapshot).unwrap_or_default(),
             directory: directory.iter().map(known_range).collect(),
         })
     }
@@ -283,7 +289,7 @@ fn known_range(descriptor: &RangeDescriptor) -> Known {
     Known { range: id.0, start, end, config: epoch.config, span: epoch.span, members: members(descriptor) }
 }
 
-fn replica(remains: &Remains) -> Replica {
+fn replica(snapshot: &dyn Snapshot, remains: &Remains) -> storage::Result<Replica> {
     let Remains { identity, applied, last: (last_term, last_index), defect } = remains;
     let RangeDescriptor { id, epoch, span, .. } = &identity.descriptor;
     let (frozen_for, may_take_in) = match &identity.merging {
@@ -291,7 +297,7 @@ fn replica(remains: &Remains) -> Replica {
         Some(Merging::Left { canceled, .. }) => (None, !canceled),
         None => (None, false),
     };
-    Replica {
+    Ok(Replica {
         range: id.0,
         replica: identity.replica.0,
         keys: span.to_string(),
@@ -303,10 +309,11 @@ fn replica(remains: &Remains) -> Replica {
         voters: identity.members.voters.clone(),
         outgoing: identity.members.outgoing.clone(),
         applied: applied.index,
+        last_write_ms: if span.is_empty() { 0 } else { mvcc::last_commit(snapshot, span)?.unix_ms() },
         last_term: *last_term,
         last_index: *last_index,
         frozen_for,
         may_take_in,
         defect: defect.clone(),
-    }
+    })
 }

@@ -10,4 +10,4 @@ pub mod history;
 pub mod merges;
 pub mod splits;
 pub mod table_rules;
-mod thresholds;
+pub mod thresholds;

@@ -20,6 +20,9 @@ pub struct Report {
     pub replicas: Vec<Replica>,
     /// The range directory, if it has a replica of the system range.
     pub directory: Vec<Known>,
+    /// The storage id and the name of each table, likewise.
+    #[serde(default)]
+    pub tables: Vec<(u64, String)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +51,9 @@ pub struct Replica {
     /// Voters of the configuration that is being left.
     pub outgoing: Vec<u64>,
     pub applied: u64,
+    /// The commit time of its newest row version since the Unix epoch; 0 if it has none.
+    #[serde(default)]
+    pub last_write_ms: u64,
     /// The term of the last entry of its log.
     pub last_term: u64,
     pub last_index: u64,

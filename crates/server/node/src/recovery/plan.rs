@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyspace::{Key, SYSTEM_RANGE, Span, Timestamp};
 
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Step};
+use super::tables;
 
 /// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
 /// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
@@ -73,16 +74,16 @@ pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Resu
         let lost: Vec<String> = gaps.iter().map(|gap| format!("{gap}{}", former(reports, gap))).collect();
         let has_filled_all = empties_lost_ranges && fill(reports, &ranges, &gaps, wall_ms, &mut plan);
         let fate = match (empties_lost_ranges, has_filled_all) {
-            (_, true) => "A new range without a row takes the place of each.",
+            (_, true) => "Empty ranges replace them.",
             (true, false) => {
-                "A new range without a row takes the place of some. The others are about to be cut off a range that \
-                 lives: start the nodes for a minute, stop them and look again."
+                "Empty ranges replace some of them. The others wait for the split of a surviving \
+                 range: start the nodes for a minute, stop them and look again."
             }
-            (false, false) => {
-                "They stay unavailable; with --empty-lost-ranges a new range without a row takes the place of each."
-            }
+            (false, false) => "They stay unavailable, unless --empty-lost-ranges replaces them with empty ranges.",
         };
-        notes.push(format!("Nothing is left of the keys {}. {fate}", lost.join(", ")));
+        notes.push(format!("No replica has survived of the keys {}. {fate}", lost.join(", ")));
+        let names: BTreeSet<&str> = gaps.iter().flat_map(|gap| tables::within(reports, gap)).collect();
+        notes.extend(names.iter().map(|name| format!("Some or all data of {name} is in those keys.")));
     }
     if plan.steps.is_empty() {
         let all = if notes.is_empty() { "Every range" } else { "Every other range" };
@@ -97,7 +98,7 @@ pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Resu
 }
 
 fn check(reports: &[Report]) -> Result<Hex<u64>, String> {
-    let first = reports.first().ok_or("there is no report of a node that is left")?;
+    let first = reports.first().ok_or("there is no report of a surviving node")?;
     let mut nodes = BTreeSet::new();
     for report in reports {
         if report.cluster != first.cluster {
@@ -183,7 +184,7 @@ fn choose<'r>(ranges: &Ranges<'r>) -> (BTreeMap<u64, Left<'r>>, Vec<String>) {
         } else if ranges.get(&left).is_some_and(|copies| copies.iter().any(|copy| copy.replica.may_take_in)) {
             chosen.remove(&range);
             waiting.push(format!(
-                "r{range} is left as it is: r{left} was taking it in, and has its quorum. Start the nodes; if r{range} \
+                "r{range} is unchanged: it was merging into r{left}, which has its quorum. Start the nodes; if r{range} \
                  is still there a minute later, stop them and look again."
             ));
         }
@@ -211,7 +212,7 @@ fn go_on_alone(
         let end = later.iter().map(|claim| claim.span.start.clone()).min();
         let mut others: Vec<&Left<'_>> = ranges[range].iter().collect();
         match outlived_by {
-            Some(other) => notes.push(format!("What is left of r{range} goes: it had become part of r{other}.")),
+            Some(other) => notes.push(format!("The replicas of r{range} are removed: it was merged into r{other}.")),
             None => {
                 others.retain(|other| other.node != copy.node);
                 span.end = end.clone().unwrap_or(span.end);
@@ -337,34 +338,47 @@ fn bounds(reports: &[Report], wall_ms: u64) -> Bounds {
 
 // ---- explanations ----
 
-const WHAT_IS_LOST: &str = "What only the lost nodes had of these ranges is gone, also what clients were told of: \
-    those of the last moments, or more where the replica that is left had lagged behind. What was on its way and not \
-    acknowledged may be there. Of a transaction over several ranges a part may be missing: an index may differ from \
-    its table.";
+const WHAT_IS_LOST: &str = "Writes to these ranges that reached only the lost nodes WILL BE LOST, even if they were \
+    acknowledged. Expect to lose those from about the times above onwards. Unacknowledged writes may appear, and a \
+    transaction over several ranges may be partial, so run CHECK TABLE afterwards.";
+
+/// The tables of a replica that continues its range, and the time of its last write.
+fn describe_survivor(reports: &[Report], step: &Step) -> Option<String> {
+    let report = reports.iter().find(|report| report.node == step.node)?;
+    let replica = report.replicas.iter().find(|replica| replica.range == step.range)?;
+    let time = jiff::Timestamp::from_millisecond(replica.last_write_ms.cast_signed()).ok();
+    let written = time
+        .filter(|_| replica.last_write_ms > 0)
+        .map_or_else(|| "without rows".to_owned(), |time| format!("last written at {time}"));
+    let names = tables::within(reports, &Span::new(replica.start.0.clone(), replica.end.0.clone()));
+    let contents = if step.range == SYSTEM_RANGE.0 {
+        "the catalog, roles and jobs".to_owned()
+    } else if names.is_empty() {
+        "no known table".to_owned()
+    } else {
+        names.join(", ")
+    };
+    Some(format!("  r{} on n{}, {written}: {contents}", step.range, step.node))
+}
 
 fn list(letter: &str, ids: impl IntoIterator<Item = u64>) -> String {
     ids.into_iter().map(|id| format!("{letter}{id}")).collect::<Vec<_>>().join(", ")
 }
 
 fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
-    let mut notes = vec![format!("These nodes go on: {}.", list("n", plan.nodes.iter().copied()))];
+    let mut notes = vec![format!("Surviving nodes: {}.", list("n", plan.nodes.iter().copied()))];
     if !plan.lost_nodes.is_empty() {
         notes.push(format!(
-            "Permanently excluded: {}. One of them that still has its disk may have what the others lack: look at it \
-             first, and plan with it.",
+            "Permanently excluded: {}. If one of them still has its disk, it may hold newer writes: run `cairn recover \
+             look` there, and make a new plan with that report.",
             list("n", plan.lost_nodes.iter().copied())
         ));
     }
-    let mut is_any_alone = false;
-    for node in &plan.nodes {
-        let is_alone = |step: &&Step| step.node == *node && matches!(step.action, Action::Alone { .. });
-        let alone: Vec<u64> = plan.steps.iter().filter(is_alone).map(|step| step.range).collect();
-        if !alone.is_empty() {
-            is_any_alone = true;
-            notes.push(format!("From the replica on n{node} alone go on: {}.", list("r", alone)));
-        }
-    }
-    if is_any_alone {
+    let alone = plan.steps.iter().filter(|step| matches!(step.action, Action::Alone { .. }));
+    let survivors: Vec<String> = alone.filter_map(|step| describe_survivor(reports, step)).collect();
+    if !survivors.is_empty() {
+        notes.push("These ranges have lost their quorum, and continue from one replica each:".to_owned());
+        notes.extend(survivors);
         notes.push(WHAT_IS_LOST.to_owned());
     }
     let damaged = reports.iter().flat_map(|report| &report.replicas).filter(|replica| {
@@ -373,18 +387,17 @@ fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
     });
     let damaged: BTreeSet<u64> = damaged.map(|replica| replica.range).collect();
     if !damaged.is_empty() {
-        notes
-            .push(format!("Only damaged replicas are left of {}: some of it may not be readable.", list("r", damaged)));
+        notes.push(format!("Only damaged replicas are left of {}: some rows may be unreadable.", list("r", damaged)));
     }
     notes.extend(more);
     let has_system = |step: &&Step| step.range == SYSTEM_RANGE.0 && matches!(step.action, Action::Alone { .. });
     notes.push(match plan.steps.iter().find(has_system) {
         Some(step) => format!(
-            "Apply it on each of these nodes. Then start n{} first, which has the system range, then the others, then \
+            "Apply the plan on each survivor. Then start n{} first, which has the system range, then the others, then \
              new nodes with --join.",
             step.node
         ),
-        None => "Apply it on each of these nodes. Then start them, in any order, and new ones with --join.".to_owned(),
+        None => "Apply the plan on each survivor. Then start them, in any order, and new ones with --join.".to_owned(),
     });
     notes
 }
@@ -494,7 +507,10 @@ mod tests {
         let without = plan(std::slice::from_ref(&one), 50, false).unwrap();
         assert_eq!(without.steps.len(), 2);
         assert!(
-            without.notes.iter().any(|note| note.starts_with("Nothing is left of the keys [c, m) (r2). They stay"))
+            without
+                .notes
+                .iter()
+                .any(|note| note.starts_with("No replica has survived of the keys [c, m) (r2). They stay"))
         );
         let with = plan(&[one], 50, true).unwrap();
         assert_eq!(steps(&with)[2], "r1000000050: n1 empty from c to m under 12");
@@ -510,7 +526,7 @@ mod tests {
         let made = plan(&[report(1, vec![system(1), old]), report(3, vec![system(3), cut_off])], 0, false);
         let made = made.unwrap();
         assert_eq!(steps(&made), ["r4: n3 alone under 1000004.10", "r2: n1 alone under 1000004.8 to k"]);
-        assert!(made.notes.iter().any(|note| note.starts_with("Nothing is left of the keys [p, Max).")));
+        assert!(made.notes.iter().any(|note| note.starts_with("No replica has survived of the keys [p, Max).")));
 
         // Range 2 has subsumed range 3.
         let mut whole = replica(2, 3, ("c", "Max"), 9);
@@ -532,7 +548,7 @@ mod tests {
         let one = report(1, vec![system(1), left.clone(), right.clone()]);
         let two = report(2, vec![system(2), on(2, &left)]);
         let why = plan(&[one, two], 0, true).unwrap_err();
-        assert!(why.starts_with("r3 is left as it is: r2 was taking it in") && why.contains("Every other"), "{why}");
+        assert!(why.starts_with("r3 is unchanged: it was merging into r2") && why.contains("Every other"), "{why}");
         // Neither has: both continue on the node with the more complete left log.
         let five = |mut replica: Replica| {
             replica.voters.extend([98, 99]);
