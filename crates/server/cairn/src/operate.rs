@@ -29,6 +29,7 @@ enum NodeVerb {
     /// Move leadership off a node and refuse new sessions there, until its process restarts
     Drain {
         /// Node id, as in `cairn node ls`
+        #[arg(value_parser = node_id)]
         node: u64,
         /// Drain the node even if a range would have no quorum without it
         #[arg(long)]
@@ -41,6 +42,7 @@ enum NodeVerb {
     /// Cancel a drain
     Undrain {
         /// Node id, as in `cairn node ls`
+        #[arg(value_parser = node_id)]
         node: u64,
         #[command(flatten)]
         target: Target,
@@ -51,6 +53,7 @@ enum NodeVerb {
     /// If that is not possible the command says why, and replicas keep moving until `cairn node recommission`.
     Decommission {
         /// Node id, as in `cairn node ls`
+        #[arg(value_parser = node_id)]
         node: u64,
         #[command(flatten)]
         wait: Wait,
@@ -60,6 +63,7 @@ enum NodeVerb {
     /// Cancel a decommission
     Recommission {
         /// Node id, as in `cairn node ls`
+        #[arg(value_parser = node_id)]
         node: u64,
         #[command(flatten)]
         target: Target,
@@ -80,6 +84,7 @@ enum RangeVerb {
     /// Split a range into halves of similar size (`ALTER TABLE … SPLIT AT` splits at a given key)
     Split {
         /// Range id, as in `cairn range ls`
+        #[arg(value_parser = range_id)]
         range: u64,
         #[command(flatten)]
         target: Target,
@@ -89,6 +94,7 @@ enum RangeVerb {
     /// Small, idle adjacent ranges are also merged automatically.
     Merge {
         /// Range id, as in `cairn range ls`
+        #[arg(value_parser = range_id)]
         range: u64,
         #[command(flatten)]
         target: Target,
@@ -98,7 +104,7 @@ enum RangeVerb {
     /// Nodes also do this automatically once a day.
     Check {
         /// Range id, as in `cairn range ls` [default: all ranges]
-        #[arg(long, value_name = "RANGE")]
+        #[arg(long, value_name = "RANGE", value_parser = range_id)]
         range: Option<u64>,
         #[command(flatten)]
         target: Target,
@@ -114,8 +120,10 @@ enum RangeVerb {
     /// Transfer the leadership of a range to another node that has a replica of it
     MoveLeader {
         /// Range id, as in `cairn range ls`
+        #[arg(value_parser = range_id)]
         range: u64,
         /// Id of the node that becomes the leader
+        #[arg(value_parser = node_id)]
         node: u64,
         #[command(flatten)]
         target: Target,
@@ -123,10 +131,13 @@ enum RangeVerb {
     /// Move a replica of a range from one node to another
     Move {
         /// Range id, as in `cairn range ls`
+        #[arg(value_parser = range_id)]
         range: u64,
         /// Id of the node that loses its replica
+        #[arg(value_parser = node_id)]
         from: u64,
         /// Id of the node that receives it
+        #[arg(value_parser = node_id)]
         to: u64,
         #[command(flatten)]
         wait: Wait,
@@ -149,6 +160,14 @@ struct Wait {
     /// Time to wait for completion; 0 only starts the operation
     #[arg(long, default_value_t = 600, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=SECONDS_MAX))]
     timeout: u64,
+}
+
+fn node_id(text: &str) -> Result<u64, &'static str> {
+    text.strip_prefix('n').unwrap_or(text).parse().map_err(|_| "expected an id of `cairn node ls`, as in 2 or n2")
+}
+
+fn range_id(text: &str) -> Result<u64, &'static str> {
+    text.strip_prefix('r').unwrap_or(text).parse().map_err(|_| "expected an id of `cairn range ls`, as in 7 or r7")
 }
 
 pub fn run_node(arguments: NodeArguments) -> Result<(), Failure> {

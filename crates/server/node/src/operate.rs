@@ -42,17 +42,17 @@ impl ClusterSight {
             Operation::MoveReplica { range, from, to } => {
                 let (range, from, to) = (RangeId(range), NodeId(from), NodeId(to));
                 self.ask(ClusterRequest::Move { range, wish: Wish::Replica { from, to } }).await?;
-                Ok(format!("{range} moves from {from} to {to}"))
+                Ok(format!("the replica of {range} is moving from {from} to {to}"))
             }
             Operation::DrainNode { node, force } => self.drain(NodeId(node), force).await,
             Operation::DecommissionNode { node } => {
                 self.others_must_serve(NodeId(node)).await?;
                 self.set_mode(NodeId(node), NodeMode::Decommissioning).await?;
-                Ok(format!("{} gives all its replicas away", NodeId(node)))
+                Ok(format!("{} is being decommissioned: its replicas are moving to other nodes", NodeId(node)))
             }
             Operation::UndrainNode { node } | Operation::RecommissionNode { node } => {
                 self.set_mode(NodeId(node), NodeMode::Active).await?;
-                Ok(format!("{} serves", NodeId(node)))
+                Ok(format!("{} accepts sessions and replicas again", NodeId(node)))
             }
         }
     }
@@ -82,7 +82,7 @@ impl ClusterSight {
         let start = self.range(range).await?.descriptor.span.start;
         let measured = self.txn.ask(&start, RangeBody::Admin(AdminRequest::Measure)).await.map_err(failed)?;
         let RangeReply::Admin(AdminReply::Measured { bytes, middle, .. }) = measured else {
-            return Err(SqlError::new("XX000", "a range gave an answer of another kind"));
+            return Err(SqlError::new("XX000", "unexpected kind of response from a range"));
         };
         let Some(at) = middle else {
             return Err(SqlError::new("55000", format!("{range} has fewer than two rows: there is nothing to split")));
@@ -95,8 +95,8 @@ impl ClusterSight {
     async fn merge_range(&self, range: RangeId) -> SqlResult<String> {
         let start = self.range(range).await?.descriptor.span.start;
         let (left, right) = self.merges.merge(&start, None).await.map_err(failed)?;
-        self.placement.note(left.id, format!("took in {}", right.id), "an operator merged them".to_owned());
-        Ok(format!("{} has taken in {}", left.id, right.id))
+        self.placement.note(left.id, format!("merged with {}", right.id), "an operator merged them".to_owned());
+        Ok(format!("{} was merged with {}", left.id, right.id))
     }
 
     /// Reads all of a range on every node that has it, and compares.
@@ -108,7 +108,7 @@ impl ClusterSight {
             match self.txn.ask(&span.start, request).await.map_err(failed)? {
                 RangeReply::Admin(AdminReply::Compared { agree, differ, silent }) => break (agree, differ, silent),
                 RangeReply::Admin(AdminReply::Comparing) => self.env.sleep(PAUSE).await,
-                _ => return Err(SqlError::new("XX000", "a range gave an answer of another kind")),
+                _ => return Err(SqlError::new("XX000", "unexpected kind of response from a range")),
             }
         };
         let nodes = |list: &[ReplicaId]| {

@@ -136,7 +136,7 @@ impl Merges {
         match self.merge(&status.descriptor.span.start, Some(after)).await {
             Ok((_, right)) => {
                 let why = format!("both are small, and have been idle for {} s", after.as_secs());
-                self.placement.note(left, format!("took in {}", right.id), why);
+                self.placement.note(left, format!("merged with {}", right.id), why);
                 // Its new neighbour may be a candidate too.
                 tried.remove(&left);
             }

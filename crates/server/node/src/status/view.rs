@@ -278,7 +278,7 @@ fn progress(live: bool, mode: Option<&NodeModeStatus>, replicas: u64, leaders: u
         NodeMode::Draining { .. } => match mode.sessions {
             Some(0) if leaders == 0 => ("drained", None),
             Some(open) => ("draining", Some(format!("{leaders} leaders, {open} sessions"))),
-            None => ("draining", Some(format!("{leaders} leaders, sessions are still let in"))),
+            None => ("draining", Some(format!("{leaders} leaders, new sessions are still accepted"))),
         },
         NodeMode::Decommissioning if replicas == 0 => ("decommissioned", None),
         NodeMode::Decommissioning => {
