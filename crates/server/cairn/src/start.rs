@@ -1,6 +1,7 @@
 //! `cairn start`: one node, until it is told to stop.
 
 mod file_limit;
+mod init;
 mod logs;
 mod memory_limit;
 mod reload;
@@ -30,15 +31,23 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
     memory_limit::enforce(settings.memory)?;
     let runtime = env::node_runtime(settings.listeners.max_connections)?;
-    runtime.block_on(serve(settings, Reload { arguments, at_start: file, audit_log }))
+    let outcome = runtime.block_on(serve(settings, Reload { arguments, at_start: file, audit_log }));
+    if outcome.is_err() {
+        // The node may still be running, and dropping the runtime would wait for it.
+        std::mem::forget(runtime);
+    }
+    outcome
 }
 
 async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
-    let Settings { disk, listeners, mut config, knobs, security, join_token, key_source, .. } = settings;
+    let Settings { disk, init, listeners, mut config, knobs, security, join_token, key_source, .. } = settings;
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let (hangups, rotations) = (signal(SignalKind::hangup())?, signal(SignalKind::hangup())?);
     let environment = Env::new(std::sync::Arc::new(Os::new()), knobs);
-    let listeners = Listeners::bind(&listeners).await?;
+    let mut listeners = Listeners::bind(&listeners).await?;
+    if init.is_given() {
+        listeners.hold_clients();
+    }
     if !listeners.is_loopback() && security.certs.is_none() && !security.insecure {
         return Err(Failure::new(
             "an address is reachable from other machines, so the node needs certificates: run `cairn cert init` and pass --certs-dir, or pass --insecure",
@@ -55,9 +64,11 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         let process = listeners.start_with(security, disk, config, environment).await?;
         tokio::spawn(key_source.rotate_on(rotations, process.home()));
         tokio::select! {
-            () = until_ready(process.node()) => Ok::<_, Failure>(process),
+            () = until_ready(process.node()) => {}
             error = process.node().failed() => end_without_disk(error),
         }
+        init.run(&process).await?;
+        Ok::<_, Failure>(process)
     };
     let process = tokio::select! {
         process = starting => process?,
@@ -65,7 +76,7 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         _ = interrupt.recv() => return Ok(()),
     };
     let mut stdout = std::io::stdout();
-    writeln!(stdout, "ready: postgresql://root@{sql_address}/cairn")?;
+    writeln!(stdout, "ready: {}", init.url(&sql_address))?;
     stdout.flush()?;
     tell_systemd(&[NotifyState::Ready, NotifyState::Status(&format!("Takes clients at {sql_address}"))]);
     tokio::select! {

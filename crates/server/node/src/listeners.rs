@@ -7,6 +7,7 @@ mod unix_socket;
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -63,6 +64,7 @@ pub struct Listeners {
     addresses: Addresses,
     is_loopback: bool,
     limits: Limits,
+    holds_clients: bool,
 }
 
 /// A node with its sockets.
@@ -70,8 +72,15 @@ pub struct Process {
     node: Node,
     home: Arc<dyn Home>,
     front: Arc<Front>,
+    pages: Arc<Pages>,
     /// False when no more clients are taken.
     listening: watch::Sender<bool>,
+}
+
+/// A loopback port that serves SQL while clients are held. It closes when it is dropped.
+pub struct SetupPort {
+    pub address: String,
+    _listening: watch::Sender<bool>,
 }
 
 /// Time a stopping process gives its clients to finish and go, before it ends their sessions.
@@ -105,7 +114,12 @@ impl Listeners {
         let is_loopback = on_loopback(&rpc) && on_loopback(&sql) && on_loopback(&http);
         let limits =
             Limits { authentication: config.authentication_timeout, ..Limits::for_sessions(config.max_connections) };
-        Ok(Listeners { rpc, sql, http, addresses, is_loopback, limits })
+        Ok(Listeners { rpc, sql, http, addresses, is_loopback, limits, holds_clients: false })
+    }
+
+    /// Makes the process refuse SQL clients, and report that it is not ready, until [`Process::admit_clients`].
+    pub fn hold_clients(&mut self) {
+        self.holds_clients = true;
     }
 
     /// As others reach them.
@@ -133,7 +147,7 @@ impl Listeners {
         config: NodeConfig,
         env: Env,
     ) -> Result<Process, NodeError> {
-        let Listeners { rpc, sql, http, addresses, is_loopback: _, limits } = self;
+        let Listeners { rpc, sql, http, addresses, is_loopback: _, limits, holds_clients } = self;
         let listening = watch::Sender::new(true);
         let page = Arc::new(Pages {
             env: env.clone(),
@@ -141,6 +155,7 @@ impl Listeners {
             address: addresses.http.clone(),
             limits: limits.clone(),
             node: OnceLock::new(),
+            holds_clients: AtomicBool::new(holds_clients),
         });
         let scheme = if security.has_tls() { "https" } else { "http" };
         tracing::info!("the console is at {scheme}://{}", addresses.http);
@@ -152,7 +167,7 @@ impl Listeners {
         });
 
         let source = page.clone();
-        let gateway = move || source.node.get()?.gateway();
+        let gateway = move || source.open_node().ok()?.gateway();
         let front = Front::new(env.clone(), gateway, security.clone(), limits);
         if let Some(directory) = &config.directories.socket {
             let port = sql.local_addr().map_err(|error| listen_error(&addresses.sql, &error))?.port();
@@ -177,7 +192,7 @@ impl Listeners {
         let node = Node::start(config, env.clone(), engine, home.clone(), transport).await?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");
-        Ok(Process { node, home, front, listening })
+        Ok(Process { node, home, front, pages: page, listening })
     }
 }
 
@@ -188,6 +203,19 @@ impl Process {
 
     pub fn home(&self) -> Arc<dyn Home> {
         self.home.clone()
+    }
+
+    pub async fn open_setup_port(&self) -> Result<SetupPort, NodeError> {
+        let listener = bind("127.0.0.1:0").await?;
+        let (address, listening) = (advertised(&listener, None)?, watch::Sender::new(true));
+        let (env, node) = (&self.pages.env, self.node.clone());
+        let front = Front::new(env.clone(), move || node.gateway(), self.pages.security.clone(), Limits::default());
+        env.spawn("sql", accept_clients(listener, env.clone(), front, listening.subscribe()));
+        Ok(SetupPort { address, _listening: listening })
+    }
+
+    pub fn admit_clients(&self) {
+        self.pages.holds_clients.store(false, Ordering::Release);
     }
 
     /// Stops accepting clients, transfers leadership, and makes everything durable.

@@ -15,6 +15,7 @@ use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
 
+use super::init::Init;
 use crate::store_key::KeySource;
 use crate::verb::Failure;
 
@@ -34,6 +35,12 @@ pub struct Arguments {
     /// Keep all data in memory instead of in --data, and lose it when the process ends. For tests
     #[arg(long, env = "CAIRN_IN_MEMORY")]
     in_memory: bool,
+    /// With --in-memory: create this superuser, which runs --init-sql and is named in the ready line
+    #[arg(long, env = "CAIRN_INIT_USER", value_name = "ROLE")]
+    init_user: Option<String>,
+    /// With --in-memory: run this script before accepting clients, and exit if it fails; may be given several times
+    #[arg(long, env = "CAIRN_INIT_SQL", value_name = "FILE")]
+    init_sql: Vec<PathBuf>,
     /// RPC addresses of one or more nodes of the cluster to join
     #[arg(long, env = "CAIRN_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
     join: Vec<String>,
@@ -174,6 +181,9 @@ pub struct File {
     data: Option<PathBuf>,
     #[serde(default)]
     in_memory: bool,
+    init_user: Option<String>,
+    #[serde(default)]
+    init_sql: Vec<PathBuf>,
     #[serde(default)]
     join: Vec<String>,
     expect: Option<usize>,
@@ -229,6 +239,7 @@ const MEMORY_MIN: usize = 128 << 20;
 
 pub struct Settings {
     pub disk: Disk,
+    pub init: Init,
     pub listeners: ListenersConfig,
     pub config: NodeConfig,
     pub memory: MemoryPlan,
@@ -252,6 +263,9 @@ impl Settings {
             }
         };
         let join = if arguments.join.is_empty() { file.join } else { arguments.join };
+        let scripts = if arguments.init_sql.is_empty() { file.init_sql } else { arguments.init_sql };
+        let init = Init { user: arguments.init_user.or(file.init_user), scripts };
+        let is_scratch = matches!(disk, Disk::Memory) && join.is_empty();
         for address in &join {
             check_address(address)?;
         }
@@ -330,6 +344,11 @@ impl Settings {
             insecure: arguments.insecure || file.insecure,
             host_rules: arguments.hba_file.or(file.hba_file),
         };
+        if init.is_given() && (!is_scratch || security.certs.is_some() || security.host_rules.is_some()) {
+            return Err(Failure::new(
+                "--init-user and --init-sql need --in-memory, without --join, --certs-dir or --hba-file",
+            ));
+        }
         let join_token = arguments.join_token.or(file.join_token).map(|token| token.parse::<Token>()).transpose()?;
         if join_token.is_some() && security.certs.is_none() {
             return Err(Failure::new("--join-token needs --certs-dir, where the node stores its certificate"));
@@ -346,7 +365,7 @@ impl Settings {
             check_encryption(&disk, &knobs)?;
         }
         let audit_log = arguments.audit_log.or(file.audit_log);
-        Ok(Settings { disk, listeners, config, memory, knobs, security, join_token, key_source, audit_log })
+        Ok(Settings { disk, init, listeners, config, memory, knobs, security, join_token, key_source, audit_log })
     }
 }
 
@@ -380,18 +399,22 @@ fn memory_plan(arguments: &Arguments, file: &File) -> Result<MemoryPlan, Failure
     Ok(plan)
 }
 
-/// `64MiB`, `64MB`, `65536`: powers of 1024, as PostgreSQL's settings have them.
+/// `64MiB`, `64MB`, `64M`, `65536`: powers of 1024, as PostgreSQL's settings have them.
 fn parse_size(text: &str) -> Result<u64, String> {
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic() || letter == ' ');
     let power = match text[digits.len()..].trim().to_ascii_lowercase().as_str() {
         "" | "b" => 0,
-        "kb" | "kib" => 1,
-        "mb" | "mib" => 2,
-        "gb" | "gib" => 3,
-        unit => return Err(format!("{text:?}: {unit:?} is not a unit; give B, KiB, MiB or GiB")),
+        "k" | "ki" | "kb" | "kib" => 1,
+        "m" | "mi" | "mb" | "mib" => 2,
+        "g" | "gi" | "gb" | "gib" => 3,
+        "t" | "ti" | "tb" | "tib" => 4,
+        unit => return Err(format!("{text:?}: {unit:?} is not a unit; give B, KiB, MiB, GiB or TiB")),
     };
     let number: u64 = digits.trim().parse().map_err(|_| format!("{text:?} is not a size, as in 64MiB"))?;
-    number.checked_mul(1 << (10 * power)).filter(|size| *size > 0).ok_or_else(|| format!("{text:?} is out of range"))
+    number
+        .checked_mul(1_u64 << (10 * power))
+        .filter(|size| *size > 0)
+        .ok_or_else(|| format!("{text:?} is out of range"))
 }
 
 fn parse_size_or_zero(text: &str) -> Result<u64, String> {

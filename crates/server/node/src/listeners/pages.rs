@@ -8,6 +8,7 @@ mod login;
 mod tables;
 mod views;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use console::{Call, Client, Credentials, Denial, User};
@@ -30,11 +31,13 @@ pub struct Pages {
     pub limits: Limits,
     /// Empty until the process has found its cluster.
     pub node: OnceLock<Node>,
+    /// True until the first scripts of the process have run.
+    pub holds_clients: AtomicBool,
 }
 
 impl console::Source for Pages {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { self.node.get().ok_or(NO_CLUSTER)?.health().await })
+        Box::pin(async { self.open_node()?.health().await })
     }
 
     fn stoppable(&self) -> BoxFuture<'_, Result<(), String>> {
@@ -101,6 +104,14 @@ impl console::Source for Pages {
 }
 
 impl Pages {
+    /// The node, or why clients cannot use it yet.
+    pub fn open_node(&self) -> Result<&Node, &'static str> {
+        if self.holds_clients.load(Ordering::Acquire) {
+            return Err("the node is being initialized");
+        }
+        self.node.get().ok_or(NO_CLUSTER)
+    }
+
     fn gate(&self) -> Result<Gate<'_>, Denial> {
         let node = self.node.get().ok_or_else(|| Denial::Unavailable(NO_CLUSTER.into()))?;
         Ok(Gate { node, security: &self.security })
