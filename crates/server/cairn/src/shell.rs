@@ -15,6 +15,8 @@ mod pattern;
 mod report;
 mod session;
 mod statements;
+mod syntax_help;
+mod variables;
 mod watch;
 
 use std::io::{self, Write};
@@ -31,6 +33,7 @@ use session::Session;
 use statements::{Item, Statements};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
+use variables::Variables;
 
 use crate::connect::{Config, Target};
 use crate::verb::Failure;
@@ -54,11 +57,29 @@ pub struct Arguments {
     /// Stop a script at its first error
     #[arg(long)]
     stop_on_error: bool,
+    /// Separate the values of a table by a vertical bar, without padding
+    #[arg(short = 'A', long)]
+    no_align: bool,
+    /// Print rows without their header and count
+    #[arg(short = 't', long)]
+    tuples_only: bool,
+    /// Print no command tags
+    #[arg(short = 'q', long)]
+    quiet: bool,
+    /// Set a variable for files and standard input; may be given several times
+    #[arg(short = 'v', long = "set", value_name = "NAME=VALUE")]
+    variables: Vec<String>,
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut shell = Shell::open(arguments.target.config()?)?;
     (shell.layout.format, shell.stops_on_error) = (arguments.format, arguments.stop_on_error);
+    (shell.layout.is_unaligned, shell.layout.is_tuples_only) = (arguments.no_align, arguments.tuples_only);
+    shell.layout.is_quiet = arguments.quiet;
+    for assignment in &arguments.variables {
+        let (name, value) = assignment.split_once('=').ok_or_else(|| Failure::new("-v takes NAME=VALUE"))?;
+        shell.set_variable(name, Some(value)).map_err(Failure::new)?;
+    }
     if !arguments.commands.is_empty() {
         return shell.run_commands(&arguments.commands);
     }
@@ -94,6 +115,9 @@ struct Shell {
     config: Config,
     layout: Layout,
     extension: Option<Extension>,
+    variables: Variables,
+    /// The key of `\restrict`, with which a dump turns off all other commands.
+    restriction: Option<String>,
     /// The statement that `\g`, `\e` and `\watch` use if no other one has been begun.
     previous_statement: Option<String>,
     shows_timing: bool,
@@ -102,6 +126,8 @@ struct Shell {
     mark: &'static str,
     /// A statement or command has failed.
     has_failed: bool,
+    /// One failed before `ON_ERROR_STOP` was last set. That affects only the exit code.
+    had_failed: bool,
     /// Why the rest of a script must not run.
     abort_reason: Option<&'static str>,
     /// The scripts that are being read, each from within the previous one.
@@ -122,11 +148,14 @@ impl Shell {
             config,
             layout: Layout::default(),
             extension: None,
+            variables: Variables::default(),
+            restriction: None,
             previous_statement: None,
             shows_timing: false,
             stops_on_error: false,
             mark: "",
             has_failed: false,
+            had_failed: false,
             abort_reason: None,
             nesting: 0,
             is_quitting: false,
@@ -161,7 +190,7 @@ impl Shell {
     }
 
     fn conclude(&self) -> Result<(), Failure> {
-        if self.has_failed { Err(Failure::new("a statement failed")) } else { Ok(()) }
+        if self.has_failed || self.had_failed { Err(Failure::new("a statement failed")) } else { Ok(()) }
     }
 
     /// Runs the statements and commands of `input`.
@@ -181,9 +210,14 @@ impl Shell {
             if input.is_terminal() {
                 self.replace_lost_session();
             }
-            statements.push(&line);
+            let is_first_line = input.is_terminal() && statements.is_empty();
+            statements.push(match line.trim().trim_end_matches(';').to_ascii_lowercase().as_str() {
+                "help" if is_first_line => "\\?\n",
+                "exit" | "quit" if is_first_line => "\\q\n",
+                _ => line.as_str(),
+            });
             while !self.is_quitting
-                && let Some(item) = statements.next()
+                && let Some(item) = statements.next(&self.variables)
             {
                 match item {
                     Item::Statement(statement) => self.run_statement(statement, input),
@@ -191,7 +225,8 @@ impl Shell {
                 }
                 if !input.is_terminal() {
                     self.check_script()?;
-                } else if self.abort_reason.is_some() && std::mem::take(&mut statements).next().is_some() {
+                } else if self.abort_reason.is_some() && std::mem::take(&mut statements).next(&self.variables).is_some()
+                {
                     // A pasted script arrives as one line.
                     eprintln!("The remaining statements were not run.");
                 }
@@ -248,11 +283,19 @@ impl Shell {
 
     /// `input` and `copy_to` are for the data of COPY, which goes to standard output by default.
     fn execute_with(&mut self, sql: &str, input: &mut Input, copy_to: Option<&mut dyn Write>) {
-        let (started, mut output) = (Instant::now(), Output::printing(self.layout));
+        let (started, mut output) = (Instant::now(), Output::printing(self.layout.clone()));
         if self.exchange(sql, input, &mut output, copy_to) && self.shows_timing {
             println!("Time: {:.3} ms", started.elapsed().as_secs_f64() * 1000.0);
         }
         self.has_stale_names |= output.has_changed_names();
+        self.report_write_error();
+    }
+
+    fn report_write_error(&mut self) {
+        if let Some(error) = self.layout.take_write_error() {
+            eprintln!("the result could not be written: {error}");
+            self.has_failed = true;
+        }
     }
 
     /// The rows of one of the shell's own queries. `None` if it failed, which has been reported.
@@ -335,8 +378,8 @@ async fn converse(
     output: &mut Output,
     copy_to: Option<&mut dyn Write>,
 ) -> io::Result<Ended> {
-    let (is_shown, mut stdout) = (copy_to.is_none(), io::stdout());
-    let copy_to = copy_to.unwrap_or(&mut stdout);
+    let (is_shown, mut destination) = (copy_to.is_none(), output.destination());
+    let copy_to = copy_to.unwrap_or(&mut destination);
     let mut interrupt = signal(SignalKind::interrupt())?;
     let (mut succeeded, mut was_interrupted, mut unwritten) = (true, false, None);
     session.send(|message| frontend::query(sql, message)).await?;

@@ -4,10 +4,11 @@ use unicode_width::UnicodeWidthStr;
 
 /// Rows under a header, followed by their count.
 pub fn render(header: &[String], rows: &[Vec<Option<String>>]) -> String {
-    match rows.len() {
-        1 => format!("{}(1 row)\n", align(header, rows)),
-        count => format!("{}({count} rows)\n", align(header, rows)),
-    }
+    format!("{}{}", align(header, rows), footer(rows.len()))
+}
+
+pub fn footer(rows: usize) -> String {
+    format!("({rows} row{})\n", if rows == 1 { "" } else { "s" })
 }
 
 /// Columns of numbers are aligned to the right. `+` marks a value that continues on the next line.

@@ -241,3 +241,73 @@ fn a_node_in_memory_needs_no_directory() {
     child.kill().and_then(|()| child.wait()).expect("it still runs");
     assert_eq!(printed, "a\n7\n");
 }
+
+#[test]
+fn a_node_in_memory_runs_its_scripts_as_its_user_before_it_admits_clients() {
+    let (operator, sql) = (Operator::new(), process::free_address());
+    let start =
+        format!("cairn start --in-memory --cache 16M --sql-addr {sql} --rpc-addr 127.0.0.1:0 --http-addr 127.0.0.1:0");
+    let script = format!(
+        r#"echo '\! cairn sql {sql} -c "select 1" 2> early' > one.sql
+        echo 'create table t as select current_user::text' > two.sql
+        mkfifo ready
+        {start} --init-user 'a b' --init-sql one.sql --init-sql two.sql > ready &
+        trap "kill -9 $!" EXIT
+        read -r _ url < ready
+        grep -o 57P03 early
+        cairn sql "$url" -Atc 'select *, current_user from t'"#
+    );
+    operator.prints(&script, "57P03\na b|a b\n");
+    operator
+        .fails_with(&format!("echo 'select 1 / 0' > bad.sql; {start} --init-sql bad.sql"), "--init-sql bad.sql failed");
+    operator.fails_with(&format!("{start} --init-user ann --join 127.0.0.1:1"), "without --join");
+}
+
+#[test]
+fn variables_are_substituted_as_in_psql() {
+    let operator = Operator::new();
+    let script = r#"\set text 'it''s; \\' :n
+        \set loop :loop
+        \set name '"a b"'
+        \set two 'select 1; select 2;'
+        select :n::text as :name, :'text' as :"text", ':n', $$:n$$, :'loop', null, (array[1, 2])[1:2]; -- :two
+        :two
+        \unset n
+        \echo :n :text "a  b"
+        \t on
+        select :loop;
+        \set ON_ERROR_STOP on
+        select 'reached';
+        select 1 / 0;
+        select 'skipped';"#;
+    std::fs::write(operator.folder.path().join("script.sql"), script).unwrap();
+    let run = |shell: &str| operator.shell(&format!("! {shell} -Aq -v n=7 -f script.sql")).unwrap();
+    let printed = run("cairn sql");
+    assert!(printed.ends_with("reached\n"), "{printed}");
+    assert_eq!(printed, run("psql -X"));
+    operator.fails_with("cairn sql -v AUTOCOMMIT=off -c 'select 1'", "needs psql");
+}
+
+#[test]
+fn commands_redirect_results_show_definitions_and_can_be_restricted() {
+    let operator = Operator::new();
+    let redirected =
+        r"cairn sql -At -c '\o out' -c 'select 1' -c 'copy (select 2) to stdout' -c '\o' -c 'select 3' -c '\! cat out'";
+    assert_eq!(operator.shell(redirected).as_deref(), Ok("3\n1\n2\n"));
+    operator.fails_with(r"cairn sql -c '\o /dev/full' -c 'select 1'", "could not be written");
+    operator.prints(
+        r"cairn sql -c 'create function f(int) returns int return 1' -c '\sf f' -c '\sf f(int)'",
+        "FUNCTION public.f(integer)",
+    );
+    operator
+        .prints(r"cairn sql -c '\h alter range'", "adds:\n  ALTER RANGE range_id MOVE LEADER TO node_id\nPostgreSQL");
+    let script = "\\restrict key\n\\unrestrict wrong\n\\! echo refused\n\\unrestrict key\n\\! echo allowed";
+    assert_eq!(shell(&operator.node.url, &[], script).0, "allowed\n");
+    operator.shell("cairn range move-leader r2 n1").unwrap();
+
+    let mut terminal =
+        Terminal::run(process::command().args(["sql", &operator.node.url]).env_remove("HOME").env("PAGER", ""));
+    terminal.wait_for("cairn=> ");
+    terminal.type_in("help\r");
+    terminal.wait_for("show this help");
+}

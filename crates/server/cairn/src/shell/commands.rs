@@ -1,9 +1,13 @@
 //! The backslash commands.
 
+use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use std::process::Command;
 
 use clap::ValueEnum;
+use postgres_protocol::escape::{escape_identifier, escape_literal};
+use postgres_protocol::password::scram_sha_256;
 
 use super::completion::{NAMES, Names};
 use super::copy::FileCopy;
@@ -11,17 +15,20 @@ use super::describe::LISTINGS;
 use super::input::Input;
 use super::output::Format;
 use super::statements::Statements;
+use super::variables::DoubleQuotes;
 use super::watch::Schedule;
-use super::{Shell, editor, session};
+use super::{Shell, editor, session, syntax_help};
 use crate::verb::Failure;
 
 /// A script that includes itself ends here.
 const NESTING_MAX: usize = 32;
 
+const NODES: &str = "SELECT node_id, sql_address, state, replicas, leaders FROM cairn.nodes ORDER BY node_id";
 const RANGES: &str = "SELECT range_id, start_name, end_name, leader, voters, size_bytes FROM cairn.ranges";
 
 /// The commands other than listings: name, arguments and help.
-const COMMANDS: [(&str, &str, &str); 18] = [
+const COMMANDS: [(&str, &str, &str); 27] = [
+    ("a", "", "switch between aligned and unaligned tables"),
     ("c", "DATABASE [USER]", "connect to another database, or as another user; - keeps the database"),
     ("conninfo", "", "show the connection"),
     ("copy", "TABLE FROM|TO FILE", "COPY with a file on this machine"),
@@ -30,14 +37,22 @@ const COMMANDS: [(&str, &str, &str); 18] = [
     ("format", "table|csv|json", "set the format of results"),
     ("g", "", "run the current or the previous statement"),
     ("gx", "", "the same, with each column on a line of its own"),
+    ("h", "[WORDS]", "show the syntax of Cairn's own statements"),
     ("i", "FILE", "run the statements of a file"),
     ("nodes", "", "list the nodes of the cluster"),
+    ("o", "[FILE]", "send results to a file, or to standard output again"),
     ("pager", "[on|off]", "show large tables in the program that PAGER names"),
+    ("password", "[ROLE]", "change a password without showing it"),
     ("r", "", "discard the current statement"),
     ("ranges", "", "list the ranges of the cluster"),
+    ("set", "[NAME [VALUE]]", "set a variable, or list all"),
+    ("sf", "FUNCTION", "show the definition of a function"),
+    ("t", "[on|off]", "show rows without their header and count"),
     ("timing", "[on|off]", "show how long statements take"),
+    ("unset", "NAME", "remove a variable"),
     ("watch", "[SECONDS] [c=COUNT]", "repeat the current or the previous statement until Ctrl-C"),
     ("x", "[on|off]", "show each column on a line of its own"),
+    ("!", "[COMMAND]", "run a command of the operating system"),
     ("?", "", "show this help"),
     ("q", "", "quit"),
 ];
@@ -56,12 +71,15 @@ impl Shell {
     /// Runs a command, which is given without its backslash. `buffer` holds the statement that has been begun.
     pub(super) fn backslash(&mut self, command: &str, buffer: &mut Statements, input: &mut Input) {
         input.remember(&format!("\\{command}"));
-        let command = command.trim_end().trim_end_matches(';').trim_end();
+        let is_verbatim = command.starts_with("! ") || command.starts_with("set ");
+        let command = if is_verbatim { command } else { command.trim_end().trim_end_matches(';') };
+        let command = command.trim_end();
         let (name, argument) = command.split_once(char::is_whitespace).unwrap_or((command, ""));
         if let Err(why) = self.dispatch(name, argument.trim_start(), buffer, input) {
             eprintln!("{why}");
             self.has_failed = true;
         }
+        self.report_write_error();
     }
 
     fn dispatch(
@@ -71,6 +89,13 @@ impl Shell {
         buffer: &mut Statements,
         input: &mut Input,
     ) -> Result<(), String> {
+        if let Some(key) = &self.restriction {
+            if name != "unrestrict" || argument != key.as_str() {
+                return Err("backslash commands are restricted; only \\unrestrict with its key is allowed".to_owned());
+            }
+            self.restriction = None;
+            return Ok(());
+        }
         if let Some(listing) = LISTINGS.iter().find(|listing| listing.command == name.trim_end_matches('+')) {
             return self.list(listing, argument, name.ends_with('+'));
         }
@@ -81,11 +106,12 @@ impl Shell {
             return outcome;
         }
         match (name, argument) {
+            ("a", "") => self.layout.is_unaligned = !self.layout.is_unaligned,
             ("c" | "connect", _) => self.switch_connection(argument)?,
             ("conninfo", "") => println!("You are {}.", self.connection()),
             ("copy", _) => self.copy_file(argument, input)?,
             ("e" | "edit", _) => self.edit(argument, buffer).map_err(|Failure(why)| why)?,
-            ("echo", _) => println!("{}", split_words(argument).join(" ")),
+            ("echo", _) => println!("{}", self.variables.words(argument, DoubleQuotes::Kept)?.join(" ")),
             ("g" | "gx", "") => {
                 let (statement, was_expanded) = (self.current_statement(buffer, input)?, self.layout.is_expanded);
                 self.layout.is_expanded |= name == "gx";
@@ -96,17 +122,30 @@ impl Shell {
                 self.layout.format =
                     Format::from_str(argument, true).map_err(|_| "\\format takes table, csv or json")?;
             }
+            ("h" | "help", _) => self.layout.show(&syntax_help::about(argument)),
             ("i" | "include", _) => self.include(argument).map_err(|Failure(why)| why)?,
-            ("nodes", "") => self.execute("SELECT * FROM cairn.nodes", input),
+            ("nodes", "") => self.execute(NODES, input),
+            ("nodes+", "") => self.execute("SELECT * FROM cairn.nodes ORDER BY node_id", input),
+            ("o" | "out", _) => self.redirect(argument)?,
+            ("password", _) => self.change_password(argument).map_err(|Failure(why)| why)?,
             ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument)?,
             ("r" | "reset", "") => drop(buffer.take()),
             ("ranges", "") => self.execute(RANGES, input),
+            ("restrict", key) if !key.is_empty() => self.restriction = Some(key.to_owned()),
+            ("set", _) => match &self.variables.words(argument, DoubleQuotes::Kept)?[..] {
+                [] => self.variables.print(),
+                [name, parts @ ..] => self.set_variable(name, Some(parts.concat().as_str()))?,
+            },
+            ("sf", _) => self.show_function(argument),
+            ("t", _) => switch(&mut self.layout.is_tuples_only, "Tuples only", argument)?,
+            ("unset", _) => self.set_variable(argument, None)?,
             ("timing", _) => switch(&mut self.shows_timing, "Timing", argument)?,
             ("watch", _) => {
                 let statement = self.current_statement(buffer, input)?;
                 self.watch(&statement, Schedule::parse(argument)?).map_err(|error| error.to_string())?;
             }
             ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument)?,
+            ("!", _) => run_system_command(argument)?,
             ("?", "") => self.help(),
             ("q" | "quit", "") => self.is_quitting = true,
             _ => {
@@ -114,6 +153,60 @@ impl Shell {
                 return Err(format!("This shell does not know \\{}; psql may: {}", command.trim_end(), self.psql()));
             }
         }
+        Ok(())
+    }
+
+    fn words(&self, argument: &str) -> Result<Vec<String>, String> {
+        self.variables.words(argument, DoubleQuotes::Removed)
+    }
+
+    pub(super) fn set_variable(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
+        match name {
+            "ON_ERROR_STOP" => {
+                self.stops_on_error = is_on(name, value)?;
+                self.had_failed |= std::mem::take(&mut self.has_failed);
+            }
+            "QUIET" => self.layout.is_quiet = is_on(name, value)?,
+            _ => {}
+        }
+        self.variables.set(name, value)
+    }
+
+    fn redirect(&mut self, argument: &str) -> Result<(), String> {
+        let file = match &self.words(argument)?[..] {
+            [] => None,
+            [path] if !path.starts_with('|') => {
+                Some(File::create(path).map_err(|error| format!("cannot write {path}: {error}"))?)
+            }
+            _ => return Err("\\o takes one file".to_owned()),
+        };
+        self.layout.redirect(file);
+        Ok(())
+    }
+
+    fn show_function(&mut self, name: &str) {
+        let (kind, name) = (if name.contains('(') { "regprocedure" } else { "regproc" }, escape_literal(name));
+        let rows =
+            self.query(&format!("SELECT pg_catalog.pg_get_functiondef({name}::pg_catalog.{kind}::pg_catalog.oid)"));
+        for definition in rows.unwrap_or_default().into_iter().flatten().flatten() {
+            self.layout.show(&format!("{}\n", definition.trim_end()));
+        }
+    }
+
+    /// The server receives only the SCRAM verifier.
+    fn change_password(&mut self, argument: &str) -> Result<(), Failure> {
+        let role = match &self.words(argument).map_err(Failure::new)?[..] {
+            [] => "CURRENT_USER".to_owned(),
+            [name] if argument.starts_with('"') => escape_identifier(name),
+            [name] => escape_identifier(&name.to_ascii_lowercase()),
+            _ => return Err(Failure::new("\\password takes one role")),
+        };
+        let password = rpassword::prompt_password("Enter new password: ")?;
+        if password.is_empty() || password != rpassword::prompt_password("Enter it again: ")? {
+            return Err(Failure::new("The passwords are empty or differ. Nothing has changed."));
+        }
+        let verifier = escape_literal(&scram_sha_256(password.as_bytes()));
+        self.execute(&format!("ALTER ROLE {role} PASSWORD {verifier}"), &mut Input::empty());
         Ok(())
     }
 
@@ -142,7 +235,7 @@ impl Shell {
 
     /// The edited text is read as if it had been typed.
     fn edit(&mut self, argument: &str, buffer: &mut Statements) -> Result<(), Failure> {
-        let text = match &split_words(argument)[..] {
+        let text = match &self.words(argument).map_err(Failure::new)?[..] {
             [] => editor::edit_text(&self.current_statement(buffer, &mut Input::empty()).unwrap_or_default())?,
             [path] => editor::edit_file(Path::new(path))?,
             _ => return Err(Failure::new("\\e takes one file")),
@@ -161,7 +254,7 @@ impl Shell {
     /// On failure the previous connection stays, but a script stops, so that it does not run in the wrong database.
     fn switch_connection(&mut self, argument: &str) -> Result<(), String> {
         let earlier_reason = self.abort_reason.replace("\\c failed");
-        let words = split_words(argument);
+        let words = self.words(argument)?;
         if words.len() > 2 {
             return Err("\\c takes a database and a user".to_owned());
         }
@@ -169,14 +262,16 @@ impl Shell {
         let config = self.config.switch_to(word(0), word(1));
         self.session = self.runtime.block_on(session::connect(&config)).map_err(|Failure(why)| why)?;
         (self.config, self.mark, self.has_stale_names, self.abort_reason) = (config, "", true, earlier_reason);
-        if self.layout.format == Format::Table {
+        if self.layout.format == Format::Table && !self.layout.is_quiet {
             println!("You are now {}.", self.connection());
         }
         Ok(())
     }
 
     fn include(&mut self, argument: &str) -> Result<(), Failure> {
-        let [path] = &split_words(argument)[..] else { return Err(Failure::new("\\i takes one file")) };
+        let [path] = &self.words(argument).map_err(Failure::new)?[..] else {
+            return Err(Failure::new("\\i takes one file"));
+        };
         if self.nesting == NESTING_MAX {
             self.abort_reason = Some("files are included too deeply");
             return self.check_script();
@@ -212,16 +307,17 @@ fn switch(setting: &mut bool, name: &str, argument: &str) -> Result<(), String> 
     Ok(())
 }
 
-/// Splits at spaces outside single or double quotes, and removes the quotes.
-fn split_words(mut text: &str) -> Vec<String> {
-    let mut words = Vec::new();
-    while let Some(first) = text.chars().next() {
-        let (word, rest) = match first {
-            '\'' | '"' => text[1..].split_once(first).unwrap_or((&text[1..], "")),
-            _ => text.split_once(char::is_whitespace).unwrap_or((text, "")),
-        };
-        words.push(word.to_owned());
-        text = rest.trim_start();
+/// As in psql, a variable without a value is on.
+fn is_on(name: &str, value: Option<&str>) -> Result<bool, String> {
+    match value.unwrap_or("off").to_ascii_lowercase().as_str() {
+        "" | "on" | "true" | "yes" | "1" => Ok(true),
+        "off" | "false" | "no" | "0" => Ok(false),
+        _ => Err(format!("{name} takes on or off")),
     }
-    words
+}
+
+/// As in psql, the exit code of the command does not fail a script.
+fn run_system_command(command: &str) -> Result<(), String> {
+    let command = if command.is_empty() { "exec \"${SHELL:-sh}\"" } else { command };
+    Command::new("sh").args(["-c", command]).status().map(drop).map_err(|error| format!("cannot run sh: {error}"))
 }

@@ -51,7 +51,7 @@ impl Names {
         let folded = if word.starts_with('"') { word.to_owned() } else { word.to_lowercase() };
         let mut found: BTreeSet<String> =
             self.objects.iter().filter(|name| name.starts_with(&folded)).cloned().collect();
-        if !before.starts_with('\\') && !before.ends_with('.') {
+        if !before.starts_with('\\') && !before.ends_with('.') && (found.is_empty() || !expects_name(before)) {
             let keywords = self.keywords.iter().filter(|keyword| keyword.starts_with(&folded));
             found.extend(keywords.map(|keyword| if word == folded { keyword.clone() } else { keyword.to_uppercase() }));
         }
@@ -66,6 +66,14 @@ impl Names {
         }
         self.extension.as_ref().filter(|(name, _)| *name == command).map(|(_, words)| words.clone())
     }
+}
+
+/// True if a name is likelier than a keyword after `text`.
+fn expects_name(text: &str) -> bool {
+    const WORDS: [&str; 13] =
+        ["and", "by", "from", "having", "into", "join", "on", "or", "select", "set", "table", "update", "where"];
+    let last = text.split_whitespace().next_back().unwrap_or_default();
+    last.ends_with([',', '(', '=', '<', '>']) || WORDS.iter().any(|word| last.eq_ignore_ascii_case(word))
 }
 
 impl Completer for Names {
@@ -87,3 +95,18 @@ impl rustyline::hint::Hinter for Names {
 impl rustyline::highlight::Highlighter for Names {}
 impl rustyline::validate::Validator for Names {}
 impl rustyline::Helper for Names {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_hide_keywords_where_a_name_is_expected() {
+        let rows = [("in", "t"), ("not", "t"), ("id", "f")]
+            .map(|(word, is_keyword)| vec![Some(word.to_owned()), Some(is_keyword.to_owned())]);
+        let names = Names::new(rows.to_vec(), Vec::new(), None);
+        assert_eq!(names.candidates("WHERE i").1, ["id"]);
+        assert_eq!(names.candidates("WHERE n").1, ["not"]);
+        assert_eq!(names.candidates("WHERE id i").1, ["id", "in"]);
+    }
+}

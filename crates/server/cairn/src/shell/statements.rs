@@ -1,6 +1,8 @@
 //! Splits lines of text into statements as psql does: at semicolons outside quotes, comments, parentheses and the bodies
 //! of routines. A backslash outside them begins a command, which ends with its line.
 
+use super::variables::Variables;
+
 #[derive(Debug, PartialEq, Eq)]
 pub enum Item {
     Statement(String),
@@ -13,6 +15,8 @@ pub struct Statements {
     text: String,
     /// Bytes of `text` that were looked at.
     seen: usize,
+    /// Bytes after `seen` that are a variable's value. They are not substituted again.
+    substituted: usize,
     inside: Inside,
     parentheses: u32,
     /// There was something other than space and comments.
@@ -44,16 +48,27 @@ impl Statements {
     }
 
     /// The first statement or command that is complete.
-    pub fn next(&mut self) -> Option<Item> {
+    pub fn next(&mut self, variables: &Variables) -> Option<Item> {
         while self.seen < self.text.len() {
             let is_code = matches!(self.inside, Inside::Code);
+            if is_code
+                && self.substituted == 0
+                && let Some((length, value)) = variables.reference(&self.text[self.seen..])
+            {
+                self.text.replace_range(self.seen..self.seen + length, &value);
+                self.substituted = value.len();
+                continue;
+            }
             if is_code && self.text[self.seen..].starts_with('\\') {
                 let end = self.text[self.seen..].find('\n').map_or(self.text.len(), |length| self.seen + length);
+                self.substituted = self.substituted.saturating_sub(end - self.seen);
                 return Some(Item::Command(self.text.drain(self.seen..end).skip(1).collect()));
             }
             let is_end =
                 is_code && self.parentheses == 0 && self.blocks == 0 && self.text[self.seen..].starts_with(';');
-            self.seen += self.step();
+            let length = self.step();
+            self.seen += length;
+            self.substituted = self.substituted.saturating_sub(length);
             if is_end && let Some(statement) = self.take() {
                 return Some(Item::Statement(statement));
             }
@@ -69,8 +84,8 @@ impl Statements {
     /// Removes the text that has been scanned. `None` if it has no statement. An unterminated comment counts as one,
     /// so that the server reports it.
     pub fn take(&mut self) -> Option<String> {
-        let after = self.text.split_off(self.seen);
-        let before = std::mem::replace(self, Statements { text: after, ..Statements::default() });
+        let (after, substituted) = (self.text.split_off(self.seen), self.substituted);
+        let before = std::mem::replace(self, Statements { text: after, substituted, ..Statements::default() });
         (before.has_code || matches!(before.inside, Inside::Comment(_))).then_some(before.text)
     }
 
@@ -124,6 +139,9 @@ impl Statements {
             return 2;
         }
         self.has_code |= !first.is_whitespace() && first != ';';
+        if rest.starts_with("::") {
+            return 2;
+        }
         if let Some(tag) = dollar_tag(rest) {
             let end = tag.len();
             self.inside = Inside::Dollars(tag.to_owned());
@@ -180,7 +198,7 @@ mod tests {
         let mut cut = Vec::new();
         for line in text.split_inclusive('\n') {
             statements.push(line);
-            cut.extend(std::iter::from_fn(|| statements.next()).map(|item| match item {
+            cut.extend(std::iter::from_fn(|| statements.next(&Variables::default())).map(|item| match item {
                 Item::Statement(statement) => statement.trim().to_owned(),
                 Item::Command(command) => format!("[{command}]"),
             }));
