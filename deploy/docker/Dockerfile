@@ -17,11 +17,11 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && strip --strip-debug -o /usr/local/bin/cairn target/dist/cairn
 
 FROM debian:bookworm-slim
-# Backups, change feeds and subscriptions verify their peers with the system's CAs.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+# Backups, change feeds and subscriptions verify their peers with the system's CAs. `cairn migrate` runs pg_dump.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates postgresql-client && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 cairn \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/cairn --shell /usr/sbin/nologin cairn \
-    && install -d -o cairn -g cairn -m 0700 /var/lib/cairn /var/lib/cairn-certs
+    && install -d -o cairn -g cairn -m 0700 /var/lib/cairn /var/lib/cairn-ca /var/lib/cairn-certs /var/lib/cairn-external
 COPY --from=build /usr/local/bin/cairn /usr/local/bin/cairn
 # A folder below the volume: some volumes come with a lost+found, and a new node's folder has to be empty.
 ENV CAIRN_DATA=/var/lib/cairn/node \

@@ -25,6 +25,7 @@ spec:
   selector: { app.kubernetes.io/name: cairn }
   ports:
     - { name: sql, port: 15432, targetPort: sql }
+    - { name: http, port: 15434, targetPort: http }
 ---
 # A second barrier, in front of TLS and passwords. It holds only where the cluster's network enforces such policies.
 apiVersion: networking.k8s.io/v1
@@ -45,6 +46,11 @@ spec:
             matchLabels: { cairn-client: "true" }
       ports:
         - { port: sql }
+    - from: # and those with cairn-monitor=true, for the metrics and the console
+        - podSelector:
+            matchLabels: { cairn-monitor: "true" }
+      ports:
+        - { port: http }
 ---
 # Every range has three replicas and needs two: nodes may be taken away one at a time.
 apiVersion: policy/v1
@@ -66,15 +72,15 @@ spec:
   serviceName: cairn-nodes
   replicas: 3 # and so many in --join and --expect
   podManagementPolicy: Parallel # the first is ready only when all are there
-  minReadySeconds: 10 # in a rolling restart: time for leaders to move back before the next pod goes
+  minReadySeconds: 10 # in a rolling restart: time for leaders to move back before the next pod is stopped
   selector:
     matchLabels: { app.kubernetes.io/name: cairn }
   template:
     metadata:
       labels: { app.kubernetes.io/name: cairn }
     spec:
-      # 5 s of preStop, then at most 30 s until the process ends by itself.
-      terminationGracePeriodSeconds: 45
+      # At most 310 s of preStop, then at most 30 s until the process ends by itself.
+      terminationGracePeriodSeconds: 345
       enableServiceLinks: false # variables named CAIRN_… are settings
       automountServiceAccountToken: false
       securityContext:
@@ -106,8 +112,6 @@ spec:
             - start
             - --join=cairn-0.cairn-nodes:15433,cairn-1.cairn-nodes:15433,cairn-2.cairn-nodes:15433
             - --expect=3
-            # A quarter of the memory that is requested below.
-            - --cache=512MiB
             - --advertise-rpc=$(POD).cairn-nodes:15433
             - --advertise-sql=$(POD).cairn-nodes:15432
             - --advertise-http=$(POD).cairn-nodes:15434
@@ -133,10 +137,22 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            preStop: # until the service stops sending clients here
-              exec: { command: [sleep, "5"] }
+            # Waits while a range would lose its quorum without this node, and then until the service sends no more clients.
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - -c
+                  - |
+                    is_needed() (
+                      exec 3<>/dev/tcp/127.0.0.1/15434 && printf 'GET /health/stoppable HTTP/1.0\r\n\r\n' >&3 || exit 1
+                      read -r -t 20 _ code _ <&3 && [ "$code" = 503 ]
+                    )
+                    while [ $SECONDS -lt 280 ] && is_needed; do sleep 1; done
+                    sleep 5
           resources:
             requests: { cpu: "1", memory: 2Gi }
+            limits: { memory: 2Gi } # the node sizes its budgets by it
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
