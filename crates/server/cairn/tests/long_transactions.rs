@@ -144,7 +144,7 @@ fn peak<T>(node: &Node, work: impl FnOnce() -> T) -> (T, u64, u64) {
     (result, before, highest.load(Ordering::Relaxed))
 }
 
-/// MiB that a node may take beyond what it has, for one transaction of a million rows (docs/guide/isolation.md).
+/// MiB that a node may take beyond what it has, for one transaction of a million rows.
 const BUDGET_MIB: u64 = 1_280;
 
 #[test]

@@ -5,6 +5,10 @@ use std::path::{Path, PathBuf};
 use crate::process::free_address;
 use crate::process::operator::{Operator, commands_of};
 
+/// Ends the nodes of a script with it, and bounds its waits.
+const GUARDS: &str = "trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
+    sleep() { ((SECONDS < 120)) || exit 1; command sleep 0.2; }";
+
 #[test]
 fn the_sql_of_the_pages_runs() {
     let pages = [
@@ -12,6 +16,10 @@ fn the_sql_of_the_pages_runs() {
         include_str!("../../../../docs/guide/schema-design.md"),
         include_str!("../../../../docs/guide/vectors.md"),
         include_str!("../../../../docs/guide/connecting.md"),
+        include_str!("../../../../docs/guide/concepts.md"),
+        include_str!("../../../../docs/guide/frameworks.md"),
+        include_str!("../../../../docs/reference/sql.md"),
+        include_str!("../../../../docs/operations/sizing.md"),
         include_str!("../../../../docs/operations/checklist.md"),
         include_str!("../../../../docs/operations/troubleshooting.md"),
     ];
@@ -49,9 +57,28 @@ fn the_quick_start_survives_a_lost_node() {
     // The first node's default ports may be in use here, so the environment names others.
     let port = sql.rsplit_once(':').unwrap().1;
     let defaults = format!("export CAIRN_SQL_ADDR={sql} CAIRN_RPC_ADDR={rpc} CAIRN_HTTP_ADDR={http} PGPORT={port}");
-    let guards = "trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
-                  sleep() { ((SECONDS < 120)) || exit 1; command sleep 0.2; }";
-    Operator::new().prints(&format!("{defaults}\n{guards}\n{script}"), "Ada   |      70\n Grace |      81\n");
+    Operator::new().prints(&format!("{defaults}\n{GUARDS}\n{script}"), "Ada   |      70\n Grace |      81\n");
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long runs it"]
+fn a_volume_and_a_machine_are_replaced() {
+    let mut script = commands_of(include_str!("../../../../docs/operations/replacing.md"));
+    for port in [15432, 15442, 15452, 15462].into_iter().flat_map(|first| first..first + 3) {
+        script = script.replace(&format!("{port}"), free_address().rsplit_once(':').unwrap().1);
+    }
+    Operator::new().prints(&format!("{GUARDS}\n{script}"), "100\n(1 row)");
+}
+
+#[test]
+fn every_page_is_in_a_table_of_contents() {
+    let (top, decisions) = (Path::new("../../../docs"), Path::new("../../../docs/internals/decisions"));
+    for page in pages_below(top).iter().filter(|page| !page.ends_with("README.md")) {
+        let folder = if page.starts_with(decisions) { decisions } else { top };
+        let link = format!("({})", page.strip_prefix(folder).unwrap().display());
+        let contents = folder.join("README.md");
+        assert!(std::fs::read_to_string(&contents).unwrap().contains(&link), "add {link} to {}", contents.display());
+    }
 }
 
 fn pages_below(folder: &Path) -> Vec<PathBuf> {
@@ -75,7 +102,7 @@ fn has_heading(page: &Path, anchor: &str) -> bool {
 #[test]
 fn links_lead_to_pages_and_headings() {
     let top = Path::new("../../..");
-    let mut pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| top.join(name)).to_vec();
+    let mut pages = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| top.join(name)).to_vec();
     pages.extend(["docs", "deploy"].into_iter().flat_map(|folder| pages_below(&top.join(folder))));
     let mut broken = Vec::new();
     for page in pages {

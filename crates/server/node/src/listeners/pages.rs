@@ -166,7 +166,7 @@ impl Pages {
         let mut warnings = self.security.warnings();
         let catalog = self.node.get().and_then(|node| node.sql().catalogs().newest());
         if let count @ 1.. = catalog.map_or(0, |catalog| catalog.legacy_objects().count()) {
-            let advice = "see docs/guide/privileges.md#objects-of-earlier-releases";
+            let advice = "see docs/operations/upgrading.md#objects-of-earlier-releases";
             warnings.push(format!("Objects of an earlier release that are open to every role: {count}; {advice}."));
         }
         warnings
