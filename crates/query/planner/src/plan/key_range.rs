@@ -29,6 +29,13 @@ pub enum KeyRanges {
     Ctids(Vec<Expr>),
 }
 
+impl KeyRanges {
+    /// Whether a vector index lists the rows, which can miss some.
+    pub fn is_approximate(&self) -> bool {
+        matches!(self, KeyRanges::Nearest(term) if matches!(term.class, OperatorClass::Vector(_)))
+    }
+}
+
 /// Describes a superset of the wanted rows.
 #[derive(Clone, Debug)]
 pub enum InvertedSearch {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use functions::Expr;
+use functions::distance::Distance;
 
 use super::cost::{BUILD, COMPARE, Cost};
 use super::dispatch::Search;
@@ -11,7 +12,7 @@ use super::memo::GroupId;
 use super::ordering::Sorting;
 use super::parameters::may_see_more_rows;
 use super::path::{Path, Paths, Step};
-use crate::optimise::analysis::sargs::plain_column;
+use crate::optimise::analysis::sargs::{is_scan_constant, plain_column};
 use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
 use crate::optimise::logical::Definitions;
 use crate::optimise::rewrites::restrict_partitions;
@@ -25,7 +26,8 @@ impl<'m> Search<'m> {
     pub fn append_paths(&mut self, id: GroupId, goal: &Goal) -> Paths<'m> {
         let (Plan { node, ids, .. }, mut paths) = (&self.memo.nodes[id], self.no_paths(goal));
         // A merge evaluates its keys for rows that a node above may discard, so they must not be able to fail.
-        let order = translate_order(&goal.order, |expr| plain_column(expr).map(|_| expr.clone()));
+        let is_safe = |key: &Expr| plain_column(key).is_some() || goal.may_stop && is_uniform_distance(key);
+        let order = translate_order(&goal.order, |key| is_safe(key).then(|| key.clone()));
         if goal.is_ordered() && order.is_empty() {
             return paths;
         }
@@ -82,6 +84,12 @@ impl<'m> Search<'m> {
         }
         paths
     }
+}
+
+/// Whether the key is the distance of a column of vectors that all have the same dimensions. It fails for all of them or for none.
+fn is_uniform_distance(key: &Expr) -> bool {
+    let is_uniform = |arg: &Expr| is_scan_constant(arg) || matches!(arg, Expr::Column { ty, .. } if ty.typmod > 0);
+    matches!(key, Expr::Call { function, args, .. } if Distance::of_function(*function).is_some() && args.iter().all(is_uniform))
 }
 
 /// A goal over the columns `ids` as one over the corresponding columns of an input.

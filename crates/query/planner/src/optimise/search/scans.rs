@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use catalog::SystemColumn;
-use functions::inverted::OperatorClass;
 use functions::{Expr, SortKey};
 use types::KeyFidelity;
 
@@ -30,7 +29,8 @@ impl<'m> Search<'m> {
         let parameterised = (!goal.conditions.is_empty()).then(|| own.narrowed(table, &goal.conditions, self.cx));
         let (accesses, mut paths) = (parameterised.as_ref().unwrap_or(own), self.no_paths(goal));
         let nearest = goal.order.first().and_then(|key| Access::nearest(table, key, self.cx));
-        let nearest = nearest.filter(|it| !is_approximate(it) || self.may_approximate(table, goal)).map(Rc::new);
+        let nearest =
+            nearest.filter(|it| !it.ranges.is_approximate() || self.may_approximate(table, goal)).map(Rc::new);
         for access in
             accesses.list.iter().chain(&nearest).filter(|access| goal.is_ordered() || !access.is_only_for_order)
         {
@@ -73,10 +73,6 @@ impl<'m> Search<'m> {
         let surcharge = if goal.may_stop && goal.conditions.is_empty() { 0.0 } else { access.surcharge };
         access.cost.upfront(f64::from(shards - 1) * SEEK).streaming(surcharge)
     }
-}
-
-fn is_approximate(access: &Access) -> bool {
-    matches!(&access.ranges, KeyRanges::Nearest(term) if matches!(term.class, OperatorClass::Vector(_)))
 }
 
 /// The path at its price as a fragment at the ranges, if it is large enough for that.
