@@ -47,5 +47,8 @@ pub const INCREMENTAL_VIEW: &str = "incremental view";
 /// The kind of the jobs of ALTER TABLE CONCURRENTLY.
 pub const TABLE_REWRITE: &str = "table rewrite";
 
+/// The kind of the jobs that merge changes into a vector index. The subject is the OID of the index.
+pub const VECTOR_INDEX: &str = "vector index";
+
 /// The kind of the jobs that delete expired rows, which restores create too. The subject is the OID of a table.
 pub const ROW_TTL: &str = "row ttl";

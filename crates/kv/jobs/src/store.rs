@@ -261,6 +261,16 @@ impl Jobs {
         update.commit().await
     }
 
+    /// Makes the next run of a recurring job due. Unlike [`Control::Resume`], it leaves a paused job paused.
+    pub async fn run_now(&self, id: u64) -> SqlResult<()> {
+        self.retry(|| async move {
+            let Some(mut update) = self.lock(id).await? else { return Ok(()) };
+            update.job.next_run_ms = None;
+            update.commit().await.map(drop)
+        })
+        .await
+    }
+
     /// Changes a job under its lease.
     pub async fn update(&self, lease: Lease, change: impl Fn(&mut JobUpdate) + Sync) -> SqlResult<Job> {
         let change = &change;

@@ -19,6 +19,8 @@ mod skip_locked;
 mod source;
 mod vector;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use columnar::fragment::{KeyFilter, Reduction};
 use env::{BoxFuture, FastPath};
@@ -30,6 +32,7 @@ use txn::{LockMode, LockSpec, LockWait};
 use self::pending::PendingRows;
 use self::request::{Page, Request, limit_of};
 use self::source::Source;
+use crate::approximation::Approximation;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::large_values::is_unread;
@@ -50,6 +53,7 @@ pub struct Scan {
     key_filters: KeyFilters,
     demand: Demand,
     consumer: Option<Consumer>,
+    approximation: Option<Arc<Approximation>>,
     state: State,
     error: DeferredError,
 }
@@ -76,12 +80,27 @@ impl Scan {
     pub fn new(node: PlanRef<plan::Scan>) -> Scan {
         let (filter, error) = (node.try_map(|node| node.filter.as_ref()).map(Predicate::new), DeferredError::default());
         let (key_filters, demand) = (KeyFilters::new(), Demand::default());
-        Scan { lock: node.lock, node, filter, key_filters, demand, consumer: None, state: State::NotStarted, error }
+        Scan {
+            lock: node.lock,
+            node,
+            filter,
+            key_filters,
+            demand,
+            consumer: None,
+            approximation: None,
+            state: State::NotStarted,
+            error,
+        }
     }
 
     /// A scan whose consumer may stop early.
     pub fn for_demand(node: PlanRef<plan::Scan>, demand: &Demand) -> Scan {
         Scan { demand: demand.clone(), ..Scan::new(node) }
+    }
+
+    pub fn approximating(mut self, approximation: Option<Arc<Approximation>>) -> Scan {
+        self.approximation = approximation;
+        self
     }
 
     /// A scan whose filter, which no range could evaluate, is evaluated by the operator above.
@@ -131,7 +150,7 @@ impl Scan {
             reader.push_down(ctx, filter, self.lock.is_some()).await;
         }
         let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows(), limit };
-        let source = Source::open(ctx, &request, targets).await?;
+        let source = Source::open(ctx, &request, targets, self.approximation.take()).await?;
         Ok(State::Running(Running { reader, source, limit, unfetched: Vec::new(), fetched_last: 0, pending: None }))
     }
 

@@ -7,6 +7,7 @@ use planner::plan::Plan;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::PlanRef;
+use crate::approximation::Approximation;
 use crate::batch::Batch;
 use crate::context::Context;
 use crate::demand::Demand;
@@ -23,6 +24,8 @@ pub struct Scope {
     profile: Option<Profile>,
     /// How many runs of this part of the plan may be open at once, if it is in a batch of subqueries.
     pub(crate) runs: Option<usize>,
+    /// Set below a LIMIT that lets vector searches omit rows.
+    pub(crate) approximation: Option<Arc<Approximation>>,
     pub(crate) on_newer: OnNewer,
     pub(crate) writes: StatementWrites,
 }

@@ -119,3 +119,95 @@ async fn check_table_notices_a_lost_key() {
         run(&session, "REINDEX INDEX near; CHECK TABLE item").await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_condition_above_the_scan_gets_a_row_that_the_first_round_misses() {
+    const NOISE: &str = "
+        CREATE FUNCTION noise(n int) RETURNS vector IMMUTABLE LANGUAGE sql
+            AS 'SELECT array_agg(sin(n * sqrt(d) * 100))::vector FROM generate_series(1, 24) d';
+        CREATE TABLE wide AS SELECT n AS id, noise(n)::vector(24) AS v FROM generate_series(1, 800) n;
+        CREATE INDEX ON wide USING hnsw (v vector_l2_ops) WITH (m = 2); SET hnsw.ef_search = 1";
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; {NOISE}")).await;
+    for seed in 1000..1100 {
+        let distance = format!("(v <-> '{}')", run(&session, &format!("SELECT noise({seed})")).await[0]);
+        let nearest = run(&session, &format!("SELECT id FROM wide ORDER BY {distance} + 1 LIMIT 1")).await;
+        if run(&session, &format!("SELECT id FROM wide ORDER BY {distance} LIMIT 1")).await == nearest {
+            continue;
+        }
+        let rest = format!("FROM wide WHERE (SELECT id OFFSET 0) = {} ORDER BY {distance}", nearest[0]);
+        assert!(run(&session, &format!("EXPLAIN SELECT id {rest} LIMIT 1")).await.concat().contains("Nearest"));
+        for setting in ["iterative_scan = relaxed_order", "iterative_scan = off", "max_scan_tuples = 1"] {
+            run(&session, &format!("SET hnsw.{setting}")).await;
+            for (list, end) in [
+                ("id", "LIMIT 1"),
+                ("id", ", id LIMIT 1"),
+                ("id", "LIMIT 1 FOR UPDATE"),
+                ("id + 0 * random()", "LIMIT 1"),
+            ] {
+                assert_eq!(
+                    run(&session, &format!("SELECT {list} {rest} {end}")).await,
+                    nearest,
+                    "{setting}: {list} {end}"
+                );
+            }
+        }
+        return;
+    }
+    panic!("no search has missed a row");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_reads_the_table_beyond_its_bounds() {
+    /// The long keys of the first 2,500 rows take more than 4 MB.
+    const LINE: &str = "
+        CREATE TABLE line (name text PRIMARY KEY, n int, v vector(1));
+        INSERT INTO line SELECT rpad(n::text, 1900, '.'), n, ARRAY[n] FROM generate_series(1, 3500) n;
+        INSERT INTO line VALUES ('last', 0, NULL)";
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; {LINE}")).await;
+    for (change, skipped, reads_table) in [
+        ("CREATE INDEX along ON line USING hnsw (v vector_l2_ops)", 100, false),
+        ("SET hnsw.max_scan_tuples = 50", 100, true),
+        ("RESET hnsw.max_scan_tuples", 3400, true),
+        ("SET hnsw.scan_mem_multiplier = 2", 3400, false),
+        ("DROP INDEX along; CREATE INDEX ON line USING ivfflat (v)", 100, false),
+        ("SET ivfflat.max_probes = 2", 100, true),
+    ] {
+        run(&session, change).await;
+        let search = |test: &str| format!("SELECT n FROM line WHERE {test} > {skipped} ORDER BY v <-> '[0]' LIMIT 1");
+        assert_eq!(run(&session, &search("n")).await, [(skipped + 1).to_string()], "{change}");
+        // Only a pass over the table meets the last row, which divides by zero.
+        assert_eq!(session.simple_query(&search("n * n / n")).await.is_err(), reads_table, "{change}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn merges_are_a_job_that_can_be_paused_and_canceled() {
+    const STATES: &str = "SELECT state FROM cairn.jobs WHERE kind = 'vector index' ORDER BY job_id";
+    const WRITE: &str = "UPDATE item SET v = v + v";
+    let cluster = single_node(Knobs::default()).await;
+    let (session, client) = (connect(&cluster, 1).await.remove(0), cluster.node(0).txn().clone());
+    run(&session, SCHEMA).await;
+    for (statement, states, unmerged) in [
+        (
+            "BEGIN; INSERT INTO item SELECT n, point_of(n) FROM generate_series(1, 40) n; SELECT pg_sleep(2); COMMIT",
+            "scheduled",
+            0,
+        ),
+        ("PAUSE JOB 1", "paused", 0),
+        (WRITE, "paused", 40),
+        ("RESUME JOB 1", "scheduled", 0),
+        ("CANCEL JOB 1", "canceled", 0),
+        (WRITE, "canceled scheduled", 0),
+        ("DROP INDEX near", "canceled scheduled", 0),
+        ("RESUME JOB 2", "canceled succeeded", 0),
+    ] {
+        run(&session, statement).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(run(&session, STATES).await.join(" "), states, "{statement}");
+        assert_eq!(keys_in(&client, LOG).await.len(), unmerged, "{statement}");
+    }
+}

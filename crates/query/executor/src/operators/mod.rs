@@ -3,6 +3,7 @@
 mod aggregate;
 mod append;
 mod apply;
+mod approximate_limit;
 mod cte;
 mod distinct;
 mod filter;
@@ -33,6 +34,7 @@ mod window;
 use planner::plan::{self, Node, deeper};
 use sqlstate::SqlResult;
 
+use self::approximate_limit::ApproximateLimit;
 pub use self::fragments::{ScanFragment, fragments};
 use self::shuffle::{Adaptive, Stage};
 use crate::plan_ref::node_part;
@@ -68,7 +70,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
     let in_order = |ordered: bool| if ordered { growing(usize::MAX) } else { whole() };
     Ok(match &plan.node {
         Node::Values { .. } => Box::new(values::Values::new(plan, demand)),
-        Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), demand),
+        Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), scope, demand),
         Node::VirtualScan { .. } => virtual_scan::open(plan, None, demand),
         Node::FunctionScan { ordinality, .. } => Box::new(function_scan::FunctionScan::new(plan, *ordinality)),
         Node::Filter { .. } => {
@@ -87,6 +89,9 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::Window { ordered, .. } => window::open(in_order(*ordered)?, plan, *ordered, &scope.meter(plan)),
         Node::Sort { presorted: 0, .. } => Box::new(sort::Sort::new(whole()?, plan, scope)),
         Node::Sort { .. } => Box::new(incremental_sort::IncrementalSort::new(in_order(true)?, plan, scope.meter(plan))),
+        Node::Limit { limit: Some(_), .. } if ApproximateLimit::suits(plan) => {
+            Box::new(ApproximateLimit::new(plan, scope, open_for))
+        }
         Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, open_for, demand)?),
         Node::Distinct { ordered: true, .. } => Box::new(unique::Unique::new(in_order(true)?, plan)),
         Node::Distinct { .. } => {
@@ -116,11 +121,11 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
 }
 
 /// A scan filters a whole page at a time, so a filter with side effects goes into an operator that observes the demand.
-fn open_scan(scan: PlanRef<plan::Scan>, demand: &Demand) -> BoxOperator {
+fn open_scan(scan: PlanRef<plan::Scan>, scope: &Scope, demand: &Demand) -> BoxOperator {
     match scan.try_map(|scan| scan.filter.as_ref()) {
         Some(filter) if scan.lock.is_none() && demand.restricts(&filter) => {
             Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan, demand)), filter, demand))
         }
-        _ => Box::new(Scan::for_demand(scan, demand)),
+        _ => Box::new(Scan::for_demand(scan, demand).approximating(scope.approximation.clone())),
     }
 }

@@ -1,8 +1,8 @@
 //! Where the entries of a scan come from: single keys, spans, the shards of an index, or a search for neighbours.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use functions::inverted::OperatorClass;
 use keyspace::{Key, Span};
 use planner::plan::KeyRanges;
 use sqlstate::SqlResult;
@@ -12,6 +12,7 @@ use super::merge::Merge;
 use super::nearest::Nearest;
 use super::request::{Page, Request, in_order};
 use super::vector::VectorSearch;
+use crate::approximation::Approximation;
 use crate::spans::{SkipScan, SpanScans, Targets};
 use crate::{BATCH_ROWS, Context};
 
@@ -31,11 +32,16 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub async fn open(ctx: &Context, request: &Request<'_>, targets: Targets) -> SqlResult<Source> {
+    pub async fn open(
+        ctx: &Context,
+        request: &Request<'_>,
+        targets: Targets,
+        approximation: Option<Arc<Approximation>>,
+    ) -> SqlResult<Source> {
         let Request { node, reader, .. } = *request;
         if let KeyRanges::Nearest(term) = &node.ranges {
-            if let OperatorClass::Vector(_) = term.class {
-                let search = Box::pin(VectorSearch::open(ctx, node, term)).await?;
+            if node.ranges.is_approximate() {
+                let search = Box::pin(VectorSearch::open(ctx, request, term, approximation)).await?;
                 return Ok(Source::Vectors(Box::new(search), VecDeque::new()));
             }
             let nearest = Box::pin(Nearest::open(ctx, node, term)).await?;

@@ -1,158 +1,141 @@
-//! Lists the rows of a table by their distance from a vector, approximately, through a [vector index](crate::vector_index).
+//! Lists the rows of a table by their distance from a vector, through a [vector index](crate::vector_index).
 //!
-//! Candidates are *measured* in the order of their lower bounds: the row is read, filtered, and its distance is computed. A round
-//! ends when enough rows have passed and no candidate can beat them. The more rows the filter rejects, the more clusters are read.
-//! If the consumer asks for further rounds, one may find a row that is nearer than those already returned. It is omitted, unless
-//! the session accepts a relaxed order.
+//! The index is used if the scan knows its limit, or has the [permission](crate::approximation) to omit rows. Otherwise, and once
+//! the search exceeds its settings or its memory, the scan reads the whole table. So it never ends while rows are unread.
+
+mod index_search;
+mod ranking;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use env::Reservation;
 use functions::Expr;
 use keyspace::Key;
-use planner::plan::{InvertedTerm, Scan};
+use planner::plan::InvertedTerm;
 use sqlstate::SqlResult;
 use txn::ScanSpec;
-use types::{Datum, SqlType};
+use types::SqlType;
 
+use self::index_search::IndexSearch;
+use self::ranking::{Ranked, Ranking, key_bytes};
 use super::request::Request;
-use crate::vector_index::{Candidates, IndexedRows, rank};
+use crate::approximation::Approximation;
+use crate::vector_index::{IndexedRows, SearchSettings};
 use crate::{BATCH_ROWS, Context};
 
-/// The least number of index entries that are read for each wanted row, and for each rejected one.
-const ENTRIES_PER_WANTED: usize = 128;
-const ENTRIES_PER_REJECTED: usize = 32;
-
-/// The fewest rows that a request measures, if so many can matter.
-const REQUEST_ROWS_MIN: usize = 32;
-
-/// The memory that a measured row takes besides two copies of its key.
-const ROW_OVERHEAD: usize = 128;
+/// The fewest ranked rows that are fetched together after a pass over the table.
+const PAGE_ROWS_MIN: usize = 128;
 
 pub(super) struct VectorSearch {
-    rows: IndexedRows,
-    candidates: Candidates,
-    /// Over a row that consists of the indexed value.
-    distance: Expr,
-    /// The coordinates of the vector that is searched for.
-    target: Vec<f32>,
-    is_relaxed: bool,
-    seen: BTreeSet<Key>,
-    /// The rows that have passed and have not been returned, by the rank of their distance.
-    found: BTreeSet<(u64, Key)>,
-    /// The distances of all rows that have passed, in the terms of the candidates' bounds.
-    scores: Vec<f32>,
-    returned: usize,
-    last_rank: u64,
+    ranking: Ranking,
+    phase: Phase,
+    approximation: Option<Arc<Approximation>>,
+    /// The rows that were returned from the index.
+    returned: BTreeSet<Key>,
     held: Reservation,
 }
 
+enum Phase {
+    Index(Box<IndexSearch>),
+    /// The next pass over the table ranks the rows from this one on.
+    Table {
+        from: Option<Ranked>,
+    },
+    /// All remaining rows are ranked.
+    Done,
+}
+
 impl VectorSearch {
-    pub async fn open(ctx: &Context, scan: &Scan, term: &InvertedTerm) -> SqlResult<VectorSearch> {
+    pub async fn open(
+        ctx: &Context,
+        request: &Request<'_>,
+        term: &InvertedTerm,
+        approximation: Option<Arc<Approximation>>,
+    ) -> SqlResult<VectorSearch> {
         let (value, ty) = (ctx.value(&term.operand, &[]).await?, term.operand.ty());
-        let rows = IndexedRows::new(ctx, &scan.table, term.index, ctx.snapshot())?;
+        let rows = IndexedRows::new(ctx, &request.node.table, term.index, ctx.snapshot())?;
         // The table stands for the index in the read set, so that a merge fails no transaction.
         ctx.txn().scan(ScanSpec::new(ctx.snapshot(), rows.format.rows_span())).track_rest();
-        // Without coordinates all distances are equal, or the function raises an error.
-        let target = rows.format.space.coordinates(&value).unwrap_or_else(|| rows.format.space.origin());
-        let setting = format!("{}.iterative_scan", rows.format.method.name());
+        let settings = SearchSettings::of(ctx, &rows.format);
+        let is_relaxed = settings.is_relaxed && approximation.as_ref().is_some_and(|it| it.tolerates_disorder);
+        let phase = if !settings.is_exact() && (request.limit.is_some() || approximation.is_some()) {
+            // Without coordinates all distances are equal, or the function raises an error.
+            let target = rows.format.space.coordinates(&value).unwrap_or_else(|| rows.format.space.origin());
+            Phase::Index(Box::new(IndexSearch::new(ctx, settings, target)))
+        } else {
+            Phase::Table { from: None }
+        };
         let args = vec![Expr::Column { index: 0, ty }, Expr::Const { value, ty }];
-        let candidates = Candidates::open(ctx, &rows, &target).await?;
-        Ok(VectorSearch {
-            rows,
-            candidates,
-            distance: Expr::Call { function: term.function, args, ty: SqlType::FLOAT8 },
-            target,
-            is_relaxed: ctx.shared.host.environment().setting(&setting).is_some_and(|mode| mode == "relaxed_order"),
-            seen: BTreeSet::new(),
-            found: BTreeSet::new(),
-            scores: Vec::new(),
-            returned: 0,
-            last_rank: 0,
-            held: ctx.reservation(),
-        })
+        let distance = Expr::Call { function: term.function, args, ty: SqlType::FLOAT8 };
+        let ranking = Ranking::new(ctx, rows, distance, is_relaxed);
+        Ok(VectorSearch { ranking, phase, approximation, returned: BTreeSet::new(), held: ctx.reservation() })
     }
 
     /// The primary keys of the next rows. Empty at the end.
     pub async fn next_keys(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<VecDeque<Key>> {
-        let limit = request.limit.map(|rows| rows as usize).or(request.rows_wanted());
-        let wanted = limit.unwrap_or(usize::MAX).max(self.returned / 2).max(1);
-        let needed = wanted.saturating_add(self.returned).saturating_mul(self.rows.format.space.oversampling());
-        self.search(ctx, request, if self.candidates.is_exact() { usize::MAX } else { needed }).await?;
-        let mut keys = VecDeque::new();
-        while keys.len() < wanted
-            && let Some((rank, key)) = self.found.pop_first()
+        if let Some(keys) = self.next_from_index(ctx, request).await? {
+            return Ok(keys);
+        }
+        if self.ranking.is_empty()
+            && let Phase::Table { from } = &mut self.phase
         {
-            self.last_rank = rank;
-            keys.push_back(key);
+            let from = from.take();
+            self.phase = Box::pin(self.read_table(ctx, request, from)).await?;
         }
-        self.returned += keys.len();
-        Ok(keys)
+        Ok(self.take(request.demand.clamp(PAGE_ROWS_MIN, BATCH_ROWS)))
     }
 
-    /// Measures candidates until the `needed` best rows are known, counting those that were returned.
-    async fn search(&mut self, ctx: &Context, request: &Request<'_>, needed: usize) -> SqlResult<()> {
-        loop {
-            ctx.yield_if_due().await?;
-            let rejected = self.seen.len() - self.scores.len();
-            let entries = needed.saturating_mul(ENTRIES_PER_WANTED).saturating_add(rejected * ENTRIES_PER_REJECTED);
-            let cutoff = match self.scores.len() >= needed {
-                true => Some(*self.scores.select_nth_unstable_by(needed - 1, f32::total_cmp).1),
-                false => None,
-            };
-            let read = self.candidates.read(ctx, &self.rows, entries, cutoff.is_none()).await;
-            if self.candidates.is_outdated(ctx) {
-                self.candidates = Candidates::open(ctx, &self.rows, &self.target).await?;
-                continue;
+    /// One round of the search. `None` once the index is no longer used.
+    async fn next_from_index(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<VecDeque<Key>>> {
+        let Phase::Index(search) = &mut self.phase else { return Ok(None) };
+        if let Some(wanted) = request.limit.map(|rows| rows as usize).or(request.rows_wanted()) {
+            let wanted = wanted.max(self.returned.len() / 2).max(1);
+            let outcome =
+                search.find(ctx, request, &mut self.ranking, wanted.saturating_add(self.returned.len())).await;
+            // A pass over the table needs little memory, unlike a long log or a wide beam.
+            if !outcome.as_ref().is_err_and(|error| error.state() == sqlstate::OUT_OF_MEMORY) && outcome? {
+                let keys = self.take(wanted);
+                self.held.grow(keys.iter().map(key_bytes).sum())?;
+                self.returned.extend(keys.iter().cloned());
+                return Ok(Some(keys));
             }
-            read?;
-            let count = needed.max(self.seen.len()).clamp(REQUEST_ROWS_MIN, BATCH_ROWS);
-            let mut keys = self.candidates.take(&self.rows.format, count, cutoff);
-            if keys.is_empty() {
-                return Ok(());
-            }
-            keys.retain(|key| self.seen.insert(key.clone()));
-            self.held.grow(keys.iter().map(|key| ROW_OVERHEAD + 2 * key.len()).sum())?;
-            self.measure(ctx, request, keys).await?;
         }
+        self.ranking.clear();
+        self.phase = Phase::Table { from: None };
+        Ok(None)
     }
 
-    async fn measure(&mut self, ctx: &Context, request: &Request<'_>, keys: Vec<Key>) -> SqlResult<()> {
-        let mut entries = self.rows.fetch(ctx, keys).await?;
-        if let Some(filter) = &request.node.filter {
-            entries = passing(ctx, request, filter, entries).await?;
-        }
-        for (key, value) in self.rows.values(ctx, entries).await? {
-            let rank = match ctx.value(&self.distance, std::slice::from_ref(&value)).await? {
-                Datum::Float8(distance) => rank(distance),
-                _ => u64::MAX,
-            };
-            if rank >= self.last_rank || self.is_relaxed {
-                let space = &self.rows.format.space;
-                self.scores.extend(space.coordinates(&value).map(|point| space.score(&point, &self.target)));
-                self.found.insert((rank, key));
+    /// Ranks the nearest rows that have not been returned: as many as the limit, or as fit into memory.
+    async fn read_table(&mut self, ctx: &Context, request: &Request<'_>, from: Option<Ranked>) -> SqlResult<Phase> {
+        let rows_max = request.limit.filter(|_| from.is_none()).map_or(usize::MAX, |rows| rows as usize);
+        let bytes_max = ctx.shared.memory.available_bytes() / 4;
+        let mut pages = self.ranking.rows.scan(ctx, self.ranking.rows.format.rows_span());
+        let mut until: Option<Ranked> = None;
+        while let Some(mut page) = pages.next(ctx).await? {
+            page.retain(|entry| !self.returned.contains(&entry.key));
+            // A key is copied, or it would keep its whole page in memory.
+            let stored: Vec<(Key, Bytes)> =
+                page.into_iter().map(|it| (Key::from(it.key[..].to_vec()), it.value)).collect();
+            let measured = self.ranking.measure(ctx, request, stored).await?;
+            for (row, _) in measured {
+                if from.as_ref().is_none_or(|from| row >= *from) && until.as_ref().is_none_or(|until| row < *until) {
+                    self.ranking.add(row)?;
+                    until = self.ranking.truncate(rows_max, bytes_max).or(until);
+                }
             }
         }
-        Ok(())
+        Ok(if until.is_some() { Phase::Table { from: until } } else { Phase::Done })
     }
-}
 
-/// The stored rows that pass the filter of the scan.
-async fn passing(
-    ctx: &Context,
-    request: &Request<'_>,
-    filter: &Expr,
-    entries: Vec<(Key, Bytes)>,
-) -> SqlResult<Vec<(Key, Bytes)>> {
-    let is_read = |at: usize| filter.any(&mut |node| matches!(node, Expr::Column { index, .. } if *index == at));
-    let rows = request.reader.page_rows(ctx, entries.clone(), false, true).await?;
-    let mut passed = Vec::new();
-    for (mut keyed, entry) in rows.into_iter().zip(entries) {
-        request.reader.load(ctx, std::slice::from_mut(&mut keyed), &is_read).await?;
-        if ctx.holds(filter, &keyed.row).await? {
-            passed.push(entry);
+    fn take(&mut self, count: usize) -> VecDeque<Key> {
+        let keys: VecDeque<Key> = std::iter::from_fn(|| self.ranking.take_nearest()).take(count).collect();
+        if let Some(approximation) =
+            self.approximation.as_ref().filter(|_| keys.is_empty() && self.ranking.has_omitted())
+        {
+            approximation.mark_incomplete();
         }
+        keys
     }
-    Ok(passed)
 }

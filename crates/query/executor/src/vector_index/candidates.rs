@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use catalog::IndexMethod;
 use env::Reservation;
 use keyspace::{Key, Timestamp};
 use sqlstate::SqlResult;
@@ -15,6 +14,7 @@ use txn::Isolation;
 use super::format::{Section, VectorFormat};
 use super::node::{Node, NodeId, ROOT};
 use super::rows::IndexedRows;
+use super::settings::SearchSettings;
 use super::space::rotated;
 use crate::Context;
 
@@ -33,7 +33,7 @@ pub struct Candidates {
     levels: Vec<Level>,
     /// The number of leaves to read.
     beam: usize,
-    is_exact: bool,
+    leaves_in_tree: u64,
     /// The leaves that were read, and pages of the log in the same form.
     leaves: Vec<Node>,
     /// The number of members that came from the tree.
@@ -64,22 +64,21 @@ pub fn rank(number: f64) -> u64 {
 
 impl Candidates {
     /// Reads the root and the log.
-    pub async fn open(ctx: &Context, rows: &IndexedRows, target: &[f32]) -> SqlResult<Candidates> {
+    pub async fn open(
+        ctx: &Context,
+        rows: &IndexedRows,
+        settings: &SearchSettings,
+        target: &[f32],
+    ) -> SqlResult<Candidates> {
         let (format, read_at) = (&rows.format, ctx.txn().snapshot().timestamp);
         let head = rows.get(ctx, &format.head_keys()).await?;
         let (counters, root) = (format.read_counters(head[0].as_deref())?, format.read_node(ROOT, head[1].as_deref())?);
-        let (beam, is_exact) = if format.method == IndexMethod::IvfFlat {
-            let probes = setting(ctx, "ivfflat.probes");
-            ((counters.leaves as usize).saturating_mul(probes).div_ceil(format.lists), probes >= format.lists)
-        } else {
-            (setting(ctx, "hnsw.ef_search"), false)
-        };
         let mut candidates = Candidates {
             target: rotated(target.to_vec()),
             read_at,
             levels: vec![Level::default(); usize::from(root.level)],
-            beam,
-            is_exact,
+            beam: settings.beam(counters.leaves),
+            leaves_in_tree: counters.leaves,
             leaves: Vec::new(),
             entries: 0,
             queue: BinaryHeap::new(),
@@ -92,9 +91,9 @@ impl Candidates {
         Ok(candidates)
     }
 
-    /// Whether the session has asked for all rows to be measured.
-    pub fn is_exact(&self) -> bool {
-        self.is_exact
+    /// The share of the tree's leaves that has been read.
+    pub fn share_read(&self) -> f64 {
+        self.levels.first().map_or(0.0, |leaves| leaves.read as f64 / self.leaves_in_tree as f64)
     }
 
     /// Whether the transaction now reads at a later timestamp. It sees the same rows there, but perhaps another tree.
@@ -204,8 +203,4 @@ impl Candidates {
         self.unplaced.push(format.row_key(name));
         Ok(())
     }
-}
-
-fn setting(ctx: &Context, name: &str) -> usize {
-    ctx.shared.host.environment().setting(name).and_then(|value| value.parse().ok()).unwrap_or(1)
 }

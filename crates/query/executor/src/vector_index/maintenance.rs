@@ -2,9 +2,9 @@
 
 use catalog::Table;
 use env::BoxFuture;
-use keyspace::{IndexId, Key};
+use keyspace::{IndexId, Key, Span};
 use sqlstate::SqlResult;
-use txn::{LockMode, LockSpec, LockWait, ScanSpec};
+use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec};
 
 use super::format::{Counters, Section};
 use super::node::Point;
@@ -20,6 +20,28 @@ const BATCH_LEAVES: usize = 8;
 /// These limit the time of training. A larger table gets its further leaves by splits.
 const SAMPLE_MAX: usize = 32_768;
 const SAMPLE_PER_LEAF_MIN: usize = 20;
+
+/// How far one pass over the log has come.
+#[derive(Clone, Default)]
+pub struct MergeProgress {
+    /// The entry that was merged last. Starting there spares a batch the tombstones of the earlier ones.
+    last: Option<Key>,
+    pub merged: u64,
+    /// The merged entries and those that are known to be left.
+    total: u64,
+    pub is_done: bool,
+}
+
+impl MergeProgress {
+    pub fn fraction(&self) -> f32 {
+        self.merged as f32 / self.total.max(1) as f32
+    }
+
+    #[must_use]
+    pub fn done(self) -> MergeProgress {
+        MergeProgress { is_done: true, ..self }
+    }
+}
 
 /// Fills an index that no other transaction knows yet.
 pub fn build<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFuture<'a, SqlResult<()>> {
@@ -43,16 +65,20 @@ pub fn build<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFutur
     })
 }
 
-/// Moves a batch of log entries into the tree, in a REPEATABLE READ transaction. Returns true if entries may be left.
-pub fn merge<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFuture<'a, SqlResult<bool>> {
+/// Moves the next batch of log entries into the tree, in a REPEATABLE READ transaction.
+pub fn merge<'a>(
+    ctx: &'a Context,
+    table: &'a Table,
+    index: IndexId,
+    mut progress: MergeProgress,
+) -> BoxFuture<'a, SqlResult<MergeProgress>> {
     Box::pin(async move {
         let rows = IndexedRows::new(ctx, table, index, ctx.snapshot().with_own_writes())?;
         let format = &rows.format;
         let batch_max = rows.points_max(ctx).min(BATCH_LEAVES * format.members_max(0));
-        let spec = ScanSpec { rows_max: batch_max as u64, ..ScanSpec::new(ctx.snapshot(), format.span(Section::Log)) };
-        let entries = ctx.txn().scan_many(vec![spec]).await?.concat();
+        let entries = next_entries(ctx, &rows, &mut progress, batch_max).await?;
         if entries.is_empty() {
-            return Ok(false);
+            return Ok(progress);
         }
         // Every merge writes the counters, so this fails if another one has committed since the snapshot.
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
@@ -65,16 +91,43 @@ pub fn merge<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFutur
         }
         keys.sort_unstable();
         keys.dedup();
-        let (mut tree, is_full) = (Tree::new(ctx, &rows, counters), entries.len() == batch_max);
+        let mut tree = Tree::new(ctx, &rows, counters);
         tree.remove(&keys).await?;
         let points = rows.points(ctx, &keys).await?;
-        if is_full && counters.leaves == 0 && points.placed.len() > format.members_max(0) {
+        if !progress.is_done && counters.leaves == 0 && points.placed.len() > format.members_max(0) {
             train(ctx, &rows, &mut tree, false).await?;
         }
         tree.insert(points).await?;
         tree.finish().await?;
-        Ok(is_full)
+        Ok(progress)
     })
+}
+
+/// Reads up to `count` entries of the log, and advances `progress` past them.
+async fn next_entries(
+    ctx: &Context,
+    rows: &IndexedRows,
+    progress: &mut MergeProgress,
+    count: usize,
+) -> SqlResult<Vec<KeyValue>> {
+    let mut rest: Span = rows.format.span(Section::Log);
+    // An index that was rebuilt meanwhile has other keys.
+    if let Some(last) = progress.last.take().filter(|last| last.starts_with(&rest.start[..])) {
+        rest.start = last;
+    }
+    let spec = ScanSpec { rows_max: count as u64, ..ScanSpec::new(ctx.snapshot(), rest.clone()) };
+    let entries = ctx.txn().scan_many(vec![spec]).await?.concat();
+    progress.is_done = entries.len() < count;
+    if !progress.is_done && progress.total < progress.merged + count as u64 {
+        progress.total = progress.merged;
+        let mut pages = rows.scan(ctx, rest);
+        while let Some(page) = pages.next(ctx).await? {
+            progress.total += page.len() as u64;
+        }
+    }
+    progress.merged += entries.len() as u64;
+    progress.last = entries.last().map(|entry| entry.key.clone());
+    Ok(entries)
 }
 
 /// Chooses the first leaves from a reservoir sample of the whole table, so that they do not depend on the order of its rows.

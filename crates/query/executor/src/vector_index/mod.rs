@@ -26,11 +26,13 @@ mod maintenance;
 mod node;
 mod node_cache;
 mod rows;
+mod settings;
 mod space;
 mod tree;
 
 pub(crate) use self::candidates::{Candidates, rank};
 pub(crate) use self::check::first_fault;
 pub(crate) use self::format::VectorFormat;
-pub use self::maintenance::{build, merge};
+pub use self::maintenance::{MergeProgress, build, merge};
 pub(crate) use self::rows::IndexedRows;
+pub(crate) use self::settings::SearchSettings;

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use self::index_upgrade::IndexUpgrades;
 use self::ttl::TtlJobs;
+use self::vector_merge::VectorJobs;
 use self::views::ViewJobs;
 use crate::services::Server;
 use crate::services::job::JobsConfig;
@@ -37,11 +38,13 @@ impl Server {
         let kinds = kinds.chain([(jobs::TABLE_REWRITE, rewrites)]);
         let upgrades = Arc::new(IndexUpgrades { server: self.clone(), jobs: service.jobs.clone() });
         let kinds = kinds.chain([(index_upgrade::KIND, upgrades.clone() as Arc<dyn JobKind>)]);
+        let vectors = Arc::new(VectorJobs { server: self.clone(), jobs: service.jobs.clone() });
+        let kinds = kinds.chain([(jobs::VECTOR_INDEX, vectors.clone() as Arc<dyn JobKind>)]);
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));
         self.spawn_until("incremental views", stopping.clone(), async move { views.maintain().await });
-        self.spawn_until("vector indexes", stopping.clone(), vector_merge::maintain(self.clone()));
+        self.spawn_until("vector indexes", stopping.clone(), async move { vectors.maintain().await });
         self.spawn_until("stale protections", stopping.clone(), self.clone().keep_releasing_stale_protections());
         self.spawn_until("index upgrades", stopping.clone(), async move { upgrades.maintain().await });
         self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });

@@ -1,7 +1,7 @@
 //! The transactions that merge the log of a vector index: for VACUUM, for a concurrent build, and in the background.
 
 use catalog::{Table, TableUse};
-use executor::vector_index;
+use executor::vector_index::{self, MergeProgress};
 use sqlstate::SqlResult;
 use syntax::ast::IsolationLevel;
 use types::Oid;
@@ -25,36 +25,39 @@ pub async fn vacuum(cx: &StatementContext, tables: &[Table]) -> SqlResult<()> {
 
 /// Merges until it has caught up with the writers. It does nothing for another kind of index.
 pub async fn merge_all(cx: &StatementContext, index: Oid) -> SqlResult<()> {
-    while merge_batch(cx, index).await? {}
+    let mut progress = MergeProgress::default();
+    while !progress.is_done {
+        progress = merge_batch(cx, index, progress).await?;
+    }
     Ok(())
 }
 
-/// Returns true if entries may be left.
-pub async fn merge_batch(cx: &StatementContext, index: Oid) -> SqlResult<bool> {
-    Box::pin(retry(cx, Unit::Transaction, &mut MergeStep { index })).await
+pub async fn merge_batch(cx: &StatementContext, index: Oid, progress: MergeProgress) -> SqlResult<MergeProgress> {
+    Box::pin(retry(cx, Unit::Transaction, &mut MergeStep { index, progress })).await
 }
 
 struct MergeStep {
     index: Oid,
+    progress: MergeProgress,
 }
 
 impl MergeStep {
-    async fn merge(&self, cx: &StatementContext) -> SqlResult<bool> {
+    async fn merge(&self, cx: &StatementContext) -> SqlResult<MergeProgress> {
         let snapshot = snapshot::begin_statement(cx).await?;
         let found = snapshot.catalog.index(self.index).filter(|(_, index)| index.method.is_vector());
-        let Some((table, index)) = found else { return Ok(false) };
+        let Some((table, index)) = found else { return Ok(self.progress.clone().done()) };
         snapshot.open.used.record(table, TableUse::Write);
         let _as_table_owner = cx.restrict_to(table.owner);
         let ctx = snapshot.executor(cx);
-        cx.guard(vector_index::merge(&ctx, table, index.id)).await
+        cx.guard(vector_index::merge(&ctx, table, index.id, self.progress.clone())).await
     }
 }
 
 impl Attempt for MergeStep {
-    type Output = bool;
+    type Output = MergeProgress;
 
     /// The reads need no validation: a row that changes after the snapshot gets another entry in the log.
-    async fn run(&mut self, cx: &StatementContext) -> SqlResult<bool> {
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<MergeProgress> {
         let modes =
             Modes { isolation: IsolationLevel::RepeatableRead, read_only: false, ..Modes::of(&cx.state().active()) };
         transaction::begin(cx.session(), false, Some(modes));

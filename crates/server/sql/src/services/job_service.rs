@@ -8,7 +8,7 @@ use keyspace::Timestamp;
 use sqlstate::SqlResult;
 
 /// The kinds of jobs that the role which has created them may see and control.
-const OWN_JOB_KINDS: &[&str] = &[changes::feed::JOB_KIND, jobs::TABLE_REWRITE, backup::DETACH];
+const OWN_JOB_KINDS: &[&str] = &[changes::feed::JOB_KIND, jobs::TABLE_REWRITE, jobs::VECTOR_INDEX, backup::DETACH];
 
 /// Whether a role that is no superuser may see and control the job.
 pub(crate) fn is_own_job(job: &Job, role: &str) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table, TableUse, TableUses};
+use executor::vector_index::MergeProgress;
 use jobs::Job;
 use sqlstate::SqlResult;
 use txn::Transaction;
@@ -12,9 +13,9 @@ use crate::commands::{self, vector_merge};
 use crate::statement::{Placement, locks, snapshot};
 
 impl Session {
-    /// Merges a batch of the log of a vector index in a transaction of its own. Returns true if entries may be left.
-    pub(crate) async fn merge_vectors(&self, index: types::Oid) -> SqlResult<bool> {
-        vector_merge::merge_batch(&self.statement_context(Placement::default()), index).await
+    /// Merges a batch of the log of a vector index in a transaction of its own.
+    pub(crate) async fn merge_vectors(&self, index: types::Oid, progress: MergeProgress) -> SqlResult<MergeProgress> {
+        vector_merge::merge_batch(&self.statement_context(Placement::default()), index, progress).await
     }
 
     /// Makes the triggers and stored expressions of a table run as its owner.

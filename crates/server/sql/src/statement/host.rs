@@ -259,7 +259,8 @@ impl Host for SessionHost {
     }
 
     fn count_unmerged(&self, ctx: &Context, index: Oid, entries: usize) {
-        self.functions.server.vector_backlogs.add(index, entries, Some(ctx.txn().id()));
+        let server = &self.functions.server;
+        server.vector_backlogs.add(&server.config.txn, index, entries, &ctx.shared.txn);
     }
 
     fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {
