@@ -368,6 +368,10 @@ mod tests {
         assert_eq!(Span::prefix(key.clone()).as_point(), None);
         assert_eq!(Key::from(&[1, 0xff][..]).prefix_end(), Key::from(&[2][..]));
         assert_eq!(Key::from(&[0xff, 0xff][..]).prefix_end(), Key::MAX);
+        for len in [INLINE_MAX - 1, INLINE_MAX] {
+            let key = |tail: &[u8]| Key::from([&[7_u8; INLINE_MAX][..len], tail].concat());
+            assert_eq!(key(&[1, 0xff]).prefix_end(), key(&[2]));
+        }
     }
 
     #[test]

@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn overlapping_spans_become_one() {
         let span = |start: &str, end: &str| Span::new(Key::from(start), Key::from(end));
-        let spans = vec![span("c", "f"), span("a", "b"), span("e", "g"), span("g", "h")];
+        let spans = vec![span("c", "f"), span("a", "b"), span("e", "g"), span("g", "h"), span("cc", "d")];
         assert_eq!(disjoint(spans), [span("a", "b"), span("c", "h")]);
     }
 }
