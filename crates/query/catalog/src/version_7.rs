@@ -56,7 +56,7 @@ fn is_newer_object(oid: Oid) -> bool {
         FUNCTIONS.get(at).is_some_and(|range| range.contains(&oid.0))
     };
     procs::by_id(FunctionId(oid.0)).is_some() && !is_listed()
-        || SqlType::from(oid).is_geometric()
+        || SqlType::from(oid).needs_version_8()
         || NEWER_ROLES.contains(&oid.0)
 }
 
