@@ -26,6 +26,17 @@ def literal(vector: Any) -> str:
     return "[" + ",".join(f"{element:.8g}" for element in vector.tolist()) + "]"
 
 
+def synthetic(count: int) -> Any:
+    """Unit vectors that each mix two of 2,000 topics with noise. As in embeddings, a few directions have most of the variance."""
+    generator = np.random.default_rng(0)
+    topics = generator.standard_normal((2000, embeddings.DIMENSIONS), dtype=np.float32)
+    vectors = 0.6 * generator.standard_normal((count, embeddings.DIMENSIONS), dtype=np.float32)
+    for weight in (1.0, 0.5):
+        vectors += weight * generator.choice(topics, count)
+    vectors /= np.sqrt(np.arange(embeddings.DIMENSIONS) + 10)
+    return vectors / np.linalg.norm(vectors, axis=1, keepdims=True)
+
+
 def insert(connection: Any, ids: range, vectors: Any) -> None:
     with connection.cursor().copy("COPY bench_vectors FROM STDIN") as copy:
         for row in ids:
@@ -81,8 +92,10 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=100_000)
     parser.add_argument("--queries", type=int, default=500)
     parser.add_argument("--cache", type=Path, required=True, help="the folder of the embeddings")
+    parser.add_argument("--synthetic", action="store_true", help="use random clusters, which need no model")
     options = parser.parse_args()
-    loaded = embeddings.load(options.cache, options.queries + options.rows * 3 // 2)
+    count = options.queries + options.rows * 3 // 2
+    loaded = synthetic(count) if options.synthetic else embeddings.load(options.cache, count)
     queries, vectors = loaded[: options.queries], loaded[options.queries :]
     for server, url in (("cairn", options.cairn), ("pgvector", options.postgres)):
         if url is None:
