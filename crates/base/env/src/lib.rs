@@ -20,6 +20,7 @@ mod pinned;
 mod places;
 mod probe;
 mod sabotage;
+mod starvation;
 pub mod sync;
 mod task_priority;
 mod workers;

@@ -17,8 +17,8 @@ use interrupt::{Account, Worker};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::block_in_place;
 
-use crate::BoxFuture;
 use crate::task_priority::{IS_URGENT, OF_TASK, OF_THREAD, TaskPriority};
+use crate::{BoxFuture, starvation};
 
 /// Only the pages that a deep recursion touches take memory. Unoptimised code has larger frames.
 const STACK_BYTES: usize = if cfg!(debug_assertions) { 128 << 20 } else { 64 << 20 };
@@ -97,12 +97,17 @@ fn start_runtime(builder: &mut Builder, sessions: usize, priority: TaskPriority)
         .build()?;
     let handle = runtime.handle().clone();
     std::thread::Builder::new().name("worker watch".to_owned()).spawn(move || wake_parked_workers(&handle))?;
+    if priority == TaskPriority::Low {
+        let handle = runtime.handle().clone();
+        std::thread::Builder::new().name("starvation watch".to_owned()).spawn(move || starvation::watch(&handle))?;
+    }
     Ok(runtime)
 }
 
 /// Where a sandbox refuses the idle scheduling class, the highest niceness is the next best.
 fn lower_thread() {
     OF_THREAD.set(TaskPriority::Low);
+    starvation::register_thread();
     // SAFETY: zeros are a valid `sched_param`, which the call only reads. On Linux both calls concern only this thread.
     unsafe {
         let parameters: libc::sched_param = std::mem::zeroed();
@@ -133,6 +138,7 @@ impl Future for Supervised {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let Some(Task { future, account, priority, .. }) = &mut self.0 else { return Poll::Ready(()) };
+        starvation::give_way();
         POLLING.set(Polling::Untimed);
         OF_TASK.set(Some(*priority));
         let _end = EndOfPoll;
@@ -185,6 +191,7 @@ struct TokioWorker;
 
 impl Worker for TokioWorker {
     fn on_progress(&self) -> Duration {
+        starvation::give_way();
         let periods = match POLLING.get() {
             Polling::Untimed => 0,
             Polling::Timed { since, periods } if since.elapsed() >= POLL_TIME_MAX => {

@@ -82,12 +82,17 @@ impl LoadControl {
     /// Waits until the transaction may begin. It is cancel-safe.
     pub async fn admit(self: &Arc<Self>) -> Slot {
         if self.limit.load(Relaxed) != UNLIMITED {
-            let _first = self.queue.lock().await;
-            if !self.has_capacity() {
-                self.delayed.inc();
-                self.wait_for_capacity().await;
-            }
-            return self.take_slot();
+            // All others wait for the first in the queue.
+            return env::urgent(Box::pin(self.admit_in_turn())).await;
+        }
+        self.take_slot()
+    }
+
+    async fn admit_in_turn(self: &Arc<Self>) -> Slot {
+        let _first = self.queue.lock().await;
+        if !self.has_capacity() {
+            self.delayed.inc();
+            self.wait_for_capacity().await;
         }
         self.take_slot()
     }

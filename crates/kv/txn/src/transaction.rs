@@ -530,7 +530,7 @@ impl Transaction {
     pub async fn rollback(self) {
         self.core.state.lock().phase = Phase::Over;
         self.core.client.metrics.rollbacks.inc();
-        release::all(&self.core).await;
+        env::urgent(release::all(&self.core)).await;
     }
 
     /// The locks that the transaction holds, each with the strongest mode requested.

@@ -36,7 +36,8 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
     }
     let epoch = replica.descriptor().epoch;
     if !is_closed(replica, read.at, epoch) {
-        let closed = request.shared.env.timeout(TIMEOUT, close(request, epoch, read.at, further)).await;
+        let closing = env::urgent(Box::pin(close(request, epoch, read.at, further)));
+        let closed = request.shared.env.timeout(TIMEOUT, closing).await;
         if !matches!(closed, Some(Ok(()))) {
             probe!("follower_read_redirected");
             return Err(replica.not_leader());

@@ -29,7 +29,8 @@ pub struct RangeReader {
     cached: Option<Arc<CachedEngine>>,
     pub columns: ColumnCache,
     pub tracked: TrackedIndexes,
-    prefetches: Arc<Semaphore>,
+    /// By priority, so that no request waits for the permit of a less important one.
+    prefetches: [Arc<Semaphore>; 2],
 }
 
 impl RangeReader {
@@ -48,7 +49,7 @@ impl RangeReader {
             cached,
             columns: ColumnCache::new(column_bytes - column_bytes / CHANGES_DIVISOR),
             tracked: TrackedIndexes::new(column_bytes / CHANGES_DIVISOR),
-            prefetches: Arc::new(Semaphore::new(PREFETCHES_MAX)),
+            prefetches: [PREFETCHES_MAX, PREFETCHES_MAX / 4].map(|count| Arc::new(Semaphore::new(count))),
         }
     }
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use env::{Caching, buggify};
+use env::{Caching, TaskPriority, buggify};
 use keyspace::Span;
 use storage::Snapshot;
 
@@ -28,7 +28,8 @@ impl RangeReader {
 
     /// Runs `load` on another thread, and waits for it.
     pub async fn prefetch(self: &Arc<Self>, load: impl FnOnce(&dyn Snapshot) -> storage::Result<()> + Send + 'static) {
-        let permit = self.prefetches.clone().acquire_owned().await.expect("it is never closed");
+        let permits = self.prefetches[TaskPriority::current() as usize].clone();
+        let permit = permits.acquire_owned().await.expect("it is never closed");
         let reader = self.clone();
         let work = move || {
             let _evaluation_reports_errors = load(&reader.latest());

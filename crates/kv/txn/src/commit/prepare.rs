@@ -35,7 +35,7 @@ impl Transaction {
     /// [`TxnClient::decide_prepared`](crate::TxnClient::decide_prepared). After any error but `OutcomeUnknown` it is aborted.
     /// Returns the timestamp of its row.
     pub fn prepare(self, preparation: Preparation) -> BoxFuture<'static, Result<Timestamp, NotPrepared>> {
-        Box::pin(async move {
+        env::urgent(Box::pin(async move {
             let core = self.core();
             let mut commit = Commit::begin(core, true)?;
             let outcome = commit.prepare(preparation).await;
@@ -46,7 +46,7 @@ impl Transaction {
                 NotPrepared::Failed(error) => core.client.classify(error).into(),
                 refusal => refusal,
             })
-        })
+        }))
     }
 }
 
