@@ -58,6 +58,8 @@ pub struct Security {
     loaded: RwLock<Loaded>,
     /// The contents of the files at the last attempt to load them. Its lock serialises reloads.
     file_contents: Mutex<Vec<Option<Vec<u8>>>>,
+    /// Why the last attempt failed.
+    reload_error: Mutex<Option<String>>,
     /// The expiry of the node's certificate and of its CA.
     expiry_gauges: Option<[Gauge; 2]>,
     open_chains: Mutex<OpenChains>,
@@ -125,6 +127,7 @@ impl Security {
             config,
             loaded: RwLock::new(loaded),
             file_contents: Mutex::new(file_contents),
+            reload_error: Mutex::new(None),
             open_chains: Mutex::default(),
             refusals: Refusals::new(env),
             throttle: Throttle::new(env.clone()),
@@ -166,7 +169,9 @@ impl Security {
             return;
         }
         *known = contents;
-        match self.config.load() {
+        let loaded = self.config.load();
+        *self.reload_error.lock() = loaded.as_ref().err().map(Error::to_string);
+        match loaded {
             Ok(loaded) => {
                 *self.loaded.write() = loaded;
                 if let Some(identity) = self.identity() {
@@ -188,6 +193,13 @@ impl Security {
 
     /// Sentences for `cairn status`.
     pub fn warnings(&self) -> Vec<String> {
+        let error = self.reload_error.lock().clone();
+        let failed =
+            error.map(|why| format!("The previous certificates, revocations and host rules stay in use: {why}."));
+        failed.into_iter().chain(self.certificate_warnings()).collect()
+    }
+
+    fn certificate_warnings(&self) -> Vec<String> {
         let Some(identity) = self.identity() else { return Vec::new() };
         let expiry = |(what, expires): (&str, i64)| match expires - unix_now() {
             ..=0 => Some(format!("{what} has expired.")),

@@ -19,7 +19,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub struct Peekable<S> {
     socket: S,
     peeked: Option<u8>,
-    /// Set when the peer's certificate is revoked. Every later read fails.
+    /// Set when the peer's certificate is revoked. Every later read and write fails.
     is_revoked: Option<Arc<AtomicBool>>,
 }
 
@@ -84,11 +84,15 @@ pub(crate) fn revoked() -> io::Error {
     io::Error::other(Error::new("the peer's certificate has been revoked"))
 }
 
+impl<S> Peekable<S> {
+    fn check_revocation(&self) -> io::Result<()> {
+        if self.is_revoked.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) { Err(revoked()) } else { Ok(()) }
+    }
+}
+
 impl<S: AsyncRead + Unpin> AsyncRead for Peekable<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.is_revoked.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
-            return Poll::Ready(Err(revoked()));
-        }
+        self.check_revocation()?;
         match self.peeked.take_if(|_| buffer.remaining() > 0) {
             Some(byte) => {
                 buffer.put_slice(&[byte]);
@@ -109,17 +113,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Peekable<S> {
-    fn writer(&mut self) -> Pin<&mut S> {
-        Pin::new(&mut self.socket)
+    fn writer(&mut self) -> io::Result<Pin<&mut S>> {
+        self.check_revocation()?;
+        Ok(Pin::new(&mut self.socket))
     }
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
-    fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin + '_)> {
-        match self {
-            Stream::Plain(socket) => Pin::new(socket),
-            Stream::Tls(stream) => Pin::new(stream),
-        }
+    fn writer(&mut self) -> io::Result<Pin<&mut (dyn AsyncWrite + Unpin + '_)>> {
+        let writer: &mut (dyn AsyncWrite + Unpin + '_) = match self {
+            Stream::Plain(socket) => socket,
+            Stream::Tls(stream) => stream,
+        };
+        Ok(Pin::new(writer))
     }
 }
 
@@ -128,7 +134,7 @@ macro_rules! delegate_writes {
     ($stream:ident) => {
         impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for $stream<S> {
             fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-                self.get_mut().writer().poll_write(cx, data)
+                self.get_mut().writer()?.poll_write(cx, data)
             }
 
             fn poll_write_vectored(
@@ -136,7 +142,7 @@ macro_rules! delegate_writes {
                 cx: &mut Context<'_>,
                 data: &[IoSlice<'_>],
             ) -> Poll<io::Result<usize>> {
-                self.get_mut().writer().poll_write_vectored(cx, data)
+                self.get_mut().writer()?.poll_write_vectored(cx, data)
             }
 
             fn is_write_vectored(&self) -> bool {
@@ -144,11 +150,11 @@ macro_rules! delegate_writes {
             }
 
             fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-                self.get_mut().writer().poll_flush(cx)
+                self.get_mut().writer()?.poll_flush(cx)
             }
 
             fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-                self.get_mut().writer().poll_shutdown(cx)
+                self.get_mut().writer()?.poll_shutdown(cx)
             }
         }
     };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use env::Env;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, DuplexStream, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 use super::join::Token;
 use super::*;
@@ -108,6 +108,7 @@ async fn invalid_files_stop_a_start_but_not_a_running_node() {
     assert!(site.start().err().unwrap().to_string().ends_with("node.crt: the certificate has expired"));
     running.reload();
     assert!(peers_connect(&running, &running).await);
+    assert!(running.warnings()[0].ends_with("node.crt: the certificate has expired."));
     site.issue(&node(), Validity { until: unix_now() + 60 * 3600, ..Validity::days(1) });
     running.reload();
     assert_eq!(running.warnings(), ["This node's certificate expires within 3 days."]);
@@ -131,7 +132,9 @@ async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
     assert!(revoke(first.dir.ca_certificates()).is_err());
     issuer.reload();
     assert!(!peers_connect(&leaked, &issuer).await && !peers_connect(&issuer, &leaked).await);
-    assert_eq!(accepted.unwrap().read_u8().await.unwrap_err().to_string(), "the peer's certificate has been revoked");
+    let mut accepted = accepted.unwrap();
+    assert!(accepted.write_u8(1).await.is_err());
+    assert_eq!(accepted.read_u8().await.unwrap_err().to_string(), "the peer's certificate has been revoked");
 
     enrol(&token(), &issuer, &third).await.unwrap();
     let joined = third.start().unwrap();
