@@ -14,6 +14,7 @@ pub struct StoreMetrics {
     pub entries_applied: Counter,
     pub entries_applied_serially: Counter,
     pub messages_dropped: Counter,
+    pub elections_won: Counter,
     pub follower_reads: Counter,
     pub column_rows_decoded: Counter,
     pub column_rows_patched: Counter,
@@ -32,6 +33,8 @@ impl StoreMetrics {
                 .counter("log_entries_applied_serially", "Raft log entries applied while the Raft threads were paused"),
             messages_dropped: metrics
                 .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
+            elections_won: metrics
+                .counter("elections_won", "Times a replica on this node became leader, also by a transfer or a split"),
             replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),
             column_rows_decoded: metrics
                 .counter("column_rows_decoded", "Rows that large scans read because their columns were not cached"),

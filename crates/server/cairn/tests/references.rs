@@ -65,12 +65,8 @@ fn scrape(address: &str) -> String {
 
 fn metrics_table(scrape: &str) -> String {
     let comments = |keyword: &str| -> BTreeMap<&str, &str> {
-        let comments = scrape.lines().filter_map(|line| line.strip_prefix(keyword)?.split_once(' '));
-        comments.map(|(name, text)| (name.trim_end_matches("_total"), text)).collect()
+        scrape.lines().filter_map(|line| line.strip_prefix(keyword)?.split_once(' ')).collect()
     };
-    for line in scrape.lines().filter(|line| line.starts_with("# TYPE ")) {
-        assert_eq!(line.ends_with(" counter"), line.contains("_total "), "{line}");
-    }
     let (helps, types) = (comments("# HELP "), comments("# TYPE "));
     let row = |(name, kind): (&str, &str)| {
         let help = helps[name].trim_end_matches('.');

@@ -27,7 +27,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -106,9 +106,15 @@ fn health_response(check: Result<(), String>, success: &'static str) -> Response
     }
 }
 
-async fn metrics(State(console): State<Console>) -> Response {
+/// The text is OpenMetrics. A client that does not ask for that can also read it as Prometheus' older format.
+async fn metrics(State(console): State<Console>, headers: HeaderMap) -> Response {
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let format = match accepted.contains("application/openmetrics-text") {
+        true => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+        false => "text/plain; version=0.0.4; charset=utf-8",
+    };
     let text = console.source.metrics().await;
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
+    ([(header::CONTENT_TYPE, format)], text).into_response()
 }
 
 async fn status(State(console): State<Console>, Extension(user): Extension<Option<User>>) -> Response {

@@ -22,6 +22,7 @@ pub fn new_standing(shared: &Arc<Shared>, peer: &mut Peer, standing: Standing) {
     }
     if leads && !(was_elected.elected && was_elected.term == standing.term) {
         peer.win_leadership();
+        shared.metrics.elections_won.inc();
         probe!("elected");
         moment!(&shared.env, "elected");
         tracing::debug!(%range, term = standing.term, "elected");

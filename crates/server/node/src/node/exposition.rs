@@ -14,7 +14,7 @@ impl Exposition {
     }
 
     pub fn counter(&mut self, name: &str, help: &str, value: impl Display) {
-        self.header(&format!("{name}_total"), help, "counter");
+        self.header(name, help, "counter");
         self.sample(&format!("{name}_total"), value);
     }
 
@@ -37,7 +37,7 @@ impl Exposition {
         label: &str,
         values: impl IntoIterator<Item = (impl Display, u64)>,
     ) {
-        self.header(&format!("{name}_total"), help, "counter");
+        self.header(name, help, "counter");
         self.labelled(&format!("{name}_total"), label, values);
     }
 
@@ -55,13 +55,9 @@ impl Exposition {
         self.sample(&format!("{name}_count"), count);
     }
 
-    /// `registered` is the text of the node's registry, which ends the exposition. It is OpenMetrics, whose comments
-    /// name a counter without the `_total` that Prometheus' format requires.
+    /// `registered` is the text of the node's registry, which ends the exposition.
     pub fn followed_by(self, registered: &str) -> String {
-        let counters = registered.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
-        let renamed = counters
-            .fold(registered.to_owned(), |text, name| text.replace(&format!(" {name} "), &format!(" {name}_total ")));
-        self.0 + renamed.as_str()
+        self.0 + registered
     }
 
     fn header(&mut self, name: &str, help: &str, kind: &str) {
