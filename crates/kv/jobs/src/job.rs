@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use sqlstate::SqlError;
 
+use crate::retry::Retries;
+
 /// Times are Unix milliseconds of the oracle's clock.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Job {
@@ -53,9 +55,11 @@ pub struct Job {
     /// The runs in a row that ended with the death of their node, without a new checkpoint.
     #[prost(uint32, tag = "20")]
     pub crashes: u32,
-    /// An operator or a waiting client has seen the failure, so the health checks no longer report it.
+    /// It has failed, and that was not [dismissed](crate::Jobs::dismiss). Failures under older releases count as dismissed.
     #[prost(bool, tag = "30")]
-    pub is_dismissed: bool,
+    pub needs_attention: bool,
+    #[prost(message, optional, boxed, tag = "31")]
+    pub retries: Option<Box<Retries>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -151,6 +155,7 @@ impl Job {
     pub(crate) fn finish(&mut self, state: JobState, now_ms: u64) {
         self.set_state(state);
         (self.finished_ms, self.checkpoint) = (Some(now_ms), Bytes::new());
+        (self.needs_attention, self.retries) = (state == JobState::Failed, None);
     }
 
     pub(crate) fn revoke_lease(&mut self) {

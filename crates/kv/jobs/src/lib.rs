@@ -31,7 +31,7 @@ pub use protection::{
     ProtectedTimestamps, Protection, ProtectionScope, describe_protection_owner, is_lasting_protection,
     lasting_protection_owner, protection_owner,
 };
-pub use retry::is_transient;
+pub use retry::{Retries, is_transient};
 pub use runner::{JobKind, Runner};
 pub use store::{Control, HISTORY_MAX, JobUpdate, Jobs};
 

@@ -19,7 +19,7 @@ use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 
 use crate::job::{Job, JobState, Lease};
-use crate::retry::is_transient;
+use crate::retry::{Retries, is_transient};
 use crate::store::{JobUpdate, Jobs};
 
 /// A lease is renewed this many times within its duration.
@@ -54,6 +54,13 @@ pub struct Runner {
 struct Task {
     runner: Arc<Runner>,
     job: u64,
+}
+
+/// Where the previous attempt under a lease began, and the transient error that ended it.
+#[derive(Default)]
+struct LastAttempt {
+    checkpoint: Bytes,
+    error: Option<SqlError>,
 }
 
 impl Drop for Task {
@@ -173,17 +180,26 @@ impl Runner {
     }
 
     async fn work(&self, kind: &dyn JobKind, lease: Lease) {
-        while let Err(error) = self.attempt(kind, lease).await {
+        let mut last = LastAttempt::default();
+        while let Err(error) = self.attempt(kind, lease, &mut last).await {
             if !is_transient(&error) {
                 return tracing::info!(job = lease.job, %error, "stopped running a job");
             }
             tracing::info!(job = lease.job, %error, "a job will be retried");
+            last.error = Some(error);
             self.pause().await;
         }
     }
 
-    async fn attempt(&self, kind: &dyn JobKind, lease: Lease) -> SqlResult<()> {
-        let job = self.jobs.update(lease, |update| self.renew(update)).await?;
+    async fn attempt(&self, kind: &dyn JobKind, lease: Lease, last: &mut LastAttempt) -> SqlResult<()> {
+        let begin = |update: &mut JobUpdate| {
+            self.renew(update);
+            let error = last.error.as_ref().filter(|_| update.job.checkpoint == last.checkpoint);
+            let retries = error.map(|error| Retries::after(update.job.retries.as_deref(), error, update.now_ms()));
+            update.job.retries = retries.map(Box::new);
+        };
+        let job = self.jobs.update(lease, begin).await?;
+        last.checkpoint = job.checkpoint.clone();
         let details = self.jobs.details(job.id).await?;
         if job.state() == JobState::Reverting {
             if let Some(error) = permanent_error(kind.revert(&job, details).await)? {

@@ -203,7 +203,7 @@ impl Jobs {
         let mut pause = FIRST_POLL;
         loop {
             match self.get(id).await {
-                Ok(job) if job.state() == JobState::Failed && job.kind != crate::BACKUP => {
+                Ok(job) if job.needs_attention && job.kind != crate::BACKUP => {
                     let _or_an_operator_does = self.dismiss(id).await;
                     return Ok(job);
                 }
@@ -223,10 +223,10 @@ impl Jobs {
     async fn try_dismiss(&self, id: u64) -> SqlResult<bool> {
         let txn = self.client.begin(TxnOptions::default()).await?;
         let job = lock(&txn, Index::Finished.key(id)).await?.map(decode::<Job>).transpose()?;
-        let Some(job) = job.filter(|job| job.state() == JobState::Failed && !job.is_dismissed) else {
+        let Some(job) = job.filter(|job| job.needs_attention) else {
             return Ok(false);
         };
-        txn.put(Index::Finished.key(id), Some(Job { is_dismissed: true, ..job }.encode_to_vec().into()), false)?;
+        txn.put(Index::Finished.key(id), Some(Job { needs_attention: false, ..job }.encode_to_vec().into()), false)?;
         txn.commit().await?;
         Ok(true)
     }
@@ -363,7 +363,7 @@ impl JobUpdate {
 
     /// Ends one run of a recurring job.
     pub fn run_again_at(&mut self, unix_ms: u64) {
-        (self.job.next_run_ms, self.job.crashes) = (Some(unix_ms), 0);
+        (self.job.next_run_ms, self.job.crashes, self.job.retries) = (Some(unix_ms), 0, None);
         self.job.revoke_lease();
     }
 

@@ -20,6 +20,8 @@ const STEPS: u8 = 20;
 const STUCK: &str = "stuck";
 /// The details of a job whose task unwinds.
 const PANICS: &str = "panics";
+/// The details of a job that always meets a transient error.
+const CONFLICTS: &str = "conflicts";
 
 /// Takes one step a second. The details may name a step that fails.
 struct Counter {
@@ -31,6 +33,9 @@ struct Counter {
 impl JobKind for Counter {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
         assert_ne!(details, PANICS);
+        if details == CONFLICTS {
+            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "conflict"));
+        }
         if details == STUCK {
             self.log.lock().push("stuck".to_owned());
             return std::future::pending().await;
@@ -238,4 +243,17 @@ async fn only_the_protection_of_a_job_that_has_ended_is_stale() {
     let owners = Owners(Mutex::new([&kept[..], &[protection_owner(ended)]].concat()));
     counter.jobs.release_stale_protections(&owners).await.unwrap();
     assert_eq!(*owners.0.lock(), kept);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_without_progress_become_persistent() {
+    let counter = Counter::new();
+    let _node = counter.start_node(1);
+    let id = counter.create(NewJob { details: CONFLICTS.into(), ..NewJob::default() }).await.id;
+    for is_persistent in [false, true] {
+        counter.sleep(20_000).await;
+        let retries = counter.jobs.get(id).await.unwrap().retries.unwrap();
+        assert_eq!((retries.sqlstate.as_str(), retries.is_persistent(retries.last_ms)), ("40001", is_persistent));
+        assert!(!retries.is_persistent(retries.last_ms + 30_000));
+    }
 }

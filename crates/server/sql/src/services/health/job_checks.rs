@@ -70,7 +70,7 @@ impl JobChecks<'_> {
         let mut streaks: BTreeMap<(&str, &str), Vec<&Job>> = BTreeMap::new();
         for job in self.jobs {
             let streak = streaks.entry((job.kind.as_str(), job.description.as_str())).or_default();
-            let is_seen = job.is_dismissed || job.is_client_driven && job.kind != BACKUP;
+            let is_seen = !job.needs_attention || job.is_client_driven && job.kind != BACKUP;
             match job.state() {
                 JobState::Failed if !is_seen => streak.push(job),
                 JobState::Failed | JobState::Succeeded => streak.clear(),
@@ -96,8 +96,10 @@ impl JobChecks<'_> {
     fn stall(&self, job: &Job, unclaimed: &Unclaimed) -> Option<Problem> {
         let waited = unclaimed.get(&(job.id, job.epoch)).map(|since_ms| self.since(*since_ms));
         let error = job.error.as_ref().filter(|_| matches!(job.state(), JobState::Running | JobState::Paused));
-        let trouble = match (error, waited, self.lag(job)) {
-            (Some(error), _, _) => format!("is failing with error {}", error.sqlstate),
+        let retried = job.retries.as_ref().filter(|retries| retries.is_persistent(self.now_ms));
+        let sqlstate = error.map(|error| &error.sqlstate).or(retried.map(|retries| &retries.sqlstate));
+        let trouble = match (sqlstate, waited, self.lag(job)) {
+            (Some(sqlstate), _, _) => format!("is failing with error {sqlstate}"),
             (_, Some(waited), _) if waited >= GRACE => "is due, but no node runs it".to_owned(),
             (_, _, Some(lag)) if lag >= LAG_MAX => format!("is {} behind", brief(lag)),
             _ => return None,
@@ -137,8 +139,8 @@ fn check_of(job: &Job) -> Check {
 
 #[cfg(test)]
 mod tests {
-    use jobs::JobError;
     use jobs::JobState::{Canceled, Failed, Running, Succeeded};
+    use jobs::{JobError, Retries};
 
     use super::*;
 
@@ -147,6 +149,7 @@ mod tests {
             id,
             kind: kind.to_owned(),
             state: (*state).into(),
+            needs_attention: *state == Failed,
             finished_ms: (*state != Running).then_some(0),
             error: (*state == Failed).then(|| JobError { sqlstate: "58030".to_owned(), ..JobError::default() }),
             ..Job::default()
@@ -169,7 +172,7 @@ mod tests {
         assert_eq!(text(&at(&backups, GRACE)), expected);
         assert_eq!(text(&at(&backups[..2], GRACE)), "");
         assert_eq!(text(&at(&backups, FAILURE_REPORTED)), "");
-        backups[4].is_dismissed = true;
+        backups[4].needs_attention = false;
         assert_eq!(text(&at(&backups, GRACE)), "");
         assert_eq!(text(&at(&series("changefeed", &[Failed, Running]), GRACE)), "");
     }
@@ -185,5 +188,9 @@ mod tests {
         assert!(first.problems(&unclaimed).is_empty());
         let problems = second.problems(&second.unclaimed(&unclaimed));
         assert_eq!(problems[0].text, "The changefeed job 1 is due, but no node runs it.");
+
+        let retries = Retries { first_ms: 0, last_ms: 30_000, sqlstate: "40001".to_owned() };
+        let retried = [Job { retries: Some(Box::new(retries)), ..feeds[0].clone() }];
+        assert_eq!(text(&at(&retried, GRACE)), "The changefeed job 1 is failing with error 40001.");
     }
 }

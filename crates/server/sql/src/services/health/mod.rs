@@ -10,6 +10,7 @@ use backup::{BackupDetails, SCHEDULE};
 use changes::publish::Slot;
 use env::BoxFuture;
 use executor::incremental::Progress;
+use futures::future::join_all;
 use jobs::{INCREMENTAL_VIEW, Job};
 use keyspace::Timestamp;
 use prost::Message;
@@ -19,6 +20,8 @@ use types::Oid;
 use self::job_checks::{JobChecks, Unclaimed};
 pub use self::problem::{Check, Problem, brief};
 use super::Server;
+
+const VIEW_READ_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Default)]
 pub struct BackgroundHealth {
@@ -45,6 +48,7 @@ impl Server {
             let retention = if slots.is_empty() { Duration::ZERO } else { self.change_stream_retention().await? };
             let jobs = service.jobs.list().await?;
             let (mut intervals_ms, mut positions) = (BTreeMap::<u64, u64>::new(), BTreeMap::<u64, Timestamp>::new());
+            let mut views = Vec::new();
             for job in &jobs {
                 match job.kind.as_str() {
                     _ if job.is_finished() => {}
@@ -53,13 +57,12 @@ impl Server {
                         intervals_ms.extend(details.ok().and_then(|it| Some((job.id, it.options.every_ms?))));
                     }
                     changes::feed::JOB_KIND => positions.extend(changes::feed::position(job).map(|at| (job.id, at))),
-                    INCREMENTAL_VIEW => {
-                        let position = self.view_position(job, now).await?;
-                        positions.extend(position.map(|at| (job.id, at)));
-                    }
+                    INCREMENTAL_VIEW => views.push(self.view_position(job, now)),
                     _ => {}
                 }
             }
+            let view_positions = join_all(views).await;
+            positions.extend(view_positions.into_iter().flatten());
             let checks = JobChecks { jobs: &jobs, intervals_ms, positions, now_ms: now.unix_ms() };
             let unclaimed = checks.unclaimed(&previous.unclaimed);
             let (mut problems, mut sound_owners) = (checks.problems(&unclaimed), checks.sound_owners());
@@ -80,11 +83,13 @@ impl Server {
         })
     }
 
-    /// The timestamp as of which the view of a job equals its query.
-    async fn view_position(&self, job: &Job, now: Timestamp) -> SqlResult<Option<Timestamp>> {
+    /// The id of a job, and the timestamp as of which its view equals its query. An unavailable view is left out, so that
+    /// it does not hide all other problems.
+    async fn view_position(&self, job: &Job, now: Timestamp) -> Option<(u64, Timestamp)> {
         let (catalog, oid) = (self.catalogs.newest().unwrap_or_default(), Oid(job.subject.unwrap_or(0) as u32));
-        let Some(view) = catalog.table(oid).filter(|view| view.is_maintained()) else { return Ok(None) };
-        Ok(Progress::read_at(&self.config.txn, now, view).await?.map(|progress| progress.at))
+        let view = catalog.table(oid).filter(|view| view.is_maintained())?;
+        let read = self.config.env.timeout(VIEW_READ_MAX, Progress::read_at(&self.config.txn, now, view)).await?;
+        Some((job.id, read.ok()??.at))
     }
 }
 
