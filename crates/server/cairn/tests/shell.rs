@@ -273,10 +273,12 @@ fn variables_are_substituted_as_in_psql() {
         select :n::text as :name, :'text' as :"text", ':n', $$:n$$, :'loop', null, (array[1, 2])[1:2]; -- :two
         :two
         \unset n
-        \echo :n :text "a  b"
+        \echo :n :text 'a  b'
         \t on
         select :loop;
         \set ON_ERROR_STOP on
+        \x on
+        values (1, 2), (3, null);
         select 'reached';
         select 1 / 0;
         select 'skipped';"#;
@@ -303,6 +305,8 @@ fn commands_redirect_results_show_definitions_and_can_be_restricted() {
         .prints(r"cairn sql -c '\h alter range'", "adds:\n  ALTER RANGE range_id MOVE LEADER TO node_id\nPostgreSQL");
     let script = "\\restrict key\n\\unrestrict wrong\n\\! echo refused\n\\unrestrict key\n\\! echo allowed";
     assert_eq!(shell(&operator.node.url, &[], script).0, "allowed\n");
+    assert_eq!(shell(&operator.node.url, &[], r#"\echo it's `a` "b  c" 'd\e'"#).0, "it's `a` b  c d\\e\n");
+    operator.prints(r"cairn sql -c '\nodes'", "rpc_address");
     operator.shell("cairn range move-leader r2 n1").unwrap();
 
     let mut terminal =

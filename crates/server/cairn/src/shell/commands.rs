@@ -15,7 +15,6 @@ use super::describe::LISTINGS;
 use super::input::Input;
 use super::output::Format;
 use super::statements::Statements;
-use super::variables::DoubleQuotes;
 use super::watch::Schedule;
 use super::{Shell, editor, session, syntax_help};
 use crate::verb::Failure;
@@ -111,7 +110,7 @@ impl Shell {
             ("conninfo", "") => println!("You are {}.", self.connection()),
             ("copy", _) => self.copy_file(argument, input)?,
             ("e" | "edit", _) => self.edit(argument, buffer).map_err(|Failure(why)| why)?,
-            ("echo", _) => println!("{}", self.variables.words(argument, DoubleQuotes::Kept)?.join(" ")),
+            ("echo", _) => println!("{}", self.variables.words(argument).join(" ")),
             ("g" | "gx", "") => {
                 let (statement, was_expanded) = (self.current_statement(buffer, input)?, self.layout.is_expanded);
                 self.layout.is_expanded |= name == "gx";
@@ -124,15 +123,15 @@ impl Shell {
             }
             ("h" | "help", _) => self.layout.show(&syntax_help::about(argument)),
             ("i" | "include", _) => self.include(argument).map_err(|Failure(why)| why)?,
-            ("nodes", "") => self.execute(NODES, input),
-            ("nodes+", "") => self.execute("SELECT * FROM cairn.nodes ORDER BY node_id", input),
+            ("nodes", "") if input.is_terminal() => self.execute(NODES, input),
+            ("nodes" | "nodes+", "") => self.execute("SELECT * FROM cairn.nodes ORDER BY node_id", input),
             ("o" | "out", _) => self.redirect(argument)?,
             ("password", _) => self.change_password(argument).map_err(|Failure(why)| why)?,
             ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument)?,
             ("r" | "reset", "") => drop(buffer.take()),
             ("ranges", "") => self.execute(RANGES, input),
             ("restrict", key) if !key.is_empty() => self.restriction = Some(key.to_owned()),
-            ("set", _) => match &self.variables.words(argument, DoubleQuotes::Kept)?[..] {
+            ("set", _) => match &self.variables.value_parts(argument)?[..] {
                 [] => self.variables.print(),
                 [name, parts @ ..] => self.set_variable(name, Some(parts.concat().as_str()))?,
             },
@@ -156,10 +155,6 @@ impl Shell {
         Ok(())
     }
 
-    fn words(&self, argument: &str) -> Result<Vec<String>, String> {
-        self.variables.words(argument, DoubleQuotes::Removed)
-    }
-
     pub(super) fn set_variable(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
         match name {
             "ON_ERROR_STOP" => {
@@ -173,7 +168,7 @@ impl Shell {
     }
 
     fn redirect(&mut self, argument: &str) -> Result<(), String> {
-        let file = match &self.words(argument)?[..] {
+        let file = match &self.variables.words(argument)[..] {
             [] => None,
             [path] if !path.starts_with('|') => {
                 Some(File::create(path).map_err(|error| format!("cannot write {path}: {error}"))?)
@@ -195,7 +190,7 @@ impl Shell {
 
     /// The server receives only the SCRAM verifier.
     fn change_password(&mut self, argument: &str) -> Result<(), Failure> {
-        let role = match &self.words(argument).map_err(Failure::new)?[..] {
+        let role = match &self.variables.words(argument)[..] {
             [] => "CURRENT_USER".to_owned(),
             [name] if argument.starts_with('"') => escape_identifier(name),
             [name] => escape_identifier(&name.to_ascii_lowercase()),
@@ -235,7 +230,7 @@ impl Shell {
 
     /// The edited text is read as if it had been typed.
     fn edit(&mut self, argument: &str, buffer: &mut Statements) -> Result<(), Failure> {
-        let text = match &self.words(argument).map_err(Failure::new)?[..] {
+        let text = match &self.variables.words(argument)[..] {
             [] => editor::edit_text(&self.current_statement(buffer, &mut Input::empty()).unwrap_or_default())?,
             [path] => editor::edit_file(Path::new(path))?,
             _ => return Err(Failure::new("\\e takes one file")),
@@ -254,7 +249,7 @@ impl Shell {
     /// On failure the previous connection stays, but a script stops, so that it does not run in the wrong database.
     fn switch_connection(&mut self, argument: &str) -> Result<(), String> {
         let earlier_reason = self.abort_reason.replace("\\c failed");
-        let words = self.words(argument)?;
+        let words = self.variables.words(argument);
         if words.len() > 2 {
             return Err("\\c takes a database and a user".to_owned());
         }
@@ -269,7 +264,7 @@ impl Shell {
     }
 
     fn include(&mut self, argument: &str) -> Result<(), Failure> {
-        let [path] = &self.words(argument).map_err(Failure::new)?[..] else {
+        let [path] = &self.variables.words(argument)[..] else {
             return Err(Failure::new("\\i takes one file"));
         };
         if self.nesting == NESTING_MAX {

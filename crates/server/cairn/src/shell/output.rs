@@ -76,6 +76,7 @@ impl Layout {
 
     fn table(&self, names: &[String], rows: &[Row]) -> String {
         match (self.is_unaligned, self.is_tuples_only) {
+            (true, _) if self.is_expanded => unaligned_records(names, rows),
             _ if self.is_expanded => table::expand(names, rows),
             (false, false) => table::render(names, rows),
             (false, true) => {
@@ -207,6 +208,12 @@ fn unaligned(rows: &[Row]) -> String {
     let line =
         |row: &Row| row.iter().map(|value| value.as_deref().unwrap_or_default()).collect::<Vec<_>>().join("|") + "\n";
     rows.iter().map(line).collect()
+}
+
+/// Each column on a line of its own, with an empty line between rows.
+fn unaligned_records(names: &[String], rows: &[Row]) -> String {
+    let line = |(name, value): (&String, &Option<String>)| format!("{name}|{}\n", value.as_deref().unwrap_or_default());
+    rows.iter().map(|row| names.iter().zip(row).map(line).collect::<String>()).collect::<Vec<_>>().join("\n")
 }
 
 /// As in COPY, NULL is nothing and the empty string is `""`.

@@ -20,13 +20,6 @@ const UNSUPPORTED: [&str; 9] = [
 #[derive(Default)]
 pub struct Variables(BTreeMap<String, String>);
 
-/// What becomes of double quotes in the arguments of a command.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum DoubleQuotes {
-    Kept,
-    Removed,
-}
-
 impl Variables {
     /// `None` removes the variable.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
@@ -61,8 +54,34 @@ impl Variables {
         Some((text.len() - rest.len(), replacement))
     }
 
-    /// Splits the arguments of a command at spaces outside quotes, and substitutes the variables there.
-    pub fn words(&self, mut text: &str, double_quotes: DoubleQuotes) -> Result<Vec<String>, String> {
+    /// Splits the arguments of a command at spaces. A word that begins with a quote extends to the next such quote, and is
+    /// taken as it is. Variables are substituted in the other words.
+    pub fn words(&self, mut text: &str) -> Vec<String> {
+        let mut words = Vec::new();
+        while let Some(first) = text.chars().next() {
+            let is_quoted = matches!(first, '\'' | '"');
+            let (word, rest) = match is_quoted {
+                true => text[1..].split_once(first).unwrap_or((&text[1..], "")),
+                false => text.split_once(char::is_whitespace).unwrap_or((text, "")),
+            };
+            words.push(if is_quoted { word.to_owned() } else { self.substitute(word) });
+            text = rest.trim_start();
+        }
+        words
+    }
+
+    fn substitute(&self, mut text: &str) -> String {
+        let mut result = String::new();
+        while let Some(first) = text.chars().next() {
+            let (length, part) = self.reference(text).unwrap_or_else(|| (first.len_utf8(), first.to_string()));
+            result.push_str(&part);
+            text = &text[length..];
+        }
+        result
+    }
+
+    /// Splits the arguments of `\set`, which have psql's escapes and keep their double quotes.
+    pub fn value_parts(&self, mut text: &str) -> Result<Vec<String>, String> {
         let (mut words, mut word) = (Vec::new(), None::<String>);
         while let Some(first) = text.chars().next() {
             let (length, part) = match first {
@@ -73,8 +92,7 @@ impl Variables {
             if first.is_whitespace() {
                 words.extend(word.take());
             } else {
-                let is_verbatim = first == '"' && double_quotes == DoubleQuotes::Kept;
-                word.get_or_insert_default().push_str(if is_verbatim { &text[..length] } else { part.as_str() });
+                word.get_or_insert_default().push_str(if first == '"' { &text[..length] } else { part.as_str() });
             }
             text = &text[length..];
         }
