@@ -157,7 +157,7 @@ impl Session {
         let is_call = self.context.portals.with(name, |portal| matches!(portal.progress, Progress::Bound(_)));
         // Boxed, so that the future of an Execute without a row limit stays small.
         let result = Box::pin(self.fetch(&cx, name, rows_max, out)).await;
-        end_statement(&cx, Request::new(&prepared, &[]), is_call == Some(true), result).await
+        end_statement(&cx, Request::new(&prepared, &[]), is_call == Some(true), result, None).await
     }
 
     /// Sends the next rows of a portal, which starts if it has not yet.

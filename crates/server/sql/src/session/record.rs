@@ -11,7 +11,7 @@ use crate::monitor::proto::{ErrorCount, SlowExecution};
 use crate::monitor::statements::{Outcome, Run, RunPlan, StatementKey};
 use crate::monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
 use crate::services::Phase;
-use crate::statement::{Prepared, Request, ResultShape, StatementContext};
+use crate::statement::{Planned, Prepared, Request, ResultShape, StatementContext};
 
 /// Of a statement in the log.
 const LOGGED_BYTES_MAX: usize = 4096;
@@ -24,7 +24,13 @@ pub struct Produced {
 }
 
 /// `is_call` is false for the later fetches from a portal.
-pub fn statement_end(cx: &StatementContext, request: Request<'_>, is_call: bool, result: &SqlResult<Produced>) {
+pub fn statement_end(
+    cx: &StatementContext,
+    request: Request<'_>,
+    is_call: bool,
+    result: &SqlResult<Produced>,
+    failed_plan: Option<&Planned>,
+) {
     let now = cx.server().now_micros();
     let micros = u64::try_from(now - cx.started_at()).unwrap_or(0);
     let executed = executed_statement(cx, request.prepared);
@@ -68,7 +74,8 @@ pub fn statement_end(cx: &StatementContext, request: Request<'_>, is_call: bool,
             cx.server().period.lock().count_error(cause);
         }
         if is_slow || micros >= SLOW_MICROS {
-            keep_slow(cx, &run, sqlstate);
+            let failed = failed_plan.map(|it| RunPlan { id: 0, plan: &it.plan, tables: &it.tables, catalog: &catalog });
+            keep_slow(cx, &run, run.plan.as_ref().or(failed.as_ref()), sqlstate);
         }
     }
     if is_slow {
@@ -133,7 +140,7 @@ fn identify<'a>(
 
 /// Keeps an execution with its plan for the console, if it is among the slowest of its period.
 #[cold]
-fn keep_slow(cx: &StatementContext, run: &Run<'_>, sqlstate: Option<&str>) {
+fn keep_slow(cx: &StatementContext, run: &Run<'_>, plan: Option<&RunPlan<'_>>, sqlstate: Option<&str>) {
     let server = cx.server();
     if !server.period.lock().keeps_slow(run.key.query_id, run.micros) {
         return;
@@ -147,7 +154,7 @@ fn keep_slow(cx: &StatementContext, run: &Run<'_>, sqlstate: Option<&str>) {
         database: run.key.database.0,
         query_id: run.key.query_id,
         text: truncated(&text, LOGGED_BYTES_MAX).to_owned(),
-        plan: run.plan.as_ref().map(|plan| plan.describe(&text, run.ended_at).text),
+        plan: plan.map(|plan| plan.describe(&text, run.ended_at).text),
         micros: run.micros,
         rows: run.rows,
         retries: run.retries,

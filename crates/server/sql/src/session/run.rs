@@ -1,5 +1,7 @@
 //! Runs a client's statement to its end and sends its result.
 
+use std::sync::Arc;
+
 use sqlstate::{SqlError, SqlResult};
 
 use super::record::{self, Produced};
@@ -9,7 +11,9 @@ use crate::statement::commit;
 use crate::statement::execution::Consumer;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::runner;
-use crate::statement::{Execution, Placement, Prepared, Request, ResultWriter, StatementContext, StoredResult};
+use crate::statement::{
+    Execution, Placement, Planned, Prepared, Request, ResultWriter, StatementContext, StoredResult,
+};
 use crate::statement::{forward, name_location, transaction};
 
 impl Session {
@@ -25,12 +29,12 @@ impl Session {
         let cx = self.statement_context(placement);
         let source = &request.prepared.source;
         cx.state().begin_statement(request.literals.map_or(source, |it| it.text()), source, cx.started_at());
-        let mut stored = None;
-        let result = self.run_and_send(&cx, request, &mut results, &mut stored).await;
+        let (mut stored, mut failed_plan) = (None, None);
+        let result = self.run_and_send(&cx, request, &mut results, &mut stored, &mut failed_plan).await;
         if result.is_err() {
             results.fail()?;
         }
-        let result = end_statement(&cx, request, true, result).await;
+        let result = end_statement(&cx, request, true, result, failed_plan).await;
         self.admission.release(&self.context);
         result.map(|()| stored)
     }
@@ -41,10 +45,12 @@ impl Session {
         request: Request<'_>,
         results: &mut ResultWriter<'_>,
         stored: &mut Option<Box<StoredResult>>,
+        failed_plan: &mut Option<Arc<Planned>>,
     ) -> SqlResult<Produced> {
         self.admission.admit(cx, request.prepared).await?;
         let mut scope = None;
-        let execution = retry(cx, Unit::Statement, &mut Drain { request, results, scope: &mut scope }).await?;
+        let execution =
+            retry(cx, Unit::Statement, &mut Drain { request, results, scope: &mut scope, failed_plan }).await?;
         if let (Some(fields), Some(scope)) = (execution.fields(), &scope) {
             *stored = results.take_stored(execution.shape()).map(Box::new);
             if stored.is_none() {
@@ -76,6 +82,7 @@ pub(super) async fn end_statement(
     request: Request<'_>,
     is_call: bool,
     result: SqlResult<Produced>,
+    failed_plan: Option<Arc<Planned>>,
 ) -> SqlResult<()> {
     let context = cx.session();
     context.state.cancel.clear_deadline();
@@ -83,7 +90,7 @@ pub(super) async fn end_statement(
     if result.is_err() {
         context.state.take_notifies();
     }
-    record::statement_end(cx, request, is_call, &result);
+    record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
     context.state.advisory.end_statement(&context.server, false).await?;
     result.map(drop)
 }
@@ -94,6 +101,8 @@ struct Drain<'a, 'o> {
     results: &'a mut ResultWriter<'o>,
     /// The settings under which buffered rows are formatted. Those of the transaction end with its commit.
     scope: &'a mut Option<EvalScope>,
+    /// The last plan that failed while it was running.
+    failed_plan: &'a mut Option<Arc<Planned>>,
 }
 
 impl Attempt for Drain<'_, '_> {
@@ -121,7 +130,8 @@ impl Attempt for Drain<'_, '_> {
             }
         }
         *self.scope = execution.fields().map(|_| cx.eval_scope());
-        cx.guard(self.drain(&mut execution)).await?;
+        let drained = cx.guard(self.drain(&mut execution)).await;
+        drained.inspect_err(|_| *self.failed_plan = execution.planned().cloned())?;
         transaction::queue_notifications(cx.session())?;
         if cx.placement().commits && cx.session().block_is(|block| !block.explicit) {
             commit::commit(cx).await?;

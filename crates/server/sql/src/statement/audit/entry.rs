@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use tracing::Level;
 
-use crate::monitor::EventLog;
 use crate::monitor::proto::EventKind;
+use crate::monitor::{EventLog, truncated};
 use crate::services::SessionState;
+
+/// The event log keeps only the beginning of a statement.
+const SUMMARIZED_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, Copy)]
 pub enum Event {
@@ -33,7 +36,11 @@ pub struct Entry {
 impl Entry {
     pub(super) fn new(state: &SessionState, event: Event, tag: &str, text: &str) -> Entry {
         let redacted = || syntax::redact(text).into_owned();
-        let summary = if matches!(event, Event::Admin) { redacted() } else { syntax::normalize(text) };
+        let summary = if matches!(event, Event::Admin) {
+            redacted()
+        } else {
+            syntax::normalize(truncated(text, SUMMARIZED_BYTES_MAX))
+        };
         let statement = tracing::enabled!(target: "audit", Level::INFO).then(redacted);
         Entry { event, tag: tag.to_owned(), role: state.role().name, statement, summary }
     }
