@@ -18,6 +18,9 @@ pub struct Arguments {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
+    /// Exit with 0 if every range has a quorum, even if a health check fails
+    #[arg(long)]
+    quorum_only: bool,
     #[command(flatten)]
     target: HttpTarget,
 }
@@ -34,7 +37,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     failing.dedup();
     match status["has_quorum"].as_bool() {
         Some(false) => Err(Failure::new("the cluster, or a part of it, has no quorum")),
-        _ if !failing.is_empty() => Err(Failure::new(format!("health checks fail: {}", failing.join(", ")))),
+        _ if !failing.is_empty() && !arguments.quorum_only => {
+            Err(Failure::new(format!("health checks fail: {}", failing.join(", "))))
+        }
         // Older nodes do not report it.
         Some(true) | None => Ok(()),
     }

@@ -21,6 +21,8 @@ fn an_index_is_suggested_and_the_history_survives_a_restart() {
         psql(&url, statement);
     }
     operator.fails_with("cairn sql -c 'INSERT INTO orders VALUES (1)'", "duplicate key");
+    let fails_late = "SELECT 1 / length(pg_sleep(0.1)::text) FROM orders";
+    operator.fails_with(&format!("cairn sql -c '{fails_late}'"), "division by zero");
     let browser = Browser::start();
     browser.open(&format!("{console}#/tables"));
     browser.click("td a", "orders");
@@ -39,6 +41,8 @@ fn an_index_is_suggested_and_the_history_survives_a_restart() {
     browser.click("nav a", "Errors");
     browser.sees("td", "unique violation");
     browser.sees("td a", "INSERT INTO orders");
+    browser.click("td a", "length(pg_sleep");
+    browser.sees(".plan", "on orders");
     browser.click("nav a", "Events");
     browser.sees("td", "root on cairn: CREATE TABLE orders");
     browser.sees("td", "Node n1 has stopped.");
@@ -49,7 +53,7 @@ fn an_index_is_suggested_and_the_history_survives_a_restart() {
 
 fn find_the_slow_execution(browser: &Browser) {
     browser.click("nav a", "Statements");
-    browser.click("td a", "pg_sleep");
+    browser.click("td a", "SELECT pg_sleep");
     browser.sees("h2", "Slow execution at");
     browser.sees(".plan", "on orders");
     assert_eq!(browser.evaluate("return document.body.innerText.includes('classified')"), false);
@@ -64,6 +68,7 @@ fn status_fails_while_a_health_check_does() {
     eventually("the job has failed", || {
         operator.shell(&status).is_err_and(|it| it.contains("health checks fail: job"))
     });
+    operator.prints(&format!("{status} --quorum-only"), "The restore job 2 has failed");
     psql(url, "CANCEL JOB 2");
     eventually("the failure is dismissed", || operator.shell(&status).is_ok());
 }
