@@ -3,6 +3,7 @@
 
 mod pages;
 mod peers;
+mod store;
 mod unix_socket;
 
 use std::net::SocketAddr;
@@ -16,15 +17,15 @@ use pgfront::{Front, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
 use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
-use storage::{Engine, Identity, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory, StoreKeys};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use self::pages::Pages;
+use self::store::open_store;
 use self::unix_socket::UnixSocket;
 use crate::form;
 use crate::heartbeat::load_peers;
-use crate::{Addresses, Disk, Home, MemoryHome, Node, NodeConfig, NodeError, RocksHome};
+use crate::{Addresses, Disk, Home, Node, NodeConfig, NodeError};
 
 /// Where to listen, `host:port` each, and how others reach that where it differs.
 #[derive(Clone, Debug)]
@@ -236,36 +237,6 @@ impl Process {
             self.node.env().sleep(Duration::from_millis(10)).await;
         }
     }
-}
-
-async fn open_store(
-    disk: Disk,
-    keys: Option<StoreKeys>,
-    cache_bytes: usize,
-    env: &Env,
-) -> Result<(Arc<dyn Engine>, Arc<dyn Home>), NodeError> {
-    let Disk::Folder(path) = disk else {
-        return Ok((Arc::new(MemoryEngine::open(&MemoryDisk::new())), Arc::new(MemoryHome::default())));
-    };
-    let token = env.random_u64().max(1);
-    let has_block_cache = env.knobs().caches.has(env::Caching::BlockCache);
-    let opening = env.blocking(move || {
-        let mut directory = StoreDirectory::open(&path)?;
-        if directory.identity().is_none() {
-            // Written before any data, because data without an identity is refused, and a crash may come at any time.
-            directory.set_identity(Identity { token, member: None })?;
-        }
-        if let Some(keys) = &keys {
-            directory.unlock(keys)?;
-            tracing::info!(key = %keys.id(), "opening the store with its encryption key");
-        }
-        // RocksDB needs a block cache even if the data cache is off.
-        let [least, options] = [0, cache_bytes].map(|bytes| RocksOptions::with_cache(bytes.max(4 << 20)));
-        let cache_bytes = if has_block_cache { options.cache_bytes } else { least.cache_bytes };
-        RocksEngine::open(directory, &RocksOptions { cache_bytes, ..options })
-    });
-    let engine = opening.await?;
-    Ok((Arc::new(engine.clone()), Arc::new(RocksHome(engine))))
 }
 
 /// Waits for the next connection. Failures, which mostly come from a lack of file descriptors, are logged and retried.

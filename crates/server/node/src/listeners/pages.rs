@@ -169,6 +169,13 @@ impl Pages {
             let advice = "see docs/operations/upgrading.md#objects-of-earlier-releases";
             warnings.push(format!("Objects of an earlier release that are open to every role: {count}; {advice}."));
         }
+        if let Some(node) = self.node.get()
+            && node.cluster_version() < placement::version::VERSIONS.max
+            && node.sql().cluster_version_max().is_some_and(|limit| limit <= node.cluster_version())
+        {
+            let advice = "to finish the upgrade, see docs/operations/upgrading.md";
+            warnings.push(format!("The cluster version is held at {}; {advice}.", node.cluster_version()));
+        }
         warnings
     }
 }
