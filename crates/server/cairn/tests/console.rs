@@ -150,7 +150,7 @@ fn a_secure_node_shows_each_role_what_it_may_see() {
     run(&browser, "TABLE patients");
     browser.sees(".report", "permission denied for table patients");
     assert_eq!(browser.evaluate("return document.querySelector('nav').innerText.trim()"), "SQL");
-    assert_eq!([call(&browser, "cluster"), call(&browser, "tables")], ["403", "403"]);
+    assert_eq!(["cluster", "tables", "events"].map(|name| call(&browser, name)), ["403"; 3]);
     certs.sql(&node, "ALTER USER app PASSWORD 'another'");
     browser.sees("h1", "Log in");
 
@@ -161,6 +161,11 @@ fn a_secure_node_shows_each_role_what_it_may_see() {
     assert!(page.contains("patients") && !page.contains("Mallory"), "{page}");
     certs.sql(&node, "GRANT SELECT ON patients TO watcher");
     browser.sees("td", "name = Mallory");
+    certs.sql(&node, "ALTER SYSTEM SET log_min_duration_statement = 98765");
+    browser.click("nav a", "Events");
+    browser.sees("td", "ALTER USER app PASSWORD $1");
+    let page = browser.evaluate("return document.body.innerText").to_string();
+    assert!(["secret", "another", "Mallory", "ALTER SYSTEM"].iter().all(|word| !page.contains(word)), "{page}");
     browser.click("button[title='Log out']", "");
     browser.sees("h1", "Log in");
     browser.assert_no_errors();

@@ -30,7 +30,7 @@
 /** @typedef {Columns & {stripes: Stripe[], hot_keys: HotKey[], recent_rate: number}} Heatmap */
 /**
  * @typedef {{id: number, database: string, schema: string, name: string, indexes: number, rows: number | null,
- *   size_bytes: number, is_upper_bound: boolean, ranges: number, leaders: number[]}} Table
+ *   size_bytes: number, own_bytes: number, is_upper_bound: boolean, ranges: number, leaders: number[]}} Table
  */
 /** @typedef {Placement & {start: Key, tables: {id: number, name: string}[], table_count: number}} Range */
 /** @typedef {{total: number, page_length: number, rows: Range[]}} Ranges */

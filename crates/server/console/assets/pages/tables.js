@@ -34,6 +34,11 @@ function size({ size_bytes, is_upper_bound }) {
   return `${is_upper_bound ? "≤ " : ""}${bytes(size_bytes)}`;
 }
 
+/** Without an estimate, a table is ranked by the ranges that it has to itself. @param {Table} table */
+function knownBytes({ size_bytes, own_bytes, is_upper_bound }) {
+  return is_upper_bound ? own_bytes : size_bytes;
+}
+
 /** @param {Table} table */
 function leaders(table) {
   return table.leaders.map((node) => `n${node}`).join(", ") || NONE;
@@ -41,7 +46,7 @@ function leaders(table) {
 
 /** @param {Table[]} all @returns {Column<Table>[]} */
 function columns(all) {
-  const largest = all.reduce((most, table) => Math.max(most, table.size_bytes), 0);
+  const largest = all.reduce((most, table) => Math.max(most, knownBytes(table)), 0);
   const name = (/** @type {Table} */ it) => [muted(`${it.schema}.`), link(href("tables", { id: it.id }), it.name)];
   return [
     { name: "Table", look: "grow", cell: name, order: (it) => it.name },
@@ -53,8 +58,8 @@ function columns(all) {
     {
       name: "Size",
       look: "number",
-      cell: (it) => [size(it), meter(it.size_bytes / largest)],
-      order: (it) => it.size_bytes,
+      cell: (it) => [size(it), meter(knownBytes(it) / largest)],
+      order: knownBytes,
     },
   ];
 }

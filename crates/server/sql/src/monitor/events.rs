@@ -30,7 +30,9 @@ impl EventLog {
         let sequence = events.values().filter_map(VecDeque::back).map(|last| last.sequence + 1).max().unwrap_or(0);
         let of_kind = events.entry(i32::from(kind)).or_default();
         if of_kind.len() >= EVENTS_MAX {
-            of_kind.pop_front();
+            // An event that repeats, such as the creation of a temporary table, displaces only its own earlier records.
+            let displaced = of_kind.iter().position(|event| event.text == text).unwrap_or(0);
+            of_kind.remove(displaced);
         }
         of_kind.push_back(Event { sequence, at_ms, kind: kind.into(), is_warning, text });
     }
@@ -46,5 +48,19 @@ impl EventLog {
 
     pub fn list(&self) -> Vec<Event> {
         self.events.lock().values().flatten().cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_repeated_event_does_not_displace_others() {
+        let log = EventLog::new(Env::os());
+        log.record(EventKind::Schema, false, "rare");
+        (0..2 * EVENTS_MAX).for_each(|_| log.record(EventKind::Schema, false, "frequent"));
+        let events = log.list();
+        assert_eq!((events.len(), events[0].text.as_str()), (EVENTS_MAX, "rare"));
     }
 }
