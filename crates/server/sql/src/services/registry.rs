@@ -118,8 +118,8 @@ impl Registry {
         self.all().iter().map(|session| session.activity(read)).collect()
     }
 
-    pub fn len(&self) -> usize {
-        self.sessions.lock().len()
+    pub fn client_count(&self) -> usize {
+        self.all().into_iter().filter(|session| !session.is_job).count()
     }
 
     /// This node's open transactions whose use of the table conflicts with the announced lock, with their modes.
@@ -160,10 +160,10 @@ impl Registry {
         open.snapshots.get(index).copied().filter(|_| is_open)
     }
 
-    /// The sessions of a role and of a database on this node.
+    /// The client sessions of a role and of a database on this node.
     pub fn count(&self, role: Oid, database: Oid) -> SessionCounts {
         let mut counts = SessionCounts::default();
-        for session in self.all() {
+        for session in self.all().into_iter().filter(|session| !session.is_job) {
             counts.of_role += u64::from(session.user.oid == role);
             counts.of_database += u64::from(session.database.oid == database);
         }

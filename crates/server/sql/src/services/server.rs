@@ -197,9 +197,9 @@ impl Server {
         tables.filter_map(|table| Some((table.storage()?, table.name.clone()))).collect()
     }
 
-    /// Open sessions.
+    /// The open sessions of clients.
     pub fn session_count(&self) -> usize {
-        self.sessions.len()
+        self.sessions.client_count()
     }
 
     /// The wall clock, in PostgreSQL's microseconds since 2000.

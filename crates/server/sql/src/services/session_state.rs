@@ -32,6 +32,8 @@ pub(crate) struct SessionState {
     pub client_address: Option<SocketAddr>,
     /// Microseconds since 2000.
     pub started_at: i64,
+    /// A job has opened it, so it counts as no connection.
+    pub is_job: bool,
     txn: AtomicU64,
     /// Only a proxy session has it. It is set when a statement has needed the client's own session.
     misses_client: Option<AtomicBool>,
@@ -129,6 +131,7 @@ impl SessionState {
             database,
             client_address,
             started_at,
+            is_job: false,
             txn: AtomicU64::new(0),
             misses_client: None,
             advisory: Arc::default(),

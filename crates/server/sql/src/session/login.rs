@@ -80,7 +80,8 @@ impl Server {
             let id = self.sessions.number();
             let reported = settings.reported().map(|(_, _, value)| value).collect();
             let generation = settings.generation();
-            let state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
+            let mut state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
+            state.is_job = startup.is_job;
             let state = Arc::new(state);
             let cancel_key = self.config.env.random_u64() as u32;
             for error in warnings {
