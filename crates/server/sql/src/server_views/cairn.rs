@@ -100,12 +100,12 @@ async fn placement_log(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec
     Ok(lines.collect())
 }
 
-/// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own feeds and rewrites.
+/// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own.
 async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
     let mut listed = service.list().await?;
     if !cx.catalog.is_superuser(cx.user) {
-        listed.retain(|(job, _)| is_own_job(job, cx.role_name(cx.user)));
+        listed.retain(|(job, _)| is_own_job(job, cx.catalog, cx.user));
     }
     let time = |unix_ms: u64| Datum::TimestampTz((unix_ms as i64 - EPOCH_MS as i64) * 1000);
     let jobs = listed.into_iter().map(|(job, protected_until)| {

@@ -3,16 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use catalog::Catalog;
 use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
+use types::Oid;
 
 /// The kinds of jobs that the role which has created them may see and control.
 const OWN_JOB_KINDS: &[&str] = &[changes::feed::JOB_KIND, jobs::TABLE_REWRITE, jobs::VECTOR_INDEX, backup::DETACH];
 
 /// Whether a role that is no superuser may see and control the job.
-pub(crate) fn is_own_job(job: &Job, role: &str) -> bool {
-    OWN_JOB_KINDS.contains(&job.kind.as_str()) && job.user == role
+pub(crate) fn is_own_job(job: &Job, catalog: &Catalog, role: Oid) -> bool {
+    if job.kind == jobs::INCREMENTAL_VIEW {
+        // The job goes with its view, which may have had another owner.
+        let view = job.subject.and_then(|oid| catalog.table(Oid(oid as u32)));
+        return view.is_some_and(|view| catalog.principal(view.database, role).has_privileges_of(view.owner));
+    }
+    OWN_JOB_KINDS.contains(&job.kind.as_str()) && catalog.role_by_oid(role).is_some_and(|role| role.name == job.user)
 }
 
 pub struct JobService {

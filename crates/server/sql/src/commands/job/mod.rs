@@ -64,7 +64,8 @@ async fn is_delegated(cx: &StatementContext, statement: &JobStatement) -> bool {
         (JobStatement::CreateChangefeed(_) | JobStatement::AlterChangefeed(_), _) => true,
         (JobStatement::Control { job, .. }, Some(service)) => {
             let job = cx.guard(service.jobs.get(job.cast_unsigned())).await;
-            job.is_ok_and(|job| is_own_job(&job, &cx.state().role().name))
+            let Ok(catalog) = cx.latest_catalog().await else { return false };
+            job.is_ok_and(|job| is_own_job(&job, &catalog, cx.state().role().oid))
         }
         _ => false,
     }
