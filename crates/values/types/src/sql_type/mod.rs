@@ -38,7 +38,10 @@ pub struct SqlType {
 impl std::fmt::Debug for SqlType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "type{}", self.oid)?;
-        if self.typmod >= 0 {
+        // The modifier of a record has no meaning in another process.
+        if let Some(columns) = self.element().unwrap_or(*self).record_columns() {
+            write!(f, "{columns:?}")?;
+        } else if self.typmod >= 0 {
             write!(f, "({})", self.typmod)?;
         }
         if self.collation == Collation::DEFAULT { Ok(()) } else { write!(f, " collate {}", self.collation.oid()) }
