@@ -4,11 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
+use external::{ExternalDir, MemoryFiles};
+use keyspace::cluster_version::V7;
 use node::{Cluster, ClusterOptions, Disk};
+use placement::version::VERSIONS;
+use rpc::cluster::Versions;
 use tokio_postgres::Client;
 
 use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, connect_as, connect_to, run};
 
 const CREATE: &str = "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS";
 const REFRESH: &str = "REFRESH MATERIALIZED VIEW v";
@@ -100,6 +104,84 @@ async fn the_job_can_be_paused_and_canceled() {
     execute(&client, &["DROP TABLE t CASCADE"]).await;
     wait_for(&client, "SELECT count(*) FROM cairn.jobs WHERE kind = 'incremental view' AND finished IS NULL", "0")
         .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_job_belongs_to_the_present_owner_and_takes_no_connection() {
+    let (cluster, client) = start(1, "SELECT count(*) FROM t").await;
+    let owner = "CREATE USER ann CONNECTION LIMIT 1; GRANT SELECT ON t TO ann; ALTER MATERIALIZED VIEW v OWNER TO ann";
+    execute(&client, &[owner, "DELETE FROM t"]).await;
+    wait_for(&client, "TABLE v", "0").await;
+    assert_eq!(cluster.node(0).sql().session_count(), 1);
+    let (job, ann) = (run(&client, JOB).await, connect_as(cluster.node(0), "ann", "cairn").await);
+    execute(&ann, &[&format!("PAUSE JOB {job}")]).await;
+    execute(&client, &["ALTER MATERIALIZED VIEW v OWNER TO root"]).await;
+    assert_eq!(run(&ann, &format!("CANCEL JOB {job}")).await, "42501");
+}
+
+#[tokio::test(start_paused = true)]
+async fn partitions_come_and_go_as_changes() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let parent = "DROP MATERIALIZED VIEW v; CREATE TABLE p (LIKE t) PARTITION BY RANGE (id)";
+    execute(&client, &[parent, &format!("{CREATE} SELECT sum(n) FROM (TABLE p UNION ALL TABLE t) rows")]).await;
+    let computed = run(&client, COMPUTED).await;
+    for (change, sum) in [
+        ("ALTER TABLE p ATTACH PARTITION t FOR VALUES FROM (0) TO (10)", "6"),
+        ("CREATE TABLE q PARTITION OF p DEFAULT; INSERT INTO p VALUES (3, 3), (10, 100)", "112"),
+        ("DELETE FROM t WHERE id = 1; ALTER TABLE p DETACH PARTITION t", "105"),
+        ("UPDATE q SET n = 200; DROP TABLE q", "5"),
+        ("TRUNCATE t; INSERT INTO t VALUES (2, 7)", "7"),
+    ] {
+        execute(&client, &[change, REFRESH]).await;
+        assert_eq!(run(&client, "TABLE v").await, sum, "{change}");
+        assert_eq!(run(&client, COMPUTED).await, computed, "{change}");
+    }
+}
+
+/// With this little memory, a cross join or the whole backlog would make the round fail.
+#[tokio::test(start_paused = true)]
+async fn a_backlog_and_a_star_join_need_little_memory() {
+    let (_cluster, client) = start(1, "SELECT count(*) FROM t a, t b, t c WHERE a.id = c.id AND b.id = c.n").await;
+    let computed = run(&client, COMPUTED).await;
+    wait_for(&client, STATE, "running").await;
+    let pause = format!("PAUSE JOB {}", run(&client, JOB).await);
+    execute(&client, &[&pause, "ALTER ROLE root SET statement_memory = '1MB'"]).await;
+    let insert = "INSERT INTO t SELECT m + i, m + i FROM generate_series(1, 200) i, (SELECT max(id) FROM t) last (m)";
+    for _ in 0..10 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        execute(&client, &[insert]).await;
+    }
+    execute(&client, &[REFRESH]).await;
+    assert_eq!([run(&client, "TABLE v").await, run(&client, COMPUTED).await], ["2002", computed.as_str()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_view_and_that_of_a_branch_follow_their_own_tables() {
+    let (mut cluster, _) = start(1, "SELECT sum(n) FROM t").await;
+    cluster.set_external_dir(ExternalDir::Memory(Arc::new(MemoryFiles::default())));
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    let client = connect(cluster.node(0)).await;
+    let restore = "RESTORE DATABASE cairn AS restored FROM 'file:b'";
+    execute(&client, &["BACKUP TO 'file:b'", restore, "CREATE DATABASE branch TEMPLATE cairn"]).await;
+    for database in ["restored", "branch", "cairn"] {
+        let client = connect_to(cluster.node(0), database).await;
+        execute(&client, &["INSERT INTO t VALUES (3, 3)"]).await;
+        wait_for(&client, "TABLE v", "6").await;
+        let query = format!("{COMPUTED} AND database = '{database}'");
+        let computed = run(&client, &query).await;
+        execute(&client, &["DELETE FROM t WHERE id = 1; UPDATE t SET n = 10 * n"]).await;
+        wait_for(&client, "TABLE v", "50").await;
+        assert_eq!(run(&client, &query).await, computed, "{database}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn version_7_refuses_the_view() {
+    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() };
+    let versions = Versions { max: V7, ..VERSIONS };
+    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    assert_eq!(run(&connect(cluster.node(0)).await, &format!("{CREATE} SELECT 1")).await, "0A000");
 }
 
 #[tokio::test(start_paused = true)]

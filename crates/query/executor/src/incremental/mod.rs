@@ -29,6 +29,7 @@ mod reader;
 mod round;
 mod row_changes;
 mod rows;
+mod source;
 mod state;
 
 pub use self::build::build;

@@ -17,7 +17,7 @@ pub struct Progress {
     pub at: Timestamp,
     /// The timestamp at which the whole query last ran.
     pub computed_at: Timestamp,
-    /// Of the circuit that has made the state.
+    /// Of the circuit at `at`.
     fingerprint: u64,
 }
 
@@ -26,7 +26,7 @@ impl Progress {
         Progress { at, computed_at: at, fingerprint: fingerprint(circuit) }
     }
 
-    /// Whether this circuit can use the view's state.
+    /// Whether the view's state is that of this circuit.
     pub fn fits(&self, circuit: &Circuit) -> bool {
         self.fingerprint == fingerprint(circuit)
     }
@@ -50,10 +50,16 @@ impl Progress {
         Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the materialized view was refreshed concurrently"))
     }
 
-    /// The caller holds the [lock](Progress::lock), and has applied the changes up to `at`.
-    pub fn advance(&mut self, ctx: &Context, view: &TableDescriptor, at: Timestamp) -> SqlResult<()> {
+    /// The caller holds the [lock](Progress::lock), and has applied the changes up to `at`, whose circuit it passes.
+    pub fn advance(
+        &mut self,
+        ctx: &Context,
+        view: &TableDescriptor,
+        circuit: &Circuit,
+        at: Timestamp,
+    ) -> SqlResult<()> {
         assert!(at > self.at, "a view only moves forward");
-        self.at = at;
+        (self.at, self.fingerprint) = (at, fingerprint(circuit));
         self.store(ctx, view)
     }
 
@@ -67,7 +73,7 @@ impl Progress {
 }
 
 fn fingerprint(circuit: &Circuit) -> u64 {
-    state::hash(circuit.signature.as_bytes()) as u64
+    (state::hash(circuit.signature.as_bytes()) ^ state::hash(circuit.member_signatures.as_bytes())) as u64
 }
 
 fn key(view: &TableDescriptor) -> Key {

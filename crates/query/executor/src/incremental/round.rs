@@ -10,7 +10,7 @@ use super::groups::Groups;
 use super::join::{self, JoinAt};
 use super::reader::Reader;
 use super::row_changes::RowChanges;
-use super::rows;
+use super::{rows, source};
 use crate::Context;
 
 /// Updates the rows and the state of a view in the transaction of `ctx`. `readers` are at the old and the new timestamp.
@@ -47,8 +47,7 @@ fn delta_of<'a>(round: &'a Round<'a>, old: &'a Step, new: &'a Step) -> BoxFuture
         let is_unchanged = inputs.iter().all(Bag::is_empty);
         match (&old.kind, &new.kind) {
             (StepKind::Source(old), StepKind::Source(new)) => {
-                round.changes.add_versions(&then.ctx, old, 0, &mut delta).await?;
-                round.changes.add_versions(&now.ctx, new, 1, &mut delta).await?;
+                source::add_delta(round.readers, [&old[..], &new[..]], round.changes, &mut delta).await?;
             }
             _ if is_unchanged => {}
             (_, StepKind::Map(mapping)) => delta = inputs[0].map(ctx, mapping).await?,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use catalog::TableDescriptor;
 use env::Reservation;
 use keyspace::{IndexId, Key, Span, Timestamp, index_span};
-use planner::optimise::incremental::{Circuit, Source};
+use planner::optimise::incremental::{Circuit, TableRead};
 use sqlstate::SqlResult;
 use txn::{ChangesRequest, KeyChange, TxnClient};
 
@@ -26,15 +26,15 @@ pub struct RowChanges {
 }
 
 impl RowChanges {
-    /// The changes in `(after, at]`. The sources must have the same storage at both timestamps.
+    /// The changes in `(after, at]` of the storage that the circuits of both timestamps read.
     pub async fn read(
         ctx: &Context,
         client: &TxnClient,
         view: &TableDescriptor,
-        circuit: &Circuit,
+        (old, new): (&Circuit, &Circuit),
         (after, at): (Timestamp, Timestamp),
     ) -> SqlResult<RowChanges> {
-        let spans: Vec<Span> = circuit.sources.iter().map(|table| rows_of(table)).collect();
+        let spans = common_spans(old, new);
         let request = |spans| ChangesRequest { spans, after, at, first_key_at: at, stream: u64::from(view.oid.0) };
         let mut requests: Vec<ChangesRequest> = client.by_range(&spans).await?.into_iter().map(request).collect();
         let mut changes = RowChanges { rows: BTreeMap::new(), held: ctx.reservation() };
@@ -66,7 +66,7 @@ impl RowChanges {
     pub(super) async fn add_versions(
         &self,
         ctx: &Context,
-        source: &Source,
+        source: &TableRead,
         version: usize,
         delta: &mut Bag,
     ) -> SqlResult<()> {
@@ -92,6 +92,12 @@ impl RowChanges {
         }
         Ok(())
     }
+}
+
+fn common_spans(old: &Circuit, new: &Circuit) -> Vec<Span> {
+    let was_read =
+        |table: &TableDescriptor| old.sources.binary_search_by_key(&table.storage(), |it| it.storage()).is_ok();
+    new.sources.iter().filter(|table| was_read(table)).map(|table| rows_of(table)).collect()
 }
 
 pub(super) fn rows_of(table: &TableDescriptor) -> Span {

@@ -41,7 +41,7 @@ impl Generator {
         }
         let other_depth = self.below(depth);
         let (x, y) = (self.query(depth - 1), self.query(other_depth));
-        match self.below(13) {
+        match self.below(14) {
             0 => format!("SELECT * FROM ({x}) x WHERE {}", self.condition()),
             1 => format!("SELECT coalesce(b, 0) AS a, (a + b) % 3 AS b, -c AS c FROM ({x}) x"),
             2 => format!("SELECT DISTINCT a % 2 AS a, b, c FROM ({x}) x"),
@@ -51,6 +51,10 @@ impl Generator {
                 format!("SELECT * FROM ({x}) x WHERE {test} (SELECT FROM {table} y WHERE x.a = y.b)")
             }
             6..9 => self.aggregation(&x),
+            9 => {
+                let table = self.pick(&TABLES);
+                format!("SELECT y.a, x.b, z.c FROM ({x}) x, ({y}) y, {table} z WHERE x.a = z.a AND y.b = z.b")
+            }
             _ => {
                 let kind = self.pick(&["", "", "LEFT", "LEFT", "LEFT", "RIGHT", "FULL"]);
                 let on = self.pick(&["x.a = y.a", "x.b = y.a", "x.a = y.b + 1", "x.b = y.b", "x.c = y.c"]);
@@ -107,9 +111,12 @@ impl Generator {
             4 => (format!("ANALYZE {table}"), false),
             5 => (format!("ALTER TABLE keyed SPLIT AT VALUES ({})", self.below(6)), false),
             6 => (format!("DROP INDEX {table}_b_idx"), false),
-            7 => (format!("TRUNCATE {table}; {}", self.write()), true),
-            8 => (format!("ALTER TABLE {table} ALTER spare TYPE bigint USING spare + 1"), true),
-            9 => (self.pick(&["ALTER TABLE parted DETACH PARTITION low", attach]).to_owned(), true),
+            7 => (format!("TRUNCATE {table}; {}", self.write()), false),
+            8 => {
+                let how = self.pick(&["", "CONCURRENTLY"]);
+                (format!("ALTER TABLE {how} {table} ALTER spare TYPE bigint USING spare + 1"), false)
+            }
+            9 => (self.pick(&["ALTER TABLE parted DETACH PARTITION low", attach]).to_owned(), false),
             10 => (format!("ALTER TABLE child {} heap", self.pick(&["INHERIT", "NO INHERIT"])), true),
             11 => (
                 format!("ALTER TABLE keyed {}", self.pick(&["DROP CONSTRAINT keyed_pkey", "ADD PRIMARY KEY (a)"])),

@@ -79,6 +79,8 @@ impl Measurement<'_> {
         let logs = tempfile::tempdir_in(self.bed.dir())?;
         let flags = format!("-R {rate:.1} -l --log-prefix={}/log", logs.path().display());
         let (writers, mut lags) = (Pgbench::start_all([self.pgbench(&flags)])?, Vec::new());
+        // The timestamp of an idle view is older, although the view lacks nothing.
+        wait::seconds(1.0)?;
         for _ in 0..10 * self.seconds {
             wait::seconds(0.1)?;
             let seconds: Vec<f64> = self.session.column("SELECT lag_seconds FROM cairn.incremental_views")?;

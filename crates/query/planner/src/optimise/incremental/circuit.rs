@@ -1,5 +1,7 @@
 //! The operators of a circuit. Their expressions refer to the columns of their input by position.
 
+use std::sync::Arc;
+
 use catalog::Table;
 use functions::Expr;
 use types::SqlType;
@@ -13,8 +15,10 @@ pub struct Circuit {
     pub key: Option<Vec<usize>>,
     /// The relations whose rows it reads, by ascending storage id.
     pub sources: Vec<Table>,
-    /// Circuits with equal signatures have the same operators over the same storage, so one can continue from the other's state.
+    /// Circuits with equal signatures differ at most in their [`Member`]s, so one can continue from the other's state.
     pub signature: String,
+    /// The signatures of all members.
+    pub member_signatures: String,
     /// It adds up floating-point numbers, so the query's result depends on the order of the rows.
     pub is_approximate: bool,
     pub(super) slots: usize,
@@ -32,15 +36,28 @@ pub struct Step {
 }
 
 pub enum StepKind {
-    Source(Source),
+    /// The UNION ALL of its members. It stands for a whole subplan without joins and groups.
+    Source(Vec<Member>),
     Map(Mapping),
-    /// UNION ALL. Constant rows are one without inputs, since they never change.
+    /// UNION ALL.
     Union,
     Join(JoinStep),
     Group(Grouping),
 }
 
-pub struct Source {
+/// A table, a partition or a list of constant rows, with the filters and projections above it.
+pub struct Member {
+    /// `None` for constant rows.
+    pub read: Option<TableRead>,
+    /// In the order in which they apply.
+    pub mappings: Vec<Arc<Mapping>>,
+    /// Members with equal signatures compute the same from the same storage.
+    pub signature: String,
+    /// The logical plan of its rows before the mappings.
+    pub(super) plan: Plan,
+}
+
+pub struct TableRead {
     pub table: Table,
     /// The position of each result column in a table row.
     pub positions: Vec<usize>,

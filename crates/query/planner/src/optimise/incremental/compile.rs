@@ -1,15 +1,16 @@
 //! Turns each node of a query's normal form into an operator of a circuit, or refuses it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SearchPath, Table};
+use catalog::{Catalog, ColumnId, RoutineDescriptor, SearchPath, Table};
 use functions::{Aggregate, Expr};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
 use types::{PartTypes, SqlType};
 
-use super::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Source, Step, StepKind};
+use super::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
 use super::normal_form::normalise;
 use super::refusal::{refuse, require_immutable};
 use crate::optimise::analysis::uniqueness::is_unique_on;
@@ -38,15 +39,18 @@ impl Circuit {
         if plan.nodes().any(|node| matches!(node, Node::Recursive { .. })) {
             return Err(refuse("WITH RECURSIVE"));
         }
+        let (sources, signature, member_signatures, definitions) = Default::default();
         let mut compiler =
-            Compiler { catalog, path, sources: BTreeMap::new(), signature: String::new(), groupings: 0, float_sums: 0 };
+            Compiler { catalog, path, sources, signature, member_signatures, definitions, groupings: 0, float_sums: 0 };
         let (root, key) = (compiler.step(&plan, 0)?, key_of(&plan));
         compiler.sign(&key);
+        compiler.signature.extend(compiler.definitions);
         Ok(Circuit {
             root,
             key,
             sources: compiler.sources.into_values().collect(),
             signature: compiler.signature,
+            member_signatures: compiler.member_signatures,
             is_approximate: compiler.float_sums > 0,
             slots: cx.slots,
             free_column: cx.columns,
@@ -59,6 +63,9 @@ struct Compiler<'a> {
     path: &'a SearchPath,
     sources: BTreeMap<TableId, Table>,
     signature: String,
+    member_signatures: String,
+    /// Those of the functions and the row types in use. They are a part of the signature.
+    definitions: BTreeSet<String>,
     groupings: u64,
     float_sums: usize,
 }
@@ -68,8 +75,15 @@ impl Compiler<'_> {
         if depth > DEPTH_MAX {
             return Err(refuse(format_args!("more than {DEPTH_MAX} levels of operators")));
         }
+        let types: Vec<SqlType> = plan.outputs().iter().map(|column| column.field.ty).collect();
+        self.sign(&types);
+        if plan.nodes().all(is_linear) {
+            let members = self.members(plan)?;
+            self.member_signatures.extend(members.iter().map(|member| member.signature.as_str()).chain(["\n"]));
+            return Ok(Step { kind: StepKind::Source(members), inputs: Vec::new(), types, plan: plan.clone() });
+        }
         let kind = self.kind_of(plan)?;
-        self.check_expressions(&plan.node)?;
+        self.check_node(plan)?;
         let (float_sums, mut inputs) = (self.float_sums, Vec::new());
         for input in plan.node.inputs() {
             inputs.push(deeper(|| self.step(input, depth + 1))?);
@@ -79,11 +93,6 @@ impl Compiler<'_> {
             return Err(refuse("a join with a sum or an average of floating-point numbers")
                 .with_hint("Cast the numbers to numeric, or make the aggregation an incremental view of its own."));
         }
-        let types: Vec<SqlType> = plan.outputs().iter().map(|column| column.field.ty).collect();
-        let (catalog, path) = (self.catalog, self.path);
-        for ty in types.iter().filter(|ty| ty.has_parts()) {
-            self.sign(&PartTypes::of(*ty, &catalog.definitions(path)));
-        }
         self.sign(&inputs.len());
         Ok(Step { kind, inputs, types, plan: plan.clone() })
     }
@@ -91,17 +100,12 @@ impl Compiler<'_> {
     fn kind_of(&mut self, plan: &Plan) -> SqlResult<StepKind> {
         let row: Vec<usize> = plan.node.inputs().into_iter().flat_map(output_ids).collect();
         let over_input = |expr: &Expr| positional(expr, &row);
+        if let Some(mapping) = mapping_of(plan) {
+            self.sign(&mapping);
+            return Ok(StepKind::Map(mapping));
+        }
         let what = match &plan.node {
-            Node::Scan(scan) => return self.source(scan, &plan.ids),
-            Node::Values { rows } => {
-                self.sign(rows);
-                return Ok(StepKind::Union);
-            }
             Node::Append(_) => return Ok(StepKind::Union),
-            Node::Filter { condition, .. } => return Ok(self.map(Mapping::Filter(over_input(condition)))),
-            Node::Project { exprs, .. } => {
-                return Ok(self.map(Mapping::Project(exprs.iter().map(over_input).collect())));
-            }
             Node::Join(join) => return Ok(self.join(join, &row)),
             Node::Aggregate { keys, aggregates, grouping_sets: None, .. } => {
                 let folds = aggregates.iter().map(|call| self.fold(call, &row)).collect::<SqlResult<Vec<Fold>>>()?;
@@ -124,6 +128,9 @@ impl Compiler<'_> {
                 "a WITH query that cannot be inlined"
             }
             Node::LockRows { .. } | Node::Modify(_) => "a clause that locks or changes rows",
+            Node::Scan(_) | Node::Values { .. } | Node::Filter { .. } | Node::Project { .. } => {
+                unreachable!("the node is a source or a mapping")
+            }
             Node::Barrier { .. } | Node::LookupJoin { .. } => {
                 return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "the query of a view is not in normal form"));
             }
@@ -131,7 +138,30 @@ impl Compiler<'_> {
         Err(refuse(what))
     }
 
-    fn source(&mut self, scan: &Scan, ids: &[usize]) -> SqlResult<StepKind> {
+    /// The members of a plan whose nodes are all linear.
+    fn members(&mut self, plan: &Plan) -> SqlResult<Vec<Member>> {
+        self.check_node(plan)?;
+        let mut members = match &plan.node {
+            Node::Scan(scan) => vec![self.table_member(scan, plan)?],
+            Node::Values { rows } => {
+                vec![Member { read: None, mappings: Vec::new(), signature: format!("{rows:?}"), plan: plan.clone() }]
+            }
+            _ => Vec::new(),
+        };
+        for input in plan.node.inputs() {
+            members.extend(deeper(|| self.members(input))?);
+        }
+        if let Some(mapping) = mapping_of(plan).map(Arc::new) {
+            let signature = format!("{mapping:?}");
+            for member in &mut members {
+                member.signature.push_str(&signature);
+                member.mappings.push(mapping.clone());
+            }
+        }
+        Ok(members)
+    }
+
+    fn table_member(&mut self, scan: &Scan, plan: &Plan) -> SqlResult<Member> {
         let table = &scan.table;
         let storage = table.storage().filter(|_| table.stores_rows()).ok_or_else(|| refuse("a sequence"))?;
         let position = |id: &ColumnId| {
@@ -139,15 +169,11 @@ impl Compiler<'_> {
             found.ok_or_else(|| refuse(format_args!("the system column {}", table.column_name(*id))))
         };
         let positions = scan.columns.iter().map(position).collect::<SqlResult<Vec<usize>>>()?;
-        let filter = scan.filter.as_ref().map(|filter| positional(filter, ids));
-        self.sign(&(storage, &scan.columns, &filter));
+        let filter = scan.filter.as_ref().map(|filter| positional(filter, &plan.ids));
+        let signature = format!("{:?}", (storage, &scan.columns, &filter));
         self.sources.insert(storage, table.clone());
-        Ok(StepKind::Source(Source { table: table.clone(), positions, filter }))
-    }
-
-    fn map(&mut self, mapping: Mapping) -> StepKind {
-        self.sign(&mapping);
-        StepKind::Map(mapping)
+        let read = Some(TableRead { table: table.clone(), positions, filter });
+        Ok(Member { read, mappings: Vec::new(), signature, plan: plan.clone() })
     }
 
     fn join(&mut self, join: &Join, row: &[usize]) -> StepKind {
@@ -194,14 +220,20 @@ impl Compiler<'_> {
         Ok(Fold { kind, argument, filter, is_distinct: call.distinct && !kind.is_extreme(), ty: call.ty })
     }
 
-    fn check_expressions(&mut self, node: &Node) -> SqlResult<()> {
-        let (catalog, mut parts) = (self.catalog, Vec::new());
-        node.exprs(&mut |expr| expr.walk(&mut |part| parts.push(part)));
+    /// Checks the expressions of a node, and notes the definitions that it uses.
+    fn check_node(&mut self, plan: &Plan) -> SqlResult<()> {
+        let (catalog, path, mut parts) = (self.catalog, self.path, Vec::new());
+        plan.node.exprs(&mut |expr| expr.walk(&mut |part| parts.push(part)));
         for part in parts {
             require_immutable(part)?;
-            if let Expr::Routine { routine, .. } = part {
-                self.sign(&catalog.routine(routine.oid));
+            if let Expr::Routine { routine, .. } = part
+                && let Some(routine) = catalog.routine(routine.oid)
+            {
+                self.definitions.insert(definition_of(routine));
             }
+        }
+        for ty in plan.fields.iter().map(|field| field.ty).filter(|ty| ty.has_parts()) {
+            self.definitions.insert(format!("{ty:?}{:?}", PartTypes::of(ty, &catalog.definitions(path))));
         }
         Ok(())
     }
@@ -211,6 +243,29 @@ impl Compiler<'_> {
     fn sign(&mut self, part: &dyn Debug) {
         self.signature += &format!("{part:?};");
     }
+}
+
+/// Whether each result row of a node follows from one row of a table or an input.
+fn is_linear(node: &Node) -> bool {
+    matches!(node, Node::Scan(_) | Node::Values { .. } | Node::Filter { .. } | Node::Project { .. } | Node::Append(_))
+}
+
+fn mapping_of(plan: &Plan) -> Option<Mapping> {
+    match &plan.node {
+        Node::Filter { input, condition } => Some(Mapping::Filter(positional(condition, &output_ids(input)))),
+        Node::Project { input, exprs } => {
+            let row = output_ids(input);
+            Some(Mapping::Project(exprs.iter().map(|expr| positional(expr, &row)).collect()))
+        }
+        _ => None,
+    }
+}
+
+/// The parts of a function that determine its results.
+fn definition_of(routine: &RoutineDescriptor) -> String {
+    let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
+    let body: Vec<_> = statements.map(|query| (&query.text, &query.depends_on)).collect();
+    format!("{:?}", (routine.oid, &routine.language, &routine.source, body, &routine.settings))
 }
 
 fn output_ids(plan: &Plan) -> Vec<usize> {

@@ -2,6 +2,7 @@
 
 use sqlstate::SqlResult;
 
+use super::cross_joins::avoid_cross_joins;
 use super::refusal::refuse;
 use crate::optimise::logical::{ColumnSet, PassContext};
 use crate::optimise::rewrites::REWRITES;
@@ -12,6 +13,7 @@ pub(super) fn normalise(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<
     for (_, pass) in REWRITES {
         pass(plan, cx)?;
     }
+    avoid_cross_joins(plan, cx)?;
     let result = plan.output_set();
     narrow_joins(plan, &result, cx)
 }

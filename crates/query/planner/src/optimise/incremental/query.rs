@@ -5,7 +5,7 @@ use functions::Expr;
 use sqlstate::SqlResult;
 use types::{Datum, Row, SqlType};
 
-use super::circuit::{Circuit, JoinStep, Step};
+use super::circuit::{Circuit, JoinStep, Member, Step};
 use crate::optimise::hints::Hints;
 use crate::optimise::logical::Column;
 use crate::optimise::partitions::{Partitions, StatisticsOf};
@@ -43,6 +43,11 @@ impl Circuit {
     /// All rows of an operator.
     pub fn rows(&self, step: &Step) -> Query {
         Query { plan: step.plan.clone().forwarding(|_| true), slots: self.slots, prefers_indexes: false }
+    }
+
+    /// All rows of a member, before its mappings.
+    pub fn member_rows(&self, member: &Member) -> Query {
+        Query { plan: member.plan.clone().forwarding(|_| true), slots: self.slots, prefers_indexes: false }
     }
 
     /// For each key of one side and each row of the other side that it matches: the key's number, and then the row.

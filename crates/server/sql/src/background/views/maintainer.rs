@@ -1,7 +1,7 @@
 //! Runs the rounds of one view, each a transaction in a session of the view's owner.
 //!
-//! Running the whole query is always right, so it is the response to everything that a round cannot do: a source with new
-//! storage, a changed definition, lost history, a change too large for memory, or any other error.
+//! Running the whole query is always right, so it is the response to everything that a round cannot do: a large source
+//! with new storage, a changed definition, lost history, a change too large for memory, or any other error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -131,13 +131,13 @@ impl Maintainer {
         let limit_ms = self.interval_ms;
         let old = self.plan_at(&ctx, &view, after, until).await?;
         let new = self.plan_at(&ctx, &view, at, until).await?;
-        if !progress.fits(&old.circuit) || !progress.fits(&new.circuit) {
-            return Err(outdated("a source has new storage or another definition"));
+        if !progress.fits(&old.circuit) || old.circuit.signature != new.circuit.signature {
+            return Err(outdated("a definition that the query uses has changed"));
         }
         // If memory runs out, the caller divides the length that was tried.
         self.interval_ms = limit_ms.min(lag_ms.max(INTERVAL_MS_MIN));
-        let changes = RowChanges::read(&ctx, client, &view, &new.circuit, (after, at)).await?;
-        let had_changes = !changes.is_empty();
+        let changes = RowChanges::read(&ctx, client, &view, (&old.circuit, &new.circuit), (after, at)).await?;
+        let had_changes = !changes.is_empty() || old.circuit.member_signatures != new.circuit.member_signatures;
         if had_changes || Duration::from_millis(lag_ms) >= idle_lag {
             session.inner().lock_for_writing(&ctx.shared.catalog, &view).await?;
             progress.lock(&ctx, &view).await?;
@@ -145,7 +145,7 @@ impl Maintainer {
                 let readers = [old.reader_at(&ctx, client, after).await?, new.reader_at(&ctx, client, at).await?];
                 incremental::apply(&ctx, &view, &readers, &changes).await?;
             }
-            progress.advance(&ctx, &view, at)?;
+            progress.advance(&ctx, &view, &new.circuit, at)?;
         }
         self.interval_ms = limit_ms.saturating_mul(2);
         Ok(Round::Done { progress, had_changes })

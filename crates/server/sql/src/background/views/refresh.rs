@@ -40,7 +40,9 @@ async fn catch_up(server: &Arc<Server>, view: Oid) -> SqlResult<()> {
     loop {
         match maintainer.advance(until, Duration::ZERO).await {
             Ok(Round::Done { progress, .. }) if progress.at >= until.at => return Ok(()),
-            Ok(Round::Done { .. } | Round::Recomputed) => {}
+            Ok(Round::Done { .. }) => {}
+            // Its snapshot was taken after `until`.
+            Ok(Round::Recomputed) => return Ok(()),
             Ok(Round::Obsolete) => {
                 return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, sqlstate::SCHEMA_CHANGED));
             }
