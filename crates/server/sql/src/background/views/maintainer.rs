@@ -24,6 +24,9 @@ const SETTINGS: &str = "SET statement_timeout = 0; SET transaction_timeout = 0; 
 /// An interval whose changes exceed the memory is divided down to this length.
 const INTERVAL_MS_MIN: u64 = 250;
 
+/// From this lag on, the search for changes may take long, and the job may not have protected their history yet.
+const LONG_LAG_MS: u64 = 5000;
+
 pub(super) struct Maintainer {
     server: Arc<Server>,
     view: Oid,
@@ -134,6 +137,8 @@ impl Maintainer {
         if !progress.fits(&old.circuit) || old.circuit.signature != new.circuit.signature {
             return Err(outdated("a definition that the query uses has changed"));
         }
+        // An open reader holds back garbage collection.
+        let _history = if lag_ms < LONG_LAG_MS { None } else { Some(old.reader_at(&ctx, client, after).await?) };
         // If memory runs out, the caller divides the length that was tried.
         self.interval_ms = limit_ms.min(lag_ms.max(INTERVAL_MS_MIN));
         let changes = RowChanges::read(&ctx, client, &view, (&old.circuit, &new.circuit), (after, at)).await?;
