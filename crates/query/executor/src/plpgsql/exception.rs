@@ -62,6 +62,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     fn diagnostics_item(&self, item: DiagnosticsItem) -> Value {
         match (item, &self.handled_error) {
             (DiagnosticsItem::RowCount, _) => Value { datum: Datum::Int8(self.row_count as i64), ty: SqlType::INT8 },
+            (DiagnosticsItem::RoutineOid, _) => Value { datum: Datum::Oid(self.program.routine.0), ty: SqlType::OID },
             (DiagnosticsItem::Context, _) => Value::text(self.context_at(self.position)),
             (DiagnosticsItem::ExceptionContext, Some(HandledError { error, position })) => {
                 Value::text(error.clone().in_context(self.context_at(*position)).0.context.unwrap_or_default())

@@ -9,7 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
 use syntax::plpgsql::{self, Header};
-use types::SqlType;
+use types::{Oid, SqlType};
 
 use super::convert::field_of;
 use super::runtime::{Parameters, Runtime};
@@ -21,6 +21,8 @@ use crate::Context;
 const VARIANTS_MAX: usize = 16;
 
 pub struct Program<R: Runtime> {
+    /// 0 for a DO block.
+    pub(super) routine: Oid,
     source: Arc<Source>,
     /// By fragment, most recent last.
     variants: Vec<Mutex<Vec<Arc<PreparedFragment<R>>>>>,
@@ -54,7 +56,13 @@ pub(super) enum StatementClass {
 
 impl<R: Runtime> Program<R> {
     /// Parses a function. `conflict` applies unless the function has a `#variable_conflict` directive.
-    pub fn compile(body: &str, header: &Header, signature: String, conflict: VariableConflict) -> SqlResult<Self> {
+    pub fn compile(
+        routine: Oid,
+        body: &str,
+        header: &Header,
+        signature: String,
+        conflict: VariableConflict,
+    ) -> SqlResult<Self> {
         let function = plpgsql::parse(body, header)?;
         let conflict = match function.options.variable_conflict {
             None => conflict,
@@ -66,7 +74,14 @@ impl<R: Runtime> Program<R> {
         let mut is_named = vec![false; function.variables.len()];
         function.fragments.iter().flat_map(|fragment| &fragment.variables).for_each(|id| is_named[*id] = true);
         let source = Arc::new(Source { function, signature, conflict });
-        Ok(Program { source, variants, is_named, declared_types: Mutex::default(), last_layout: Mutex::default() })
+        Ok(Program {
+            routine,
+            source,
+            variants,
+            is_named,
+            declared_types: Mutex::default(),
+            last_layout: Mutex::default(),
+        })
     }
 
     pub fn function(&self) -> &Function {

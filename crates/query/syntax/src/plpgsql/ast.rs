@@ -352,6 +352,7 @@ pub enum RaiseOption {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiagnosticsItem {
     RowCount,
+    RoutineOid,
     Context,
     ExceptionContext,
     /// A field of the error that is being handled.

@@ -88,7 +88,8 @@ impl BodyParser<'_> {
             }
             let name = parser.sql.text().to_ascii_uppercase();
             let item = parser.diagnostics_item()?;
-            if item != DiagnosticsItem::Context && is_stacked == (item == DiagnosticsItem::RowCount) {
+            let is_current = matches!(item, DiagnosticsItem::RowCount | DiagnosticsItem::RoutineOid);
+            if item != DiagnosticsItem::Context && is_stacked == is_current {
                 let area = if is_stacked { "STACKED" } else { "CURRENT" };
                 return Err(parser
                     .sql
@@ -100,14 +101,12 @@ impl BodyParser<'_> {
     }
 
     fn diagnostics_item(&mut self) -> SyntaxResult<DiagnosticsItem> {
-        const ITEMS: [(&str, DiagnosticsItem); 3] = [
+        const ITEMS: [(&str, DiagnosticsItem); 4] = [
+            ("pg_routine_oid", DiagnosticsItem::RoutineOid),
             ("row_count", DiagnosticsItem::RowCount),
             ("pg_context", DiagnosticsItem::Context),
             ("pg_exception_context", DiagnosticsItem::ExceptionContext),
         ];
-        if self.take("pg_routine_oid") {
-            return Err(SyntaxError::not_supported("the diagnostics item PG_ROUTINE_OID"));
-        }
         let fields = FIELDS.map(|(field, _, name)| (name, DiagnosticsItem::Error(field)));
         let item = self.choice(&ITEMS).or_else(|| self.choice(&fields));
         item.ok_or_else(|| self.sql.error_near("unrecognized GET DIAGNOSTICS item"))

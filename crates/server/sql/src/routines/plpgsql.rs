@@ -69,6 +69,7 @@ pub(super) fn program(
 ) -> SqlResult<Arc<Program>> {
     cx.session_cache::<RoutineCache<Option<TriggerKey>, Program>>().get(routine, trigger, || {
         let program = Program::compile(
+            routine.oid,
             &routine.source,
             &header::of_routine(routine),
             describe(cx, routine),
@@ -110,10 +111,11 @@ pub async fn run_do_block(
 ) -> SqlResult<()> {
     check_inline_language(language.map_or("plpgsql", Name::as_str))?;
     let header = header::of_do_block();
-    let compiled = Program::compile(body, &header, header.name.clone(), variable_conflict(cx)?).and_then(|program| {
-        let catalog = cx.catalog();
-        check_plpgsql(&catalog, &cx.search_path(&catalog), program.function(), body).map(|()| program)
-    });
+    let compiled =
+        Program::compile(Oid(0), body, &header, header.name.clone(), variable_conflict(cx)?).and_then(|program| {
+            let catalog = cx.catalog();
+            check_plpgsql(&catalog, &cx.search_path(&catalog), program.function(), body).map(|()| program)
+        });
     let program = compiled.map_err(|error| in_statement(statement, body, error))?;
     let runtime = StatementRuntime::new(cx.nested_procedure()?, Vec::new());
     let result = ResultSpec { kind: ResultKind::Procedure, ty: SqlType::VOID, outputs: Vec::new() };
