@@ -128,13 +128,13 @@ impl<'t> LargeObjects<'t> {
     }
 
     /// Creates an empty object. `None` if the OID is taken.
-    pub async fn create(self, oid: Oid, owner: Oid) -> SqlResult<Option<LockedObject<'t>>> {
+    pub async fn create(self, oid: Oid, owner: Oid, acl: Acl) -> SqlResult<Option<LockedObject<'t>>> {
         let store = self.at(self.snapshot.with_own_writes());
         let claim = LockSpec { absent_too: true, ..EXCLUSIVE };
         if store.get(self.key(LargeObject::METADATA, oid, None), Some(claim)).await?.is_some() {
             return Ok(None);
         }
-        let object = LockedObject { store, oid, metadata: LargeObject { owner, acl: Acl::default(), size: 0 } };
+        let object = LockedObject { store, oid, metadata: LargeObject { owner, acl, size: 0 } };
         object.save().map(|()| Some(object))
     }
 

@@ -142,18 +142,19 @@ fn policy_texts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 fn default_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |entry: &DefaultAcl| {
         row! { equal.relation;
-            oid: entry.oid,
-            defaclrole: entry.role,
-            defaclnamespace: entry.schema.unwrap_or_default(),
-            defaclobjtype: match entry.class {
-                AclClass::Sequence => 'S',
-                AclClass::Routine => 'f',
-                AclClass::Type => 'T',
-                AclClass::Schema => 'n',
-                _ => 'r',
-            },
-            defaclacl: acl_array(cx.catalog, &entry.items),
-        }
+                    oid: entry.oid,
+                    defaclrole: entry.role,
+                    defaclnamespace: entry.schema.unwrap_or_default(),
+                    defaclobjtype: match entry.class {
+                        AclClass::Sequence => 'S',
+                        AclClass::Routine => 'f',
+                        AclClass::Type => 'T',
+                        AclClass::Schema => 'n',
+        AclClass::LargeObject => 'L',
+                        _ => 'r',
+                    },
+                    defaclacl: acl_array(cx.catalog, &entry.items),
+                }
     };
     cx.catalog.default_acls(cx.database()).map(make).collect()
 }

@@ -34,6 +34,21 @@ impl Catalog {
         entries.filter(|entry| entry.schema.is_none_or(|schema| self.schema_by_oid(schema).is_some()))
     }
 
+    pub fn default_acl(&self, database: Oid, class: AclClass, role: Oid, schema: Option<Oid>) -> Option<&DefaultAcl> {
+        self.default_acls(database).find(|entry| (entry.class, entry.role, entry.schema) == (class, role, schema))
+    }
+
+    /// The ACL of a new object; `None` if it has the defaults of its class.
+    pub fn acl_of_new_object(&self, database: Oid, class: AclClass, owner: Oid, schema: Option<Oid>) -> Option<Acl> {
+        let entry = |schema: Option<Oid>| self.default_acl(database, class, owner, schema);
+        let initial = class.default_items(owner);
+        let mut items = entry(None).map_or_else(|| initial.clone(), |entry| entry.items.clone());
+        items.extend(schema.and_then(|_| entry(schema)).into_iter().flat_map(|entry| &entry.items));
+        AclItem::merge(&mut items);
+        items.sort();
+        (items != initial).then(|| Acl::of(items))
+    }
+
     /// All uses of all roles, in all databases. It visits every descriptor.
     pub fn role_uses(&self) -> impl Iterator<Item = (Oid, Option<Oid>, RoleUse)> {
         // The session's temporary schema outlives its objects, and does not count.

@@ -9,7 +9,6 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Ddl;
 use types::Oid;
 
-use super::defaults;
 use crate::Editor;
 
 pub async fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
@@ -123,7 +122,7 @@ async fn set_first_acl(editor: &mut Editor<'_>, mut descriptor: Descriptor) {
     let acl = if !is_open && !editor.cx.host.is_version_active(V5).await {
         Some(Acl::LEGACY).filter(|_| is_untouched || owner == builtin::roles::DATABASE_OWNER)
     } else {
-        defaults::for_new_object(editor, class, owner, descriptor.schema()).filter(|_| is_untouched).map(Acl::of)
+        editor.catalog.acl_of_new_object(editor.database(), class, owner, descriptor.schema()).filter(|_| is_untouched)
     };
     let Some(acl) = acl else { return };
     match &mut descriptor {

@@ -1,7 +1,7 @@
-//! ALTER DEFAULT PRIVILEGES, and its effect on new objects.
+//! ALTER DEFAULT PRIVILEGES.
 
-use catalog::cluster_version::V5;
-use catalog::{AclClass, AclItem, DatabaseDescriptor, DefaultAcl, DescriptorKind};
+use catalog::cluster_version::{V5, V8};
+use catalog::{AclClass, DatabaseDescriptor, DefaultAcl, DescriptorKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectKind, PrivilegeChange, RoleName};
 use types::Oid;
@@ -27,6 +27,12 @@ pub async fn alter(
     if class == AclClass::Schema && !schemas.is_empty() {
         return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS");
     }
+    if class == AclClass::LargeObject {
+        if !schemas.is_empty() {
+            return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON LARGE OBJECTS");
+        }
+        editor.require_version(V8, "ALTER DEFAULT PRIVILEGES on large objects").await?;
+    }
     let change = Change::resolve(editor, written, class)?;
     editor.require_version(V5, "ALTER DEFAULT PRIVILEGES").await?;
     let mut scopes =
@@ -50,7 +56,7 @@ async fn change_entry(
     role: Oid,
     schema: Option<Oid>,
 ) -> SqlResult<()> {
-    let mut changed = match entry(editor, class, role, schema) {
+    let mut changed = match editor.catalog.default_acl(editor.database(), class, role, schema) {
         Some(old) => old.clone(),
         None => {
             let new = DefaultAcl { oid: editor.oid().await?, role, schema, class, items: Vec::new() };
@@ -76,21 +82,4 @@ pub fn edit_entries(editor: &mut Editor<'_>, edit: impl FnOnce(&mut Vec<DefaultA
     if default_acls != old.default_acls {
         editor.save(DatabaseDescriptor { default_acls, ..DatabaseDescriptor::clone(&old) });
     }
-}
-
-fn entry<'e>(editor: &'e Editor<'_>, class: AclClass, role: Oid, schema: Option<Oid>) -> Option<&'e DefaultAcl> {
-    editor
-        .catalog
-        .default_acls(editor.database())
-        .find(|entry| (entry.class, entry.role, entry.schema) == (class, role, schema))
-}
-
-/// The ACL of a new object; `None` if it has the defaults of its class.
-pub fn for_new_object(editor: &Editor<'_>, class: AclClass, owner: Oid, schema: Option<Oid>) -> Option<Vec<AclItem>> {
-    let initial = class.default_items(owner);
-    let mut items = entry(editor, class, owner, None).map_or_else(|| initial.clone(), |entry| entry.items.clone());
-    items.extend(schema.and_then(|_| entry(editor, class, owner, schema)).into_iter().flat_map(|entry| &entry.items));
-    AclItem::merge(&mut items);
-    items.sort();
-    (items != initial).then_some(items)
 }

@@ -40,6 +40,7 @@ pub fn class_of(kind: ObjectKind) -> AclClass {
         ObjectKind::Type | ObjectKind::Domain => AclClass::Type,
         ObjectKind::Language => AclClass::Language,
         ObjectKind::Tablespace => AclClass::Tablespace,
+        ObjectKind::LargeObject => AclClass::LargeObject,
         _ => AclClass::Table,
     }
 }

@@ -178,10 +178,14 @@ impl Parser<'_> {
         let revoke = self.either(Kw::Revoke, Kw::Grant)?;
         let mut change = self.privileges(revoke)?;
         self.expect_kw(Kw::On)?;
-        if self.take_kw(Kw::Large) {
-            return Err(crate::SyntaxError::not_supported("ALTER DEFAULT PRIVILEGES on large objects"));
-        }
-        let kind = self.plural_kind()?;
+        let kind = if !self.take_kw(Kw::Large) {
+            self.plural_kind()?
+        } else if self.is_word("objects") {
+            self.advance();
+            ObjectKind::LargeObject
+        } else {
+            return Err(self.unexpected());
+        };
         self.grantees(&mut change)?;
         change.behavior = self.revoke_behavior(revoke);
         Ok(ddl(Ddl::Access(Access::DefaultPrivileges { change, kind, roles, schemas })))

@@ -1,6 +1,6 @@
 //! The large objects of the session's database, as its current role may use them.
 
-use catalog::{DescriptorKind, LargeObject, Principal, Privileges, builtin};
+use catalog::{AclClass, DescriptorKind, LargeObject, PUBLIC_ROLE, Principal, Privileges, builtin};
 use catalog_store::rows::descriptor_key;
 use executor::Context;
 use executor::large_objects::{LargeObjects, LockedObject, SIZE_MAX, no_such_object};
@@ -74,15 +74,20 @@ impl<'a> Access<'a> {
         }
         let owner = self.cx.state().role().oid;
         self.keep_role(owner).await?;
+        let (catalog, database) = (&self.ctx.shared.catalog, self.cx.state().database.oid);
+        let acl = catalog.acl_of_new_object(database, AclClass::LargeObject, owner, None).unwrap_or_default();
+        for item in acl.items.as_deref().unwrap_or_default() {
+            self.keep_role(item.grantee).await?;
+        }
         if wanted != Oid(0) {
-            return self.store.create(wanted, owner).await?.ok_or_else(|| duplicate(wanted));
+            return self.store.create(wanted, owner, acl).await?.ok_or_else(|| duplicate(wanted));
         }
         // Some drivers read an OID as a signed number.
         let choices = u64::from(i32::MAX.unsigned_abs() - catalog::FIRST_USER_OID);
         loop {
             self.ctx.step().await?;
             let oid = Oid(catalog::FIRST_USER_OID + self.ctx.shared.env.random_below(choices) as u32);
-            if let Some(object) = self.store.create(oid, owner).await? {
+            if let Some(object) = self.store.create(oid, owner, acl.clone()).await? {
                 return Ok(object);
             }
         }
@@ -91,7 +96,7 @@ impl<'a> Access<'a> {
     /// Makes DROP ROLE wait for this transaction, and then find the new object.
     async fn keep_role(&self, role: Oid) -> SqlResult<()> {
         let keys = self.ctx.txn().unlocked_among(&[descriptor_key(DescriptorKind::Role, role)]);
-        if role == builtin::ROOT || builtin::roles::by_oid(role).is_some() || keys.is_empty() {
+        if role == builtin::ROOT || role == PUBLIC_ROLE || builtin::roles::by_oid(role).is_some() || keys.is_empty() {
             return Ok(());
         }
         let lock = LockSpec { mode: LockMode::KeyShare, wait: LockWait::Block { timeout: None }, absent_too: false };
