@@ -32,6 +32,8 @@ impl Baseline {
         let on_kind = |kind: String| vec![ReportedCommand { tag: tag.clone(), subject: Subject::Kind(kind) }];
         let commands = match statement {
             Ddl::Drop(_) | Ddl::DropRoutines(_) | Ddl::Access(Access::DropOwned { .. }) => Vec::new(),
+            // It reports each index as it rebuilds it.
+            Ddl::Reindex(_) => Vec::new(),
             Ddl::Access(Access::Grant { objects, .. }) => on_kind(granted_kind(objects).to_owned()),
             Ddl::Access(Access::DefaultPrivileges { kind, .. }) => on_kind(format!("{}S", command::keywords(*kind))),
             _ => self.commands(editor, statement, &tag),

@@ -7,13 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{IndexDescriptor, IndexState, RelationKind, Table, TableDescriptor};
+use catalog::{IndexDescriptor, IndexState, ObjectId, RelationKind, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Reindex, ReindexKind};
 use types::Oid;
 
 use crate::Editor;
+use crate::context::{ReportedCommand, Subject};
 use crate::editor::lookup;
 use crate::relation::index::define;
 use crate::relation::{partitions, rewrite};
@@ -72,6 +73,9 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
     if concurrently && !old.is_temporary() {
         return select(editor, old, only);
     }
+    for index in old.named_indexes().filter(|index| only.is_none_or(|only| only == index.oid)) {
+        report(editor, old, index.oid);
+    }
     let _as_owner = editor.cx.host.restrict_to(old.owner);
     let mut table = TableDescriptor::clone(old);
     if rebuilds_primary(editor, old, only) {
@@ -119,6 +123,7 @@ fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResul
             (None, true) if index.state == IndexState::WriteOnly => "invalid",
             (_, true) => {
                 editor.unfinished.push(index.oid);
+                report(editor, table, index.oid);
                 continue;
             }
         };
@@ -127,6 +132,12 @@ fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResul
         editor.warning(sqlstate::FEATURE_NOT_SUPPORTED, message);
     }
     Ok(())
+}
+
+/// Tells event triggers of a rebuilt index.
+fn report(editor: &mut Editor<'_>, table: &Table, index: Oid) {
+    let subject = Subject::Object(ObjectId::Index { table: table.oid, index });
+    editor.report.commands.push(ReportedCommand { tag: "REINDEX".to_owned(), subject });
 }
 
 fn rebuilds_primary(editor: &Editor<'_>, table: &Table, only: Option<Oid>) -> bool {

@@ -85,7 +85,12 @@ impl Events {
         let active = cx.state().active();
         let all = catalog.event_triggers(cx.state().database.oid).into_iter();
         let enabled = all.filter(|trigger| active.event_triggers && trigger.firing.is_enabled(active.is_replica));
-        enabled.filter(|trigger| trigger.tags.is_empty() || trigger.tags.contains(&self.tag)).cloned().collect()
+        // A trigger that was written for PostgreSQL 15 does not expect REINDEX.
+        let needs_filter = self.tag == "REINDEX";
+        enabled
+            .filter(|trigger| trigger.tags.is_empty() && !needs_filter || trigger.tags.contains(&self.tag))
+            .cloned()
+            .collect()
     }
 
     async fn fire(&self, cx: &StatementContext, event: DatabaseEvent, data: EventData) -> SqlResult<()> {
