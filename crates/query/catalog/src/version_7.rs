@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
 use functions::Expr;
-use types::{FunctionId, Oid, SqlType, procs};
+use types::{Collation, FunctionId, Oid, SqlType, procs};
 
 use crate::descriptor::{
     Descriptor, PartitionBound, RangeDatum, Referent, RelationKind, StoredExpr, StoredQuery, TableDescriptor,
@@ -57,6 +57,7 @@ fn is_newer_object(oid: Oid) -> bool {
     };
     procs::by_id(FunctionId(oid.0)).is_some() && !is_listed()
         || SqlType::from(oid).needs_version_8()
+        || Collation::from_oid(oid).is_addition()
         || NEWER_ROLES.contains(&oid.0)
 }
 

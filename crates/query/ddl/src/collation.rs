@@ -58,6 +58,9 @@ fn free_oid(editor: &Editor<'_>, rules: CollationRules) -> SqlResult<Oid> {
 
 fn copy(editor: &Editor<'_>, name: &[Name]) -> SqlResult<Definition> {
     let source = bind::bind_collation(name, editor.environment())?;
+    if source == Collation::UNICODE_FAST {
+        return Err(SqlError::not_supported("a copy of collation \"pg_unicode_fast\""));
+    }
     let stored = editor.catalog.collation(source.oid()).map(|stored| stored.locale.as_str());
     let Some(locale) = stored.or(source.locale()) else {
         return Err(invalid("collation \"default\" cannot be copied"));

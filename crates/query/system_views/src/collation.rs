@@ -57,13 +57,15 @@ fn one(relation: &VirtualRelation, collation: &CollationDescriptor) -> Row {
     let own = Collation::from_oid(collation.oid);
     let provider = if own == Collation::DEFAULT {
         'd'
+    } else if matches!(own, Collation::C_UTF8 | Collation::UNICODE_FAST) {
+        'b'
     } else if collation.is_icu {
         'i'
     } else {
         'c'
     };
     let libc_locale = (provider == 'c').then_some(&collation.locale);
-    let needs_utf8 = provider == 'c' && !matches!(own, Collation::C | Collation::POSIX);
+    let needs_utf8 = matches!(provider, 'b' | 'c') && !matches!(own, Collation::C | Collation::POSIX);
     row! { relation;
         oid: collation.oid,
         collname: &collation.name,

@@ -28,7 +28,7 @@ pub fn upper(text: &str) -> String {
 }
 
 pub fn lower_under(collation: Collation, text: &str) -> String {
-    let map = |text: &str| if collation.is_icu() { text.to_lowercase() } else { lower(text) };
+    let map = |text: &str| if collation.has_full_case_mapping() { text.to_lowercase() } else { lower(text) };
     match collation {
         Collation::DEFAULT => lower(text),
         _ if collation.is_ascii() => text.to_ascii_lowercase(),
@@ -38,7 +38,7 @@ pub fn lower_under(collation: Collation, text: &str) -> String {
 }
 
 pub fn upper_under(collation: Collation, text: &str) -> String {
-    let map = |text: &str| if collation.is_icu() { text.to_uppercase() } else { upper(text) };
+    let map = |text: &str| if collation.has_full_case_mapping() { text.to_uppercase() } else { upper(text) };
     match collation {
         Collation::DEFAULT => upper(text),
         _ if collation.is_ascii() => text.to_ascii_uppercase(),

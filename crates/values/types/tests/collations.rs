@@ -46,7 +46,7 @@ fn abbreviations_agree_with_comparisons() {
 /// Indexes store sort keys. If an update of the ICU crates changes them, the version must change too.
 #[test]
 fn the_version_identifies_the_sort_keys() {
-    let languages = Collation::all().filter(|collation| collation.is_icu()).filter_map(Collation::locale);
+    let languages = Collation::all().filter(|it| it.is_icu() && !it.is_addition()).filter_map(Collation::locale);
     // Under a nondeterministic collation, the hash of a string is that of its sort key.
     let digest = |language| {
         let ty = SqlType::TEXT.with_collation(user_defined(language, false));

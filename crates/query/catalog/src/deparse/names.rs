@@ -109,10 +109,11 @@ impl<'a> Deparser<'a> {
 
     pub fn collation_name(self, oid: Oid) -> Option<String> {
         let Some(collation) = self.catalog.collation(oid) else {
-            return Collation::from_oid(oid).name().map(quote_ident);
+            let name = Collation::from_oid(oid).name()?;
+            let is_visible = self.catalog.collation_oid(self.path, None, name) == Some(Collation::from_oid(oid).oid());
+            return Some(format!("{}{}", if is_visible { "" } else { "pg_catalog." }, quote_ident(name)));
         };
-        let is_visible =
-            self.catalog.resolve_collation(self.path, None, &collation.name).is_some_and(|found| found.oid == oid);
+        let is_visible = self.catalog.collation_oid(self.path, None, &collation.name) == Some(oid);
         Some(if is_visible {
             quote_ident(&collation.name)
         } else {

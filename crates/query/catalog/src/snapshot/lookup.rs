@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keyspace::IndexId;
-use types::{Oid, SqlType, UserTypeId, UserTypeKind};
+use types::{Collation, Oid, SqlType, UserTypeId, UserTypeKind};
 
 use super::search_path::TEMPORARY_ALIAS;
 use super::{BUILT_IN, Catalog, SearchPath};
@@ -296,6 +296,13 @@ impl Catalog {
         name: &str,
     ) -> Option<&Arc<CollationDescriptor>> {
         self.searched(path, schema).into_iter().find_map(|schema| self.find_named(NameClass::Collation, schema, name))
+    }
+
+    /// Resolves a built-in collation too. A user's collation hides one that was added after PostgreSQL 15.
+    pub fn collation_oid(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
+        let built_in = Collation::by_name(name).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
+        let user = self.resolve_collation(path, schema, name).filter(|_| built_in.is_none_or(Collation::is_addition));
+        user.map(|found| found.oid).or(built_in.map(Collation::oid))
     }
 
     pub fn collations(&self, database: Oid) -> Vec<&Arc<CollationDescriptor>> {

@@ -1,7 +1,7 @@
 //! ALTER DEFAULT PRIVILEGES.
 
-use catalog::cluster_version::{V5, V8};
 use catalog::{AclClass, DatabaseDescriptor, DefaultAcl, DescriptorKind};
+use keyspace::cluster_version::{V5, V8};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectKind, PrivilegeChange, RoleName};
 use types::Oid;

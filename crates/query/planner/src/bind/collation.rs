@@ -49,7 +49,7 @@ impl Binder<'_> {
         if let Expr::Call { function, .. } = &expr {
             functions::check_collation(*function, collation)?;
         }
-        if collation.is_ascii() {
+        if collation.is_ascii() || collation == Collation::UNICODE_FAST {
             expr = self.ilike_under(collation, expr, at)?;
         }
         if let Some(ty) = result_type(&mut expr).filter(|ty| ty.is_collatable()) {

@@ -376,9 +376,7 @@ impl<'a> Binder<'a> {
             return Ok(Collation::from_oid(*oid));
         }
         let QualifiedName { schema, name } = self.qualified_name(names, at)?;
-        let built_in = Collation::by_name(name).filter(|_| schema.is_none() || schema == PG_CATALOG);
-        let user = || self.catalog().resolve_collation(self.environment.path, schema, name).map(|found| found.oid);
-        let Some(oid) = built_in.map(Collation::oid).or_else(user) else {
+        let Some(oid) = self.catalog().collation_oid(self.environment.path, schema, name) else {
             let message = format!("collation \"{}\" for encoding \"UTF8\" does not exist", dotted(names));
             return Err(self.not_found(schema, SqlError::new(sqlstate::UNDEFINED_OBJECT, message), at));
         };

@@ -33,9 +33,9 @@ fn is_assigned(c: char) -> bool {
     is_private || unicode_normalization::char::is_public_assigned(c)
 }
 
-/// As in PostgreSQL, only ICU collations fold more than `lower` does, such as `ß` to `ss`. The dotless i folds to itself.
+/// As in PostgreSQL, only collations with full case mapping fold more than `lower` does, such as `ß` to `ss`. The dotless i folds to itself.
 fn fold_case(text: &str, collation: types::Collation) -> String {
-    if !collation.is_linguistic() {
+    if !collation.has_full_case_mapping() {
         return types::letter_case::lower_under(collation, text);
     }
     let fold = |part: &str| part.to_lowercase().to_uppercase().chars().flat_map(char::to_lowercase).collect::<String>();

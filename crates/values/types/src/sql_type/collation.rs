@@ -18,12 +18,14 @@ pub struct Collation(u32);
 const DEFAULT_OID: Oid = Oid(100);
 
 /// The built-in collations that order by bytes, with their locales.
-const BYTEWISE: [(&str, Option<&str>, Collation); 5] = [
+const BYTEWISE: [(&str, Option<&str>, Collation); 7] = [
     ("default", None, Collation::DEFAULT),
     ("C", Some("C"), Collation::C),
     ("POSIX", Some("POSIX"), Collation::POSIX),
     ("ucs_basic", Some("C"), Collation::UCS_BASIC),
     ("C.utf8", Some("C.utf8"), Collation(12_341)),
+    ("pg_c_utf8", Some("C.UTF-8"), Collation::C_UTF8),
+    ("pg_unicode_fast", Some("PG_UNICODE_FAST"), Collation::UNICODE_FAST),
 ];
 
 /// The built-in linguistic collations have consecutive OIDs from this one on, below those of user-defined objects.
@@ -36,11 +38,13 @@ struct Predefined {
     is_icu: bool,
 }
 
-/// ICU's locales as PostgreSQL lists them, then the operating system's locale that its container image has.
+/// ICU's locales as PostgreSQL lists them, then the operating system's locale that its container image has,
+/// then the collation of the SQL standard. Their positions give their OIDs.
 static PREDEFINED: LazyLock<Vec<Predefined>> = LazyLock::new(|| {
     let icu = |locale| Predefined { name: format!("{locale}-x-icu"), locale, is_icu: true };
     let libc = |name: &str| Predefined { name: name.to_owned(), locale: "en_US.utf8", is_icu: false };
-    include_str!("../../data/collations.tsv").lines().map(icu).chain(["en_US.utf8", "en_US"].map(libc)).collect()
+    let others = [libc("en_US.utf8"), libc("en_US"), Predefined { name: "unicode".to_owned(), ..icu("und") }];
+    include_str!("../../data/collations.tsv").lines().map(icu).chain(others).collect()
 });
 
 /// The rules of a linguistic collation, ready for use.
@@ -61,6 +65,8 @@ impl Collation {
     pub const DEFAULT: Collation = Collation(0);
     pub const C: Collation = Collation(950);
     pub const POSIX: Collation = Collation(951);
+    pub const C_UTF8: Collation = Collation(811);
+    pub const UNICODE_FAST: Collation = Collation(6411);
     const UCS_BASIC: Collation = Collation(12_340);
 
     /// OID 0, which the catalogs use for "not collatable", gives the default collation.
@@ -104,6 +110,16 @@ impl Collation {
     /// Whether only ASCII letters have an upper and a lower case.
     pub fn is_ascii(self) -> bool {
         matches!(self, Collation::C | Collation::POSIX | Collation::UCS_BASIC)
+    }
+
+    /// Whether a change of case can change the number of letters, as from `ß` to `SS`.
+    pub fn has_full_case_mapping(self) -> bool {
+        self == Collation::UNICODE_FAST || self.is_icu()
+    }
+
+    /// Whether PostgreSQL 16 to 18 added it.
+    pub fn is_addition(self) -> bool {
+        matches!(self.name(), Some("unicode" | "pg_c_utf8" | "pg_unicode_fast"))
     }
 
     /// Whether the order differs from that of the bytes.

@@ -5,7 +5,7 @@ use catalog::{Named, TextSearchKind};
 use functions::ExprDefinitions;
 
 use sqlstate::{SqlError, SqlResult};
-use types::{Collation, Environment, Oid, SqlType};
+use types::{Environment, Oid, SqlType};
 
 use crate::session_functions::{Functions, eval_error};
 
@@ -73,12 +73,7 @@ impl Functions {
             SqlType::REGCONFIG | SqlType::REGDICTIONARY => TextSearchKind::of_type(kind)
                 .and_then(|kind| catalog.resolve_text_search(path, kind, schema, &name))
                 .map(|found| found.oid),
-            SqlType::REGCOLLATION => {
-                let built_in = Collation::by_name(&name).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
-                built_in
-                    .map(Collation::oid)
-                    .or_else(|| catalog.resolve_collation(path, schema, &name).map(|found| found.oid))
-            }
+            SqlType::REGCOLLATION => catalog.collation_oid(path, schema, &name),
             SqlType::REGPROC | SqlType::REGOPER => match &self.overloads(kind == SqlType::REGOPER, schema, &name)[..] {
                 [] => None,
                 [(first, args), others @ ..] if others.iter().all(|(_, hidden)| hidden == args) => Some(*first),
