@@ -59,6 +59,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResul
         drop_copies(editor, &old, replaced.oid);
         table.triggers.retain(|other| other.oid != replaced.oid);
     }
+    if create.or_replace && create.for_each_row {
+        drop_namesakes_of_partitions(editor, &old, &trigger.name);
+    }
     insert(&mut table, trigger)?;
     editor.save_table(table);
     table::alter::propagate(editor, old.oid).await
@@ -243,6 +246,16 @@ fn with_copies(editor: &Editor<'_>, table: &Table, trigger: Oid) -> Vec<(Oid, Oi
 fn drop_copies(editor: &mut Editor<'_>, table: &Table, trigger: Oid) {
     let copies = with_copies(editor, table, trigger).into_iter().skip(1);
     remove::all(editor, &copies.map(|(table, trigger)| ObjectId::Trigger { table, trigger }).collect::<Vec<_>>());
+}
+
+/// OR REPLACE also replaces the triggers of that name that were created on the partitions themselves.
+fn drop_namesakes_of_partitions(editor: &mut Editor<'_>, table: &Table, name: &str) {
+    for partition in partitions::tree(editor, table).into_iter().filter(|it| it.oid != table.oid) {
+        if let Some(own) = partition.trigger_named(name).filter(|it| it.parent.is_none() && it.constraint.is_none()) {
+            drop_copies(editor, &partition, own.oid);
+            remove::all(editor, &[ObjectId::Trigger { table: partition.oid, trigger: own.oid }]);
+        }
+    }
 }
 
 pub fn rename(editor: &mut Editor<'_>, table: Oid, trigger: Oid, to: &str) -> SqlResult<()> {

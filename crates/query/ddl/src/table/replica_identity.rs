@@ -34,7 +34,8 @@ fn usable_index(table: &TableDescriptor, name: &Name) -> SqlResult<Oid> {
         let message = format!("cannot use {flaw} index \"{name}\" as replica identity");
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    if index.state == IndexState::WriteOnly {
+    // pg_dump chooses a partitioned index before it attaches the indexes of the partitions.
+    if index.state == IndexState::WriteOnly && table.stores_rows() {
         return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("cannot use invalid index \"{name}\" as replica identity"),

@@ -104,6 +104,11 @@ fn check_without_children(editor: &Editor<'_>, table: &Table, action: &AlterTabl
         Action::AddConstraint(constraint) => match &constraint.kind {
             TableConstraintKind::Check { no_inherit: false, .. }
             | TableConstraintKind::NotNull { no_inherit: false, .. } => ADDED_BELOW.to_owned(),
+            TableConstraintKind::PrimaryKey { columns, .. }
+                if is_partitioned && columns.iter().any(|name| is_nullable_below(name.as_str())) =>
+            {
+                ADDED_BELOW.to_owned()
+            }
             TableConstraintKind::ForeignKey { .. } if is_partitioned => {
                 let message = format!("cannot use ONLY for foreign key on partitioned table \"{}\"", table.name);
                 return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
