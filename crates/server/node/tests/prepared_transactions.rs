@@ -150,3 +150,22 @@ async fn an_exclusive_table_lock_keeps_out_row_locks() {
         check(&client, &[(lock, expected), ("SELECT sum(n) FROM t", "0"), ("ROLLBACK PREPARED 'x'", "0 rows")]).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_insert_that_locks_no_key_waits_within_lock_timeout() {
+    let (cluster, client) = start(VERSIONS).await;
+    let other = connect(cluster.node(1)).await;
+    client.batch_execute("CREATE TABLE keyless (n int)").await.unwrap();
+    let insert = "INSERT INTO keyless VALUES (1)";
+    for work in ["LOCK keyless", "UPDATE t SET n = (SELECT count(*) FROM keyless)"] {
+        prepare(&client, work).await;
+        check(&other, &[("SET lock_timeout = 50", "0 rows"), (insert, "55P03"), ("RESET lock_timeout", "0 rows")])
+            .await;
+        let decide = async {
+            sleep(Duration::from_secs(3)).await;
+            client.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+        };
+        assert_eq!(tokio::join!(run(&other, insert), decide).0, "1 rows");
+    }
+    check(&client, &[("SELECT count(*) FROM keyless", "2")]).await;
+}

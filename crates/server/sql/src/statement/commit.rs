@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use executor::write::Due;
 use sqlstate::SqlResult;
-use txn::Transaction;
+use txn::{Conflict, Transaction, TxnError};
 
 use super::block::Block;
 use super::retry::{Attempt, Unit, needs_own_retry, retry, retry_alone};
@@ -67,8 +67,13 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
 async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {
     let bytes = txn.as_ref().map_or(0, Transaction::commit_bytes);
     let committed = session.listener.commit(txn, &block.notifications).await;
-    if committed.is_err() {
-        session.transaction().failed_commit_bytes += bytes;
+    if let Err(error) = &committed {
+        let mut state = session.transaction();
+        state.failed_commit_bytes += bytes;
+        state.commit_blocker = match error {
+            TxnError::Serialization { why: Conflict::GaveWay, other, .. } => *other,
+            _ => None,
+        };
     }
     let committed = committed.map_err(|error| error_context::commit_error(session, error));
     committed.map_err(|error| error_context::suggest_isolation(session, block.status().is_serializable, error))

@@ -37,6 +37,7 @@ pub mod newer_relations;
 mod output;
 pub mod planning;
 pub mod portal;
+mod prepared_wait;
 mod privileges;
 pub mod proxy;
 pub mod replication;

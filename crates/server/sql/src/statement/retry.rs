@@ -7,10 +7,11 @@
 
 use std::time::Duration;
 
+use keyspace::TxnId;
 use sqlstate::{Notice, Retry, SqlError, SqlResult};
 use txn::TxnError;
 
-use super::{StatementContext, latest_schema, snapshot, transaction};
+use super::{StatementContext, latest_schema, prepared_wait, snapshot, transaction};
 
 /// Retries of each kind before the client gets the error.
 const RETRIES_MAX: u32 = 100;
@@ -56,6 +57,8 @@ struct Aborts {
     count: u32,
     /// The session's `failed_commit_bytes` after the first attempt.
     bytes_before: Option<usize>,
+    /// The session's `commit_blocker` after the last attempt.
+    blocker: Option<TxnId>,
 }
 
 impl Aborts {
@@ -99,7 +102,7 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
             (_, open) if aborts.allow_another(cx) && origin.allows_abort(cx) && attempt.rewind(&error) => {
                 drop(open);
                 aborts.count += 1;
-                Box::pin(restart_transaction(cx, origin, aborts.count)).await
+                Box::pin(restart_transaction(cx, origin, &mut aborts)).await
             }
             _ => return Err(error),
         };
@@ -166,7 +169,7 @@ async fn as_conflict(cx: &StatementContext, violation: &SqlError) -> SqlError {
 }
 
 /// Aborts the transaction, keeps the client's block if it has one, and backs off.
-async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: u32) -> SqlResult<()> {
+async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: &mut Aborts) -> SqlResult<()> {
     env::probe!("transaction_restarted");
     let session = &cx.session;
     cx.state().take_notices();
@@ -186,7 +189,14 @@ async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: u32)
         session.set_catalog(catalog);
         open.rollback().await;
     }
-    let backoff = Duration::from_micros(cx.env().random_below(100 << aborts.min(8)));
+    // A commit waits only briefly, because it cannot be cancelled. A holder that outlasts two attempts may stay for days.
+    let blocker = session.transaction().commit_blocker.take();
+    if std::mem::replace(&mut aborts.blocker, blocker) == blocker
+        && let Some(holder) = blocker
+    {
+        prepared_wait::if_prepared(cx, holder).await?;
+    }
+    let backoff = Duration::from_micros(cx.env().random_below(100 << aborts.count.min(8)));
     sleep(cx, backoff).await
 }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 
 use catalog::Catalog;
 use env::sync::{Mutex, MutexGuard};
+use keyspace::TxnId;
 use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;
@@ -53,6 +54,8 @@ pub struct TransactionState {
     pub(super) passed_points: Vec<RestartPoint>,
     /// The size of all commits of the session that have failed.
     pub failed_commit_bytes: usize,
+    /// The holder of the lock for which the last failed commit did not wait.
+    pub(super) commit_blocker: Option<TxnId>,
 }
 
 impl TransactionState {

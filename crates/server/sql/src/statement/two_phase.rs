@@ -1,7 +1,6 @@
 //! PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED (docs/internals/decisions/0083-prepared-transactions.md).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use catalog::Table;
 use catalog_store::rows::{parse_table_lock_key, table_lock_key};
@@ -12,14 +11,13 @@ use txn::{AdvisoryLock, Isolation, Keep, LockMode, NotPrepared, Preparation, Pre
 use types::Oid;
 
 use super::block::Open;
-use super::{StatementContext, after_commit, commit, error_context, latest_schema, locks, snapshot, transaction};
+use super::{
+    StatementContext, after_commit, commit, error_context, latest_schema, locks, prepared_wait, snapshot, transaction,
+};
 use crate::services::table_locks::{Announcer, modes_of};
 
 /// PostgreSQL's limit.
 const NAME_BYTES_MAX: usize = 199;
-
-/// The interval at which a concurrent schema change looks whether prepared transactions have ended.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the command tag. The block is over afterwards, also after an error.
 pub async fn prepare(cx: &StatementContext, name: &str) -> SqlResult<&'static str> {
@@ -210,13 +208,7 @@ pub async fn wait_for_users(cx: &StatementContext, wanted: &[(Table, LockMode)])
     let client = &cx.server().config.txn;
     for row in cx.guard(client.list_prepared()).await? {
         if row.tables.iter().any(conflicts) {
-            let ended = async {
-                while client.find_prepared(&row.name).await?.is_some_and(|found| found.txn == row.txn) {
-                    cx.env().sleep(POLL_INTERVAL).await;
-                }
-                SqlResult::Ok(())
-            };
-            locks::within_lock_timeout(cx, ended).await?;
+            prepared_wait::until_decided(cx, &row).await?;
         }
     }
     Ok(())
