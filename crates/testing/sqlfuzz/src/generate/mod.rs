@@ -19,6 +19,7 @@ mod predicate;
 mod query;
 mod random;
 mod round;
+mod scenario;
 mod schema;
 mod scope;
 mod sequence;

@@ -3,7 +3,7 @@
 use super::derived::{AUDIT, PRELUDE};
 use super::random::Random;
 use super::schema::Schema;
-use super::{Generator, spatial};
+use super::{Generator, scenario, spatial};
 use crate::sql::{VARIANTS, sql};
 use crate::statement::{Kind, Statement};
 
@@ -22,6 +22,9 @@ pub struct Round {
     repetitions: Vec<Statement>,
     /// Earlier queries, whose cached plans later schema changes must invalidate.
     history: Vec<Statement>,
+    /// The round's scenario, which runs without interruption after `scenario_start` steps.
+    scenario: std::vec::IntoIter<Statement>,
+    scenario_start: usize,
 }
 
 pub struct Step {
@@ -41,6 +44,8 @@ pub enum Change {
 
 impl Round {
     pub fn new(seed: u64, additions: bool) -> Round {
+        // With random numbers of its own, a change of a grammar leaves the other statements of a seed as they are.
+        let mut random = Random::new(!seed);
         Round {
             random: Random::new(seed),
             schema: Schema { additions, ..Schema::default() },
@@ -49,6 +54,8 @@ impl Round {
             committed: None,
             repetitions: Vec::new(),
             history: Vec::new(),
+            scenario: scenario::script(&mut random, additions).into_iter(),
+            scenario_start: random.between(20, 150),
         }
     }
 
@@ -59,6 +66,11 @@ impl Round {
     pub fn next_step(&mut self) -> Step {
         if let Some(text) = self.prelude.next() {
             return Step { statement: Statement::new(Kind::Utility, text), change: Change::None };
+        }
+        if self.steps == self.scenario_start
+            && let Some(statement) = self.scenario.next()
+        {
+            return Step { statement, change: Change::None };
         }
         self.steps += 1;
         let (statement, change) = self.setup_step().unwrap_or_else(|| self.random_step());

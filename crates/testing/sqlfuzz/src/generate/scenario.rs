@@ -1,0 +1,90 @@
+//! Short scripts for features that have tables of their own. Each is derived from a context-free grammar in `grammars/`.
+//!
+//! A rule starts with `name:`. Its alternatives are the words on that line, or the lines below it that are indented once. A
+//! line that is indented twice continues the previous one. `$name` stands for a random alternative of that rule.
+//! Every grammar has the rules `setup`, `change`, `query` and `cleanup`.
+
+use std::collections::BTreeMap;
+
+use super::random::Random;
+use crate::statement::{Kind, Statement};
+
+const SHARED: &str = include_str!("../../grammars/shared.txt");
+
+/// Each grammar, and whether it needs PostgreSQL 18.
+const GRAMMARS: [(&str, bool); 7] = [
+    (include_str!("../../grammars/cube.txt"), false),
+    (include_str!("../../grammars/event_triggers.txt"), false),
+    (include_str!("../../grammars/intarray.txt"), false),
+    (include_str!("../../grammars/large_objects.txt"), false),
+    (include_str!("../../grammars/ltree.txt"), false),
+    (include_str!("../../grammars/newer_values.txt"), true),
+    (include_str!("../../grammars/words.txt"), false),
+];
+
+pub(super) fn script(random: &mut Random, additions: bool) -> Vec<Statement> {
+    let (text, _) =
+        random.choose_where(&GRAMMARS, |(_, is_newer)| additions || !is_newer).expect("some need only version 15");
+    let grammar = Grammar::parse(text);
+    let rules = ["setup"].into_iter().chain(["change", "query", "query"].repeat(4)).chain(["cleanup"]);
+    let kind = |rule: &str| if rule == "query" { Kind::Query } else { Kind::Utility };
+    rules.map(|rule| Statement::new(kind(rule), grammar.expand(rule, random))).collect()
+}
+
+/// The alternatives of each rule.
+struct Grammar(BTreeMap<String, Vec<String>>);
+
+impl Grammar {
+    fn parse(text: &str) -> Grammar {
+        let text = [SHARED, text].concat().replace("\n        ", " ");
+        let mut rules: Vec<(String, Vec<String>)> = Vec::new();
+        for line in text.lines().filter(|line| !line.starts_with('#')) {
+            if let Some(alternative) = line.strip_prefix("    ") {
+                rules.last_mut().expect("an alternative follows a name").1.push(alternative.to_owned());
+            } else {
+                let (name, words) = line.split_once(':').expect("a rule starts with its name");
+                rules.push((name.to_owned(), words.split_whitespace().map(str::to_owned).collect()));
+            }
+        }
+        Grammar(rules.into_iter().collect())
+    }
+
+    fn expand(&self, rule: &str, random: &mut Random) -> String {
+        let alternative = random.pick(&self.0[rule]);
+        substitute(&alternative, &mut |name| self.expand(name, random))
+    }
+}
+
+/// Replaces each `$name`, and keeps other dollar signs.
+fn substitute(text: &str, value_of: &mut dyn FnMut(&str) -> String) -> String {
+    let mut parts = text.split('$');
+    let mut out = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = part.split_at(part.bytes().take_while(u8::is_ascii_lowercase).count());
+        out += &if name.is_empty() { "$".to_owned() } else { value_of(name) };
+        out += rest;
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_rule_that_is_used_has_alternatives() {
+        for (text, _) in GRAMMARS {
+            let Grammar(rules) = Grammar::parse(text);
+            substitute(&format!("$setup $change $query $cleanup {text}"), &mut |name| {
+                assert!(rules.get(name).is_some_and(|alternatives| !alternatives.is_empty()), "{name}");
+                String::new()
+            });
+        }
+    }
+
+    #[test]
+    fn rules_nest_and_lines_continue() {
+        let grammar = Grammar::parse("block:\n    DO $$ $word\n        $word_1 $$\nword: a\n");
+        assert_eq!(grammar.expand("block", &mut Random::new(1)), "DO $$ a a_1 $$");
+    }
+}
