@@ -41,6 +41,8 @@ enum Block {
     None,
     Open,
     WithSavepoint,
+    /// The session does nothing until it decides its transaction.
+    Prepared,
 }
 
 impl Session {
@@ -60,8 +62,12 @@ impl Session {
     /// A transaction command is skipped if an error or the shrinker has removed its counterpart.
     fn accepts(&self, request: &Request) -> bool {
         match request {
+            Request::Decide { .. } => self.block == Block::Prepared,
+            _ if self.block == Block::Prepared => false,
             Request::Begin => self.block == Block::None,
-            Request::Commit | Request::Rollback | Request::Savepoint => self.block != Block::None,
+            Request::Commit | Request::Rollback | Request::Prepare { .. } | Request::Savepoint => {
+                self.block != Block::None
+            }
             Request::RollbackToSavepoint => self.block == Block::WithSavepoint,
             Request::Statement(_) | Request::Routine(_) => true,
         }
@@ -72,7 +78,10 @@ impl Session {
         self.running = None;
         self.blockers.clear();
         match (request, has_failed) {
-            (Request::Commit | Request::Rollback, _) => self.block = Block::None,
+            (Request::Prepare { .. }, false) => self.block = Block::Prepared,
+            (Request::Commit | Request::Rollback | Request::Prepare { .. } | Request::Decide { .. }, _) => {
+                self.block = Block::None
+            }
             (Request::Statement(_) | Request::Routine(_), true) if self.block == Block::WithSavepoint => {
                 self.queue.push_front((Request::RollbackToSavepoint, None));
             }
@@ -115,8 +124,13 @@ impl Scheduler {
 
     /// Runs the steps, and then lets every session finish and commit.
     pub async fn interleave(&mut self, steps: &[Step]) {
-        let commits =
-            (1..self.sessions.len()).map(|session| Step::Send { session, request: Request::Commit, gate: None });
+        let commits = (1..self.sessions.len()).flat_map(|session| {
+            [Request::Commit, Request::Decide { session, commits: true }].map(|request| Step::Send {
+                session,
+                request,
+                gate: None,
+            })
+        });
         for step in steps.iter().cloned().chain(commits) {
             match step {
                 Step::Send { session, request, gate } => self.sessions[session].queue.push_back((request, gate)),
@@ -135,7 +149,10 @@ impl Scheduler {
     }
 
     pub async fn finish(self) -> History {
-        for session in &self.sessions {
+        for (number, session) in self.sessions.iter().enumerate() {
+            if session.block == Block::Prepared && session.running.is_none() {
+                session.connection.send_alone(&Request::Decide { session: number, commits: false }.sql()).await;
+            }
             if self.is_broken {
                 session.connection.cancel().await;
             } else {
@@ -212,7 +229,10 @@ impl Scheduler {
         }
         let pids = response.rows_of(0).iter().filter_map(|row| number(row, "pid"));
         let reported = pids.filter_map(|pid| self.sessions.iter().position(|other| other.pid == pid));
-        let blockers: BTreeSet<usize> = reported.filter(|other| self.keeps_locks(*other)).collect();
+        // A prepared transaction has no process id, so any slow request is taken to wait for it.
+        let is_prepared = |other: &usize| self.sessions[*other].block == Block::Prepared;
+        let prepared = (0..self.sessions.len()).filter(|other| is_prepared(other) && !is_prepared(&session));
+        let blockers: BTreeSet<usize> = reported.filter(|other| self.keeps_locks(*other)).chain(prepared).collect();
         if let Some(event) = self.sessions[session].running {
             self.history.events[event].was_blocked |= !blockers.is_empty();
         }

@@ -48,6 +48,14 @@ pub enum Request {
     Begin,
     Commit,
     Rollback,
+    /// The transaction is named after its session.
+    Prepare {
+        session: usize,
+    },
+    Decide {
+        session: usize,
+        commits: bool,
+    },
     Savepoint,
     RollbackToSavepoint,
     Statement(Statement),
@@ -60,6 +68,9 @@ impl Request {
             Request::Begin => "BEGIN".into(),
             Request::Commit => "COMMIT".into(),
             Request::Rollback => "ROLLBACK".into(),
+            Request::Prepare { session } => format!("PREPARE TRANSACTION 'racefuzz{session}'"),
+            Request::Decide { session, commits: true } => format!("COMMIT PREPARED 'racefuzz{session}'"),
+            Request::Decide { session, commits: false } => format!("ROLLBACK PREPARED 'racefuzz{session}'"),
             Request::Savepoint => "SAVEPOINT s".into(),
             Request::RollbackToSavepoint => "ROLLBACK TO s".into(),
             Request::Statement(statement) => format!("{}{}", statement.prelude, statement.sql),

@@ -35,10 +35,14 @@ pub enum Feature {
     Views,
     Sequences,
     Metadata,
+    Inheritance,
+    EventTriggers,
+    /// Most transaction blocks are prepared.
+    TwoPhase,
 }
 
 /// The weight of each feature. Indexes and foreign keys interact with most others.
-const FEATURES: [(Feature, u32); 15] = [
+const FEATURES: [(Feature, u32); 18] = [
     (Feature::Indexes, 4),
     (Feature::ForeignKeys, 5),
     (Feature::Checks, 1),
@@ -54,6 +58,9 @@ const FEATURES: [(Feature, u32); 15] = [
     (Feature::Views, 1),
     (Feature::Sequences, 1),
     (Feature::Metadata, 1),
+    (Feature::Inheritance, 1),
+    (Feature::EventTriggers, 1),
+    (Feature::TwoPhase, 2),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,6 +74,8 @@ pub enum Kind {
     MaterializedView,
     Copy,
     DetachedPartition,
+    Child,
+    EventTrigger,
     DomainCheck,
     Label,
     Type,

@@ -85,6 +85,20 @@ impl Generator {
         ddl(format!("CREATE {trigger} EXECUTE FUNCTION fire()"))
     }
 
+    pub fn change_event_trigger(&mut self) -> Option<Statement> {
+        if self.percent(50) {
+            return Some(self.create_event_trigger());
+        }
+        Some(ddl(format!("DROP EVENT TRIGGER {}", self.dropped(Kind::EventTrigger, SCHEMA)?)))
+    }
+
+    /// The trigger makes a schema change a compound statement that also writes.
+    pub fn create_event_trigger(&mut self) -> Statement {
+        let name = self.create(Kind::EventTrigger, SCHEMA, "event");
+        let event = self.pick(&["ddl_command_start", "ddl_command_end", "sql_drop", "table_rewrite"]);
+        ddl(format!("CREATE EVENT TRIGGER {name} ON {event} EXECUTE FUNCTION log_event()"))
+    }
+
     /// A statement that fills a copy of the table is checked like a query, by reading the copy in its transaction.
     pub fn change_view(&mut self, table: usize) -> Option<Statement> {
         let (name, create) = match self.below(10) {

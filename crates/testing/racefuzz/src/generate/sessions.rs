@@ -114,7 +114,16 @@ impl Generator {
             if has_savepoint {
                 after.insert(self.below(after.len() + 1), plan.send(Request::RollbackToSavepoint));
             }
-            after.push(plan.send(if self.percent(90) { Request::Commit } else { Request::Rollback }));
+            let (session, commits) = (plan.session, self.percent(90));
+            if self.has(Feature::TwoPhase) && self.percent(80) {
+                after.push(plan.send(Request::Prepare { session }));
+                if self.percent(70) {
+                    before.append(&mut after);
+                }
+                after.push(plan.send(Request::Decide { session, commits }));
+            } else {
+                after.push(plan.send(if commits { Request::Commit } else { Request::Rollback }));
+            }
         }
         Halves(before, after)
     }
@@ -204,6 +213,9 @@ impl Generator {
             Feature::Views => self.change_view(table),
             Feature::Sequences => Some(self.change_sequence()),
             Feature::Metadata => self.change_metadata(table),
+            Feature::Inheritance if !self.partitioned[table] => self.change_child(table),
+            Feature::EventTriggers if self.percent(40) => self.change_event_trigger(),
+            Feature::Inheritance | Feature::EventTriggers | Feature::TwoPhase => self.change_column(table),
         }
     }
 }

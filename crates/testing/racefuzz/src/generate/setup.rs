@@ -7,6 +7,9 @@ use crate::script::{Access, Effect, Statement, Target};
 const PAUSE: &str = "CREATE FUNCTION pause(gate int, here bool) RETURNS bool IMMUTABLE LANGUAGE plpgsql \
     AS 'BEGIN IF here THEN PERFORM pg_advisory_xact_lock_shared(gate); END IF; RETURN true; END'";
 
+const LOG_EVENT: &str =
+    "CREATE FUNCTION log_event() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO log VALUES (2); END'";
+
 impl Generator {
     pub fn setup(&mut self) -> Vec<Statement> {
         let mut setup = vec![ddl(PAUSE), ddl("CREATE TABLE log (id int)")];
@@ -15,6 +18,7 @@ impl Generator {
             (Feature::Enums, "CREATE TYPE mood AS ENUM ('l0')"),
             (Feature::Composites, "CREATE TYPE pair AS (a0 int)"),
             (Feature::Sequences, "CREATE SEQUENCE counter"),
+            (Feature::EventTriggers, LOG_EVENT),
         ];
         setup.extend(objects.iter().filter(|(feature, _)| self.has(*feature)).map(|(_, sql)| ddl(*sql)));
         self.remember(Kind::Label, SCHEMA, "l0".into());
@@ -30,6 +34,10 @@ impl Generator {
             let rows =
                 if table == 0 && tables > 1 { FIRST_ROWS } else { self.pick(&[0, 3, 5, FIRST_ROWS, FIRST_ROWS]) };
             setup.push(self.insert_series(table, 0, rows));
+            // An exclusion constraint does not cover children, but its audit would.
+            if self.has(Feature::Inheritance) && !self.has(Feature::Exclusions) && !is_partitioned {
+                setup.push(Self::move_rows_to_child(table));
+            }
             self.audit_contents(table);
         }
         for feature in self.features.clone() {
@@ -42,6 +50,7 @@ impl Generator {
                 Feature::Triggers => Some(self.create_trigger(table)),
                 Feature::Views => Some(self.create_view(table)),
                 Feature::Enums => Some(ddl(self.create_enum())),
+                Feature::EventTriggers => Some(self.create_event_trigger()),
                 _ => None,
             });
         }

@@ -96,6 +96,26 @@ impl Generator {
         })
     }
 
+    /// Moves some of the first rows to a child, where statements on the parent still reach them.
+    pub fn move_rows_to_child(table: usize) -> Statement {
+        let moved = format!("DELETE FROM ONLY t{table} WHERE k % 2 = 1 RETURNING *");
+        ddl(format!("WITH moved AS ({moved}) INSERT INTO t{table}_heir TABLE moved"))
+            .after(&format!("CREATE TABLE t{table}_heir () INHERITS (t{table})"))
+    }
+
+    /// The children that come and go are empty, so the parent keeps its rows.
+    pub fn change_child(&mut self, table: usize) -> Option<Statement> {
+        Some(ddl(match self.below(8) {
+            0 | 1 => format!("CREATE TABLE {} () INHERITS (t{table})", self.create(Kind::Child, table, "child")),
+            2 | 3 => {
+                format!("ALTER TABLE {}{} INHERIT t{table}", self.existing(Kind::Child, table)?, self.maybe(60, " NO"))
+            }
+            4 => format!("DROP TABLE {}", self.dropped(Kind::Child, table)?),
+            5 => format!("CREATE INDEX{} ON t{table}_heir ({})", self.concurrently(), self.column()),
+            _ => return self.change_column(table),
+        }))
+    }
+
     pub fn change_metadata(&mut self, table: usize) -> Option<Statement> {
         let alter = format!("ALTER TABLE t{table}");
         Some(ddl(match self.below(14) {

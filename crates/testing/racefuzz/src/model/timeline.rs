@@ -118,8 +118,9 @@ impl<'h> Builder<'h> {
         }
         match event.request {
             Request::Begin => self.is_in_block = has_succeeded,
-            Request::Commit => self.end(has_succeeded.then_some(event.time)),
-            Request::Rollback => self.end(None),
+            Request::Commit | Request::Decide { commits: true, .. } => self.end(has_succeeded.then_some(event.time)),
+            Request::Prepare { .. } if has_succeeded => {}
+            Request::Rollback | Request::Prepare { .. } | Request::Decide { .. } => self.end(None),
             Request::Savepoint => self.savepoint = self.open.operations.len(),
             Request::RollbackToSavepoint => self.open.operations.truncate(self.savepoint),
             Request::Statement(_) | Request::Routine(_) => self.add_statements(position, event),
