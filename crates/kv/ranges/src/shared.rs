@@ -94,6 +94,8 @@ pub struct Shared {
     pub ingesting: RwLock<()>,
     /// See [`Store::replicas_catching_up`].
     pub replicas_catching_up: AtomicUsize,
+    /// When a replica was last seen to apply entries that it had in its log when it was opened.
+    pub replayed_at: Mutex<Option<Mono>>,
     cluster_version: AtomicU32,
     pub metrics: StoreMetrics,
     pub disk_space: DiskSpace,
@@ -138,6 +140,7 @@ impl Shared {
             inflow: Inflow::default(),
             ingesting: RwLock::default(),
             replicas_catching_up: AtomicUsize::new(0),
+            replayed_at: Mutex::new(None),
             cluster_version: AtomicU32::new(0),
             metrics,
             disk_space: DiskSpace::new(node),

@@ -108,6 +108,19 @@ async fn a_restarted_replica_has_caught_up_when_it_has_applied_what_it_missed() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replay_ends_even_without_a_quorum() {
+    let (mut cluster, client, leader, _) = three_nodes(5).await;
+    client.put("a", "2").await.unwrap();
+    sleep(Duration::from_millis(100)).await;
+    cluster.crash(leader);
+    cluster.isolate(leader, true);
+    cluster.start(leader);
+    until("replaying", || cluster.store(leader).is_replaying()).await;
+    sleep(Duration::from_secs(10)).await;
+    assert!(!cluster.store(leader).is_replaying());
+}
+
+#[tokio::test(start_paused = true)]
 async fn sleep_and_elections_do_not_count_as_falling_behind_but_being_cut_off_does() {
     let (mut cluster, _, leader, follower) = three_nodes(6).await;
     sleep(Duration::from_secs(20)).await;

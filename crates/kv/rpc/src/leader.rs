@@ -58,7 +58,7 @@ impl Backoff {
         true
     }
 
-    /// Starts the deadline and the pauses over, because the leader is known to be working on the request.
+    /// Starts the deadline and the pauses over, because a node is known to be working towards a response.
     pub fn reset(&mut self) {
         (self.deadline, self.pause) = (None, PAUSE_MIN);
     }
@@ -131,6 +131,11 @@ pub trait LeaderSearch {
         std::future::ready(false)
     }
 
+    /// Called when the deadline has passed. True if a leader is still to be expected, which starts the deadline over.
+    fn is_recovering(&self) -> bool {
+        false
+    }
+
     /// The error for a request whose deadline has passed.
     fn unavailable(&self, last: Failure) -> impl Future<Output = KvError>;
 }
@@ -160,7 +165,10 @@ pub async fn call_leader<S: LeaderSearch>(
             Next::Retry if failure.redirect(node).is_some() && backoff.failures <= IMMEDIATE_REDIRECTS => {}
             Next::Retry => {
                 if !backoff.pause(env).await {
-                    return Err(search.unavailable(failure).await);
+                    if !search.is_recovering() {
+                        return Err(search.unavailable(failure).await);
+                    }
+                    backoff.reset();
                 }
                 if search.has_moved(backoff.failures).await {
                     return Ok(None);

@@ -44,6 +44,10 @@ impl txn::Directory for ClusterDirectory {
         self.store.leader_view(range)?.leader
     }
 
+    fn is_replaying(&self) -> bool {
+        self.store.is_replaying()
+    }
+
     fn cluster_version(&self) -> u32 {
         self.store.cluster_version()
     }

@@ -28,6 +28,8 @@ pub struct CatchUp {
     tracked: BTreeSet<RangeId>,
     /// When any replica here last had contact with its range.
     in_contact_at: Mono,
+    /// The entries that were left to replay at the last check.
+    unreplayed: u64,
 }
 
 #[derive(Default)]
@@ -43,7 +45,7 @@ struct Progress {
 
 impl CatchUp {
     pub fn new(now: Mono) -> CatchUp {
-        CatchUp { pending: BTreeMap::new(), tracked: BTreeSet::new(), in_contact_at: now }
+        CatchUp { pending: BTreeMap::new(), tracked: BTreeSet::new(), in_contact_at: now, unreplayed: 0 }
     }
 
     pub fn heard_leader(&mut self, range: RangeId, commit: u64, tick: u64, now: Mono) {
@@ -59,7 +61,7 @@ impl CatchUp {
         self.tracked = peers.iter().filter(|(_, peer)| may_be_behind(peer)).map(|(range, _)| *range).collect();
         self.pending = self.tracked.iter().map(|range| (*range, Progress::default())).collect();
         self.in_contact_at = shared.env.now();
-        self.publish(shared);
+        self.publish(shared, peers);
     }
 
     pub fn tick(&mut self, shared: &Shared, peers: &Peers, tick: u64, now: Mono) {
@@ -80,10 +82,14 @@ impl CatchUp {
         self.pending.retain(|range, progress| {
             peers.get(range).is_some_and(|peer| may_be_behind(peer) && !progress.check(peer))
         });
-        self.publish(shared);
+        self.publish(shared, peers);
     }
 
-    fn publish(&self, shared: &Shared) {
+    fn publish(&mut self, shared: &Shared, peers: &Peers) {
+        let unreplayed: u64 = peers.values().map(|peer| peer.opened_at.saturating_sub(peer.applied.index)).sum();
+        if std::mem::replace(&mut self.unreplayed, unreplayed) != unreplayed {
+            *shared.replayed_at.lock() = Some(shared.env.now());
+        }
         shared.replicas_catching_up.store(self.pending.len(), Ordering::Relaxed);
     }
 }

@@ -118,6 +118,12 @@ impl Store {
         self.shared.replicas_catching_up.load(Ordering::Relaxed)
     }
 
+    /// True while the replicas make progress with the logs that they had at the start, and for the time of some elections after.
+    pub fn is_replaying(&self) -> bool {
+        let env = &self.shared.env;
+        self.shared.replayed_at.lock().is_some_and(|at| env.now().since(at) < env.knobs().range_unavailable / 2)
+    }
+
     /// The number of syncs of the Raft log, and their time in microseconds.
     pub fn sync_totals(&self) -> (u64, u64) {
         self.shared.metrics.sync_totals()

@@ -50,6 +50,11 @@ pub trait Directory: Send + Sync + 'static {
         None
     }
 
+    /// True if this node is applying its logs after a crash. Requests outwait that, since a replica cannot lead before its end.
+    fn is_replaying(&self) -> bool {
+        false
+    }
+
     /// The cluster version as far as this node knows it. Requests that a later version adds must not be sent.
     fn cluster_version(&self) -> u32 {
         V5
@@ -201,7 +206,10 @@ impl Router {
                     Err(error) => format!("the directory does not know where {key} is: {error}"),
                 };
                 if !backoff.pause(&self.env).await {
-                    return Err(KvError::Unavailable { range: RangeId(0), why });
+                    if !self.directory.is_replaying() {
+                        return Err(KvError::Unavailable { range: RangeId(0), why });
+                    }
+                    backoff.reset();
                 }
             }
         })
@@ -561,6 +569,50 @@ mod tests {
         let describe = || RangeBody::Admin(AdminRequest::Describe);
         let sent = router.send(&router.cached(b"b").unwrap(), &mut Backoff::new(), describe).await;
         assert!(matches!(sent, Ok(Sent::Reply(_))), "the caller would come back with the same route");
+    }
+
+    /// A sole voter that replays its log, and then leads.
+    struct Replays {
+        env: Env,
+        until: env::Mono,
+    }
+
+    impl Network for Replays {
+        fn call(&self, _: NodeId, _: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
+            let response = match self.is_replaying() {
+                true => Err(KvError::NotLeader { range: RangeId(2), leader: None }),
+                false => Ok(RangeReply::Admin(AdminReply::Done)),
+            };
+            Box::pin(std::future::ready(Ok(Response::Range(response))))
+        }
+
+        fn send_raft(&self, _: NodeId, _: Vec<RaftEnvelope>) {}
+    }
+
+    impl Directory for Replays {
+        fn locate(&self, key: &Key) -> BoxFuture<'_, TxnResult<(RangeDescriptor, Option<NodeId>)>> {
+            Nowhere.locate(key)
+        }
+
+        fn is_replaying(&self) -> bool {
+            self.env.now() < self.until
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_outlasts_its_deadline_only_during_a_replay() {
+        for knows_of_replay in [false, true] {
+            let env = crate::fake::env();
+            let node = Arc::new(Replays { env: env.clone(), until: env.now() + env.knobs().range_unavailable * 5 / 2 });
+            let directory: Arc<dyn Directory> = if knows_of_replay { node.clone() } else { Arc::new(Nowhere) };
+            let metrics = Arc::new(Metrics::new(env.metrics()));
+            let router = Router::new(env, NodeId(1), node, directory, metrics);
+            router.learn(descriptor(2, 1, ("a", "m")), None);
+            let describe = || RangeBody::Admin(AdminRequest::Describe);
+            let sent = router.send(&router.cached(b"b").unwrap(), &mut Backoff::new(), describe).await;
+            let expected = (!knows_of_replay).then_some("r2 is unavailable: it has not elected a leader yet");
+            assert_eq!(sent.err().map(|error| error.to_string()).as_deref(), expected);
+        }
     }
 
     fn descriptor(id: u64, version: u64, span: (&str, &str)) -> RangeDescriptor {

@@ -138,7 +138,9 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
                 router.forget(route);
             }
             Failure::Node(KvError::Ambiguous { .. } | KvError::Unavailable { .. }) => return Next::Retry,
-            Failure::Network(NetworkError::Timeout(_)) if self.is_waiting_at(node).await => return Next::Resend,
+            Failure::Network(NetworkError::Timeout(_)) if Box::pin(self.is_waiting_at(node)).await => {
+                return Next::Resend;
+            }
             Failure::Node(_) | Failure::Network(_) => {}
         }
         route.set_leader(failure.redirect(node));
@@ -159,10 +161,18 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
         router.is_outdated(route)
     }
 
+    fn is_recovering(&self) -> bool {
+        self.router.directory.is_replaying()
+    }
+
     async fn unavailable(&self, last: Failure) -> KvError {
-        let why = self.missing_quorum().await.unwrap_or_else(|| match last {
+        let why = Box::pin(self.missing_quorum()).await.unwrap_or_else(|| match last {
             Failure::Node(KvError::NotLeader { leader: Some(leader), .. }) => {
                 format!("its leader {leader} does not respond")
+            }
+            Failure::Node(KvError::NotLeader { leader: None, .. }) => "it has not elected a leader yet".to_owned(),
+            Failure::Node(KvError::RangeNotFound { .. } | KvError::StaleEpoch { .. }) => {
+                "its replicas have not caught up with a split, merge or move yet".to_owned()
             }
             other => other.to_string(),
         });
