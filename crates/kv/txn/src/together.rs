@@ -51,6 +51,11 @@ impl Transaction {
         ReadGroup::of(self.core()).is_some()
     }
 
+    /// True if no range is known to have a replica on another node, so that every request is a function call.
+    pub fn is_on_single_node(&self) -> bool {
+        !self.core().client.router.has_peers()
+    }
+
     /// All rows of each scan, up to its own limit, with shared requests.
     pub fn scan_many(&self, specs: Vec<ScanSpec>) -> BoxFuture<'_, TxnResult<Vec<Vec<KeyValue>>>> {
         Box::pin(async move {
