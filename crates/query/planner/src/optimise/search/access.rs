@@ -37,6 +37,10 @@ const WHOLE_TABLE_ROWS_MIN: f64 = 1000.0;
 /// For the same reasons, searching a whole table for the first row that passes a filter costs at least this much.
 const WHOLE_TABLE_STARTUP: f64 = 50.0;
 
+/// Fetching this fraction of a table's rows counts as reading it whole, if ANALYZE has seen enough rows to tell.
+const NEARLY_WHOLE_FRACTION: f64 = 0.9;
+const NEARLY_WHOLE_ROWS_MIN: f64 = 100.0;
+
 /// A partial index is assumed to hold at most this fraction of the rows. Otherwise it would hardly have been created.
 const PARTIAL_FRACTION_MAX: f64 = 0.1;
 
@@ -227,6 +231,10 @@ impl<'g> Generator<'g> {
         }
         let is_primary = index.id == scan.index;
         let is_covering = is_primary || covers(&scan.table, index, &self.columns_read(&fit.consumed));
+        let is_nearly_whole = size.rows >= NEARLY_WHOLE_ROWS_MIN.max(table_rows(scan) * NEARLY_WHOLE_FRACTION);
+        if is_nearly_whole && !is_covering && scan.statistics.is_some() {
+            missing = (WHOLE_TABLE_ROWS_MIN - table_rows(scan)).max(0.0);
+        }
         let is_narrow = !is_primary && index.columns.len() + index.include.len() < scan.table.columns.len();
         let (each, trips) = match (is_covering, is_narrow) {
             (true, true) => (NARROW_ENTRY, 1.0),

@@ -59,7 +59,8 @@ impl<'m> Search<'m> {
 
     fn scan_cost(&self, table: TableScan<'_>, access: &Access, goal: &Goal) -> Cost {
         if !matches!(access.ranges, KeyRanges::All) {
-            return access.cost;
+            let is_surcharged = access.surcharge > 0.0 && !goal.may_stop && goal.conditions.is_empty();
+            return if is_surcharged { access.cost.streaming(access.surcharge) } else { access.cost };
         }
         if !goal.is_ordered() {
             let avoided = if self.cx.hints.avoids_seq_scans { AVOIDED_COST } else { 0.0 };
