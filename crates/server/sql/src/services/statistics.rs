@@ -52,6 +52,14 @@ impl Server {
         Ok(entry.current())
     }
 
+    /// Loads the statistics of a table, unless the background refresh keeps them recent.
+    pub(crate) async fn cache_statistics(self: &Arc<Server>, table: &Table) -> SqlResult<()> {
+        if self.statistics.entry_of(table).is_some_and(|entry| entry.current().is_none() || entry.note_use()) {
+            self.stored_statistics(table).await?;
+        }
+        Ok(())
+    }
+
     /// Makes new statistics those of a table: on this node at once, and on the others at their next refresh.
     pub(crate) async fn publish_statistics(
         &self,
