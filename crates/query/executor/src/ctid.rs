@@ -3,11 +3,11 @@
 //! A row is identified by its primary key, which does not fit into a `tid`. So a transaction numbers the keys as it meets
 //! them. The numbering starts at a random point, which lets the transaction tell its own values from those of any other.
 
-use std::collections::BTreeMap;
-
 use catalog::Catalog;
 use env::sync::Mutex;
 use env::{Budget, Env, Reservation};
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use keyspace::{Key, table_span};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid};
@@ -33,7 +33,7 @@ struct Numbering {
     first_block: i64,
     /// The primary key and the table of each row, by number.
     rows: Vec<(Key, Oid)>,
-    numbers: BTreeMap<Key, usize>,
+    numbers: HashMap<Key, usize, FixedState>,
     /// Each statement is charged for the rows that it has added.
     held: Vec<Reservation>,
 }
