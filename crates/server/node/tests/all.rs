@@ -31,6 +31,7 @@ mod regions;
 mod resource_groups;
 mod retention;
 mod round_trips;
+mod shared_requests;
 mod shuffles;
 mod sql_client;
 mod vector_indexes;

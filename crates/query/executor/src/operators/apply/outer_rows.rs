@@ -23,6 +23,9 @@ use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand};
 /// The most plan nodes that the runs of a subquery have open, with those beside them in enclosing batches.
 const NODES_MAX: usize = 32_768;
 
+/// The same where a request is a function call. So many stay in the processor's cache between two rounds of requests.
+const LOCAL_NODES_MAX: usize = 128;
+
 /// The most parameter values that are copied for a batch.
 const PARAMS_MAX: usize = 1 << 16;
 
@@ -145,7 +148,9 @@ fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
     if !gains || !subquery.is_correlated() || subquery.evaluator != Evaluator::Synchronous || !is_pure(inner) {
         return 1;
     }
-    let fitting = (NODES_MAX / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
+    let is_local = ctx.txn().is_on_single_node() && !ctx.fast_paths().are_eager();
+    let nodes_max = if is_local { LOCAL_NODES_MAX } else { NODES_MAX };
+    let fitting = (nodes_max / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
     (fitting / subquery.scope.runs.unwrap_or(1)).clamp(1, WIDTH_MAX)
 }
 
