@@ -169,7 +169,8 @@ impl Scan {
                 let Some(page) = running.next_page(ctx, &self.node, self.lock, &self.demand).await? else {
                     return Ok(None);
                 };
-                let Page { entries, is_pushed, is_locked } = page;
+                let Page { mut entries, is_pushed, is_locked } = page;
+                running.reader.fetch(ctx, &mut entries).await?;
                 let lock = self.lock.filter(|_| !is_locked);
                 if lock.is_none()
                     && let Some(batch) = running.reader.batch(&entries, is_pushed)?

@@ -92,10 +92,13 @@ impl Reader {
         program.inspect(|_| ctx.fast_paths().count(FastPath::FilterPushDown))
     }
 
-    /// The rows of index entries, at least one, or of what the program has made of them, without their keys. `None` unless
+    /// The rows of fetched entries, at least one, or of what the program has made of them, without their keys. `None` unless
     /// the entries have all that is needed.
     pub(super) fn batch(&self, entries: &[(Key, Bytes)], is_pushed: bool) -> SqlResult<Option<Batch>> {
-        let Some(layout) = self.entry_layout() else { return Ok(None) };
+        if !self.system_columns.is_empty() {
+            return Ok(None);
+        }
+        let layout = &self.access.layout;
         let mut values = Vec::with_capacity(entries.len() * layout.width);
         for (key, value) in entries {
             let decoded = match is_pushed {
@@ -113,15 +116,16 @@ impl Reader {
     pub async fn rows(
         &self,
         ctx: &Context,
-        entries: Vec<(Key, Bytes)>,
+        mut entries: Vec<(Key, Bytes)>,
         with_primary_keys: bool,
     ) -> SqlResult<Vec<KeyedRow>> {
+        self.fetch(ctx, &mut entries).await?;
         let mut rows = self.stored_rows(ctx, entries, with_primary_keys).await?;
         self.load(ctx, &mut rows, ALL).await?;
         Ok(rows)
     }
 
-    /// The rows of a page, with their large values unread.
+    /// The rows of fetched entries, with their large values unread.
     pub(super) async fn page_rows(
         &self,
         ctx: &Context,
@@ -152,9 +156,7 @@ impl Reader {
         with_primary_keys: bool,
     ) -> SqlResult<Vec<KeyedRow>> {
         let mut rows = Vec::with_capacity(entries.len());
-        if !self.is_covering() {
-            self.fetch(ctx, self.primary_keys(&entries)?, &mut rows).await?;
-        } else if !self.index().is_primary() && (with_primary_keys || self.needs_primary_key()) {
+        if self.is_covering() && !self.index().is_primary() && (with_primary_keys || self.needs_primary_key()) {
             for (key, (entry, value)) in self.primary_keys(&entries)?.into_iter().zip(entries) {
                 rows.push(KeyedRow { key, row: decode_row(&self.access.layout, &entry, &value)? });
             }
@@ -184,14 +186,19 @@ impl Reader {
         locator.row_keys(entries.iter().map(|(entry, value)| (entry, &value[..])))
     }
 
-    async fn fetch(&self, ctx: &Context, keys: Vec<Key>, rows: &mut Vec<KeyedRow>) -> SqlResult<()> {
+    /// Replaces the entries of an index that is not covering with those of their rows in the primary index.
+    pub(super) async fn fetch(&self, ctx: &Context, entries: &mut [(Key, Bytes)]) -> SqlResult<()> {
+        if self.is_covering() {
+            return Ok(());
+        }
+        let keys = self.primary_keys(entries)?;
         let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
-        for (key, value) in keys.into_iter().zip(values) {
+        for (entry, (key, value)) in entries.iter_mut().zip(keys.into_iter().zip(values)) {
             let Some(value) = value else {
                 let message = format!("an index entry points to the row {key}, which does not exist");
                 return Err(SqlError::new(sqlstate::DATA_CORRUPTED, message));
             };
-            rows.push(KeyedRow { row: ctx.decode(&self.access.layout, &key, &value)?, key });
+            *entry = (key, value);
         }
         Ok(())
     }

@@ -141,6 +141,13 @@ impl OuterRows {
 /// It is 1 if the subquery must run row by row, or gains nothing: it reads no table, or so much that a scan runs in parallel.
 fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
     let inner = &subquery.node.inner;
+    let is_local = ctx.txn().is_on_single_node() && !ctx.fast_paths().are_eager();
+    let nodes_max = if is_local { LOCAL_NODES_MAX } else { NODES_MAX };
+    let fitting = (nodes_max / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
+    let width = fitting / subquery.scope.runs.unwrap_or(1);
+    if width < 2 {
+        return 1;
+    }
     let largest_scan = inner.nodes().filter_map(Node::scan).map(|scan| scan.bulk_rows()).max();
     let stops_early =
         matches!(subquery.node.kind, ApplyKind::Exists) || inner.nodes().any(|node| matches!(node, Node::Limit { .. }));
@@ -148,10 +155,7 @@ fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
     if !gains || !subquery.is_correlated() || subquery.evaluator != Evaluator::Synchronous || !is_pure(inner) {
         return 1;
     }
-    let is_local = ctx.txn().is_on_single_node() && !ctx.fast_paths().are_eager();
-    let nodes_max = if is_local { LOCAL_NODES_MAX } else { NODES_MAX };
-    let fitting = (nodes_max / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
-    (fitting / subquery.scope.runs.unwrap_or(1)).clamp(1, WIDTH_MAX)
+    width.min(WIDTH_MAX)
 }
 
 /// The context of the run for an outer row; `None` if the row needs no run.
