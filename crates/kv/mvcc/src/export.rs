@@ -100,6 +100,36 @@ pub fn written_keys(snapshot: &dyn Snapshot, span: &Span, at: Timestamp, count_m
     Ok((keys, span.end.clone()))
 }
 
+/// Like [`written_keys`] for the last keys, in descending order, and the start of the part that they cover.
+pub fn last_written_keys(
+    snapshot: &dyn Snapshot,
+    span: &Span,
+    at: Timestamp,
+    count_max: usize,
+) -> Result<(Vec<Key>, Key)> {
+    let (mut keys, end) = (Vec::new(), entries_end(&span.end));
+    let mut iter = snapshot.iter(Family::Data, &span.start, &end);
+    iter.seek_for_prev(&end)?;
+    while iter.valid() {
+        let (key, oldest) = split_data_key(iter.key())?;
+        let key = Key::from(key);
+        if key < span.start {
+            break;
+        }
+        if keys.len() == count_max {
+            return Ok((keys, key.successor()));
+        }
+        iter.prev()?;
+        if iter.valid() && split_data_key(iter.key())?.0 == &key[..] {
+            iter.seek_for_prev(&key)?;
+        }
+        if oldest <= at && key < span.end {
+            keys.push(key);
+        }
+    }
+    Ok((keys, span.start.clone()))
+}
+
 /// Most keys have one version, so a step is tried before a seek.
 pub(crate) fn skip_key(iter: &mut dyn Iter, key: &[u8]) -> Result<()> {
     iter.next()?;

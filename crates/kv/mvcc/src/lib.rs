@@ -54,7 +54,7 @@ pub use changes::{ChangePage, Interval, read_changes};
 pub use checksum::checksum;
 pub use deleted::DeletedRun;
 pub use durable_lock::DurableLock;
-pub use export::{History, HistoryPage, read_history, written_keys};
+pub use export::{History, HistoryPage, last_written_keys, read_history, written_keys};
 pub use garbage::{
     Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_versions,
 };

@@ -225,7 +225,7 @@ async fn a_queue_does_not_fetch_its_deleted_rows_again() {
     execute(&branch, &["DELETE FROM t WHERE id <> 2500"]).await;
     for order in ["ASC LIMIT 1", "DESC LIMIT 1", "ASC LIMIT 1 FOR UPDATE SKIP LOCKED"] {
         let query = format!("SELECT id FROM t ORDER BY id {order}");
-        execute(&branch, &[&query, "BEGIN; SELECT FROM t WHERE id = 0"]).await;
+        execute(&branch, &["BEGIN", &query]).await;
         let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
         // Two known spans, and a page of each layer.
         assert!(sent.iter().filter(|name| **name == "range").count() <= 4, "{query}: {sent:?}");

@@ -16,7 +16,7 @@ use rpc::{KvError, KvResult};
 use smallvec::SmallVec;
 
 use super::inherit::read_reply;
-use super::links::{LinkSet, reached, rest_after};
+use super::links::{LinkSet, end_at, reached, rest_after};
 use super::{Route, Router};
 
 /// The most rows of one upper layer in a page. Those beyond the end of the base's page are fetched again.
@@ -25,7 +25,7 @@ const UPPER_ROWS_MAX: u64 = 256;
 impl Router {
     #[inline]
     pub fn may_scan_at_base(&self, scan: &ScanOp) -> bool {
-        self.may_inherit(&scan.span.start) && !scan.reverse && !self.overwritten.touch(&scan.span.start)
+        self.may_inherit(&scan.span.start) && !self.overwritten.touch(scan)
     }
 
     /// `read` has one scan and no lock. `None` leaves it to the general path.
@@ -46,19 +46,23 @@ impl Router {
         let ([ReadOp::Scan(wanted)], None) = (&read.reads[..], read.lock) else { return Ok(None) };
         let Some(storage) = storage_of(&wanted.span.start) else { return Ok(None) };
         let Some(known) = self.link(storage).await? else { return Ok(None) };
-        let Some(oldest) = known.link.bases_of(&wanted.span.start).len().checked_sub(1) else { return Ok(None) };
-        let links = LinkSet(SmallVec::from_elem(known, 1));
         let has_low_limit = wanted.program.is_none() && (1..UPPER_ROWS_MAX).contains(&wanted.rows_max);
         let rows_max = if has_low_limit { wanted.rows_max } else { UPPER_ROWS_MAX };
-        let mut writes = ScanOp { span: wanted.span.clone(), reverse: false, rows_max, program: None };
-        links.0[0].limit(&mut writes);
+        let mut writes = ScanOp { span: wanted.span.clone(), reverse: wanted.reverse, rows_max, program: None };
+        known.limit(&mut writes);
+        let bases = known.link.bases_of(&writes.span.start).len();
+        if bases == 0 || !known.span.contains_span(&writes.span) {
+            return Ok(None);
+        }
+        let (oldest, links) = (bases - 1, LinkSet(SmallVec::from_elem(known, 1)));
 
         let layer = Some(Box::new(Layer { wants_deletions: true, ..*links.layer(None) }));
         let request = RangeBody::Read(ReadRequest { reads: vec![ReadOp::Scan(writes.clone())], layer, ..*read });
         let reply = self.deliver(route, &mut Backoff::new(), request).await?;
         let Some(mut reply) = read_reply(reply)? else { return Ok(None) };
         let own = reply.results.swap_remove(0);
-        writes.span.end = reached(&writes, &own).clone();
+        let boundary = reached(&writes, &own).clone();
+        end_at(&mut writes, boundary);
         let mut above: BTreeMap<Key, Bytes> = own.rows.into_iter().map(|row| (row.key, row.value)).collect();
         for depth in 0..oldest {
             let Some(result) = self.scan_base(&links, depth, &mut writes, None).await? else { return Ok(None) };
@@ -73,7 +77,7 @@ impl Router {
             // The page had only deletions. The general path remembers such spans, and jumps over them.
             return Ok(None);
         }
-        reply.results.push(ReadResult { resume: rest_after(wanted, scan.span.end), ..result });
+        reply.results.push(ReadResult { resume: rest_after(wanted, reached(&scan, &result).clone()), ..result });
         Ok(Some(reply))
     }
 
@@ -87,7 +91,10 @@ impl Router {
     ) -> KvResult<Option<ReadResult>> {
         let (base, down, mut backoff) = (&links.0[0].link.bases[depth], links.0[0].rebase(depth), Backoff::new());
         let span = down.span(&scan.span);
-        let route = self.route(&span.start, &mut backoff).await?;
+        let route = match scan.reverse {
+            true => self.route_before(&span.end, &mut backoff).await?,
+            false => self.route(&span.start, &mut backoff).await?,
+        };
         let sent = ScanOp { span: span.intersection(route.span()), ..scan.clone() };
         let mut layer = links.layer(Some(base));
         layer.wants_deletions = above.is_none();
@@ -102,7 +109,7 @@ impl Router {
         let reply = self.deliver(&route, &mut backoff, RangeBody::Read(read)).await?;
         let Some(mut reply) = read_reply(reply)? else { return Ok(None) };
         let mut result = reply.results.swap_remove(0);
-        scan.span.end = down.back().key(reached(&sent, &result));
+        end_at(scan, down.back().key(reached(&sent, &result)));
         result.rows.iter_mut().for_each(|row| row.key = down.back().key(&row.key));
         Ok(Some(ReadResult { resume: None, ..result }))
     }

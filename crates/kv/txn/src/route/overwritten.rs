@@ -26,8 +26,9 @@ impl OverwrittenSpans {
         }
     }
 
-    /// True if a forward scan from `key` could skip or extend a span.
-    pub fn touch(&self, key: &Key) -> bool {
+    /// True if the scan could skip or extend a span.
+    pub fn touch(&self, scan: &ScanOp) -> bool {
+        let key = if scan.reverse { &scan.span.end } else { &scan.span.start };
         self.0.read().iter().any(|(span, _)| span.start <= *key && *key <= span.end)
     }
 

@@ -1,14 +1,12 @@
 //! Adds the rows of a branch's other layers to a page, and lists the writes of one layer.
 
-use std::collections::BTreeSet;
-
 use keyspace::branch::INHERITED;
 use keyspace::{Key, PackedWrite, Span};
 use rpc::branch::{Layer, LayerRow};
 use rpc::range::{KeyValue, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
 
-use super::{Page, VisibleIntent, rest_of, row_bytes};
+use super::{Page, VisibleIntent, rest_of, row_bytes, split_before};
 use crate::evaluate::{engine_error, layer};
 
 /// The most keys that a list of writes visits. Deletions do not count towards the row limit of its scan.
@@ -29,17 +27,22 @@ impl Page<'_> {
 
     /// See [`Layer::wants_deletions`].
     pub(super) fn scan_writes(&mut self, scan: &ScanOp, span: &Span) -> KvResult<ReadResult> {
-        if scan.reverse || scan.program.is_some() {
-            return Err(KvError::NotSupported { what: "deletions in a reverse or filtered scan".to_owned() });
+        if scan.program.is_some() {
+            return Err(KvError::NotSupported { what: "deletions in a filtered scan".to_owned() });
         }
-        let (stored, mut end) =
-            mvcc::written_keys(self.snapshot, span, self.read.at, KEYS_MAX).map_err(engine_error)?;
-        let pending = self.intents.visible.range::<Key, _>(&span.start..&end).map(|(key, _)| key.clone());
-        let keys: BTreeSet<Key> = stored.into_iter().chain(pending).collect();
+        let list = if scan.reverse { mvcc::last_written_keys } else { mvcc::written_keys };
+        let (mut keys, boundary) = list(self.snapshot, span, self.read.at, KEYS_MAX).map_err(engine_error)?;
+        let mut covered = match scan.reverse {
+            true => Span::new(boundary, span.end.clone()),
+            false => Span::new(span.start.clone(), boundary),
+        };
+        keys.extend(self.intents.visible.range::<Key, _>(&covered.start..&covered.end).map(|(key, _)| key.clone()));
+        keys.sort_by(|a, b| if scan.reverse { b.cmp(a) } else { a.cmp(b) });
+        keys.dedup();
         let mut rows = Vec::with_capacity(keys.len());
         for key in keys {
             if self.is_full() {
-                end = key;
+                covered = split_before(&covered, &key, scan.reverse).0;
                 break;
             }
             let (value, mut write) = (self.version(&key)?.map(|version| version.value), Vec::new());
@@ -48,6 +51,6 @@ impl Page<'_> {
             self.bytes += row_bytes(&row);
             rows.push(row);
         }
-        Ok(ReadResult { rows, resume: rest_of(scan, &Span::new(span.start.clone(), end), None), filtered: 0 })
+        Ok(ReadResult { rows, resume: rest_of(scan, &covered, None), filtered: 0 })
     }
 }
