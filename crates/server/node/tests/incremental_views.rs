@@ -201,6 +201,22 @@ async fn refresh_in_a_block_shows_all_that_the_block_sees() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_job_and_a_refresh_wait_for_a_computation_and_do_not_repeat_it() {
+    let (cluster, client) = start(1, "SELECT count(*) FROM t").await;
+    let other = connect(cluster.node(0)).await;
+    let (loses_timestamp, computes) = (format!("DELETE FROM t; {REFRESH}"), format!("DO 'BEGIN {REFRESH}; END'"));
+    execute(&client, &[&loses_timestamp, "BEGIN", &computes]).await;
+    let computed = run(&client, "SELECT materialized_view_timestamp('v')").await;
+    let commit = async {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        execute(&client, &["COMMIT"]).await;
+    };
+    tokio::join!(commit, execute(&other, &["SET lock_timeout = '1min'", REFRESH]));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(run(&client, COMPUTED).await, computed);
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_values_and_spellings_come_and_go() {
     let query = "SELECT round(1, n) AS one, min(s), sum(round(id, n)) FROM t GROUP BY 1";
     let (_cluster, client) = start(1, query).await;

@@ -1,12 +1,15 @@
 //! REFRESH and CHECK TABLE for an incremental materialized view.
 
 use catalog::{Catalog, Table};
+use ddl::Locking;
 use executor::Context;
 use executor::incremental::{self, Progress, ViewPlan};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, Name, ObjectName};
+use txn::LockMode;
 
 use super::schema_change::{self, Change};
+use super::schema_locks;
 use crate::statement::{StatementContext, snapshot, transaction};
 
 /// Lets the view catch up with all that has committed. Returns false if the statement has to run the query instead: the
@@ -23,8 +26,9 @@ pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<boo
     };
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "REFRESH MATERIALIZED VIEW")?;
-    while let Err(error) = cx.guard(cx.server().catch_up_view(&catalog, &view)).await {
-        if error.state() != sqlstate::LOCK_NOT_AVAILABLE || cx.state().active().lock_timeout.is_some() {
+    let lock_timeout = cx.state().active().lock_timeout;
+    while let Err(error) = cx.guard(cx.server().catch_up_view(&catalog, &view, lock_timeout)).await {
+        if error.state() != sqlstate::LOCK_NOT_AVAILABLE || lock_timeout.is_some() {
             return Err(error);
         }
         // The work is done in other transactions, so a deadlock with this one would go unnoticed.
@@ -37,12 +41,21 @@ pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<boo
     Ok(txn.timestamp().at >= done.at || cx.guard(txn.try_advance()).await?)
 }
 
-/// Runs the view's query into new storage, in the open block. It fires no event triggers.
-pub async fn recompute_view(cx: &StatementContext, catalog: &Catalog, view: &Table) -> SqlResult<()> {
+/// Runs the view's query into new storage, in the open block. It fires no event triggers. Fails with 40001 if another
+/// transaction has replaced the storage of `outdated`, so that the job and a REFRESH do not both do the work.
+pub async fn recompute_view(cx: &StatementContext, outdated: &Table) -> SqlResult<()> {
+    let mut snapshot = snapshot::begin_statement(cx).await?;
+    let needed = |_: &Catalog| vec![(outdated.clone(), LockMode::Exclusive)];
+    Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::InOrder, needed)).await?;
+    let catalog = cx.latest_catalog().await?;
+    let Some(view) =
+        catalog.table(outdated.oid).filter(|view| view.is_maintained() && view.storage() == outdated.storage())
+    else {
+        return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, sqlstate::SCHEMA_CHANGED));
+    };
     let schema = Some(Name::new(catalog.schema_name(view.schema), 0));
     let name = ObjectName { database: None, schema, name: Name::new(view.name.as_str(), 0) };
-    // CONCURRENTLY fails if the view has been emptied meanwhile.
-    let statement = Ddl::RefreshMaterializedView { name, concurrently: true, with_data: true };
+    let statement = Ddl::RefreshMaterializedView { name, concurrently: false, with_data: true };
     Box::pin(schema_change::run(cx, Change::Statement(&statement), None, None)).await.map(drop)
 }
 

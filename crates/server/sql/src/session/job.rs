@@ -37,8 +37,8 @@ impl Session {
     }
 
     /// Computes an incremental view again, in the open block.
-    pub(crate) async fn recompute_view(&self, catalog: &Catalog, view: &Table) -> SqlResult<()> {
-        crate::commands::recompute_view(&self.statement_context(Placement::default()), catalog, view).await
+    pub(crate) async fn recompute_view(&self, view: &Table) -> SqlResult<()> {
+        crate::commands::recompute_view(&self.statement_context(Placement::default()), view).await
     }
 
     /// Runs an ALTER TABLE CONCURRENTLY as the work of `job`.

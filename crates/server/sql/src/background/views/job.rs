@@ -123,7 +123,7 @@ impl JobKind for ViewJobs {
     /// An error does not end the job, because a later change of the rows or the schema may remove its cause.
     async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
         let (env, store) = (&self.server.config.env, &self.service.jobs);
-        let mut maintainer = Maintainer::new(&self.server, view_of(job));
+        let mut maintainer = Maintainer::new(&self.server, view_of(job), None);
         let (mut protected, mut reported) = (Timestamp::ZERO, job.error.clone());
         loop {
             let began = env.now();

@@ -18,8 +18,11 @@ use types::Oid;
 use crate::background::session::JobSession;
 use crate::services::Server;
 
-const SETTINGS: &str = "SET statement_timeout = 0; SET transaction_timeout = 0; SET lock_timeout = '2s'; \
-    SET default_transaction_read_only = off";
+const SETTINGS: &str =
+    "SET statement_timeout = 0; SET transaction_timeout = 0; SET default_transaction_read_only = off";
+
+/// How long a round waits for a lock, unless a REFRESH has a timeout of its own.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An interval whose changes exceed the memory is divided down to this length.
 const INTERVAL_MS_MIN: u64 = 250;
@@ -30,6 +33,7 @@ const LONG_LAG_MS: u64 = 5000;
 pub(super) struct Maintainer {
     server: Arc<Server>,
     view: Oid,
+    lock_timeout: Duration,
     /// With its role and its database. It is in no transaction.
     session: Option<(JobSession, [Oid; 2])>,
     plan: Option<Arc<ViewPlan>>,
@@ -49,8 +53,9 @@ pub(super) enum Round {
 }
 
 impl Maintainer {
-    pub fn new(server: &Arc<Server>, view: Oid) -> Maintainer {
-        Maintainer { server: server.clone(), view, session: None, plan: None, interval_ms: u64::MAX }
+    pub fn new(server: &Arc<Server>, view: Oid, lock_timeout: Option<Duration>) -> Maintainer {
+        let lock_timeout = lock_timeout.unwrap_or(LOCK_TIMEOUT);
+        Maintainer { server: server.clone(), view, lock_timeout, session: None, plan: None, interval_ms: u64::MAX }
     }
 
     /// The relations that the last round has read.
@@ -69,11 +74,12 @@ impl Maintainer {
                 _ => {
                     self.plan = None;
                     let mut session = JobSession::of_owner(&self.server, &catalog, &view).await?;
-                    session.run(SETTINGS).await?;
+                    let settings = format!("{SETTINGS}; SET lock_timeout = {}", self.lock_timeout.as_millis());
+                    session.run(&settings).await?;
                     session
                 }
             };
-            let outcome = self.advance_in(&mut session, until, idle_lag).await;
+            let outcome = self.advance_in(&mut session, &view, until, idle_lag).await;
             match outcome {
                 Ok(_) => self.session = Some((session, login)),
                 Err(_) => session.close().await,
@@ -89,6 +95,7 @@ impl Maintainer {
     async fn advance_in(
         &mut self,
         session: &mut JobSession,
+        view: &Table,
         until: CatalogTimestamp,
         idle_lag: Duration,
     ) -> SqlResult<Round> {
@@ -106,10 +113,8 @@ impl Maintainer {
             self.interval_ms /= 4;
         };
         self.interval_ms = u64::MAX;
-        let catalog = self.server.catalogs.latest(None).await?;
-        let Some(view) = self.find(&catalog) else { return Ok(Round::Obsolete) };
         session.run("BEGIN").await?;
-        session.inner().recompute_view(&catalog, &view).await?;
+        session.inner().recompute_view(view).await?;
         session.run("COMMIT").await?;
         tracing::info!(view = view.name, %reason, "computed an incremental view from its whole query");
         Ok(Round::Recomputed)

@@ -22,20 +22,21 @@ impl Server {
         self: &'a Arc<Self>,
         catalog: &'a Catalog,
         view: &'a Table,
+        lock_timeout: Option<Duration>,
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let mut sources = Vec::new();
             add_sources(catalog, view, &mut BTreeSet::new(), &mut sources);
             for source in sources {
-                catch_up(self, source.oid).await.map_err(|error| of_source(error, &source))?;
+                catch_up(self, source.oid, lock_timeout).await.map_err(|error| of_source(error, &source))?;
             }
-            catch_up(self, view.oid).await
+            catch_up(self, view.oid, lock_timeout).await
         })
     }
 }
 
-async fn catch_up(server: &Arc<Server>, view: Oid) -> SqlResult<()> {
-    let (mut maintainer, mut attempts) = (Maintainer::new(server, view), 0);
+async fn catch_up(server: &Arc<Server>, view: Oid, lock_timeout: Option<Duration>) -> SqlResult<()> {
+    let (mut maintainer, mut attempts) = (Maintainer::new(server, view, lock_timeout), 0);
     let until = server.config.txn.timestamp().await?;
     loop {
         match maintainer.advance(until, Duration::ZERO).await {
