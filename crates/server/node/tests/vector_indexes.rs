@@ -91,6 +91,22 @@ async fn only_a_query_with_a_limit_is_approximate() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_partition_is_searched_through_its_index() {
+    const PARTS: &str = "
+        CREATE TABLE whole (id int, v vector(1)) PARTITION BY LIST ((id % 2));
+        CREATE TABLE even PARTITION OF whole FOR VALUES IN (0);
+        CREATE INDEX ON whole USING hnsw (v vector_l2_ops);
+        CREATE TABLE odd PARTITION OF whole FOR VALUES IN (1);
+        INSERT INTO whole SELECT n, ARRAY[n] FROM generate_series(1, 20) n";
+    const SEARCH: &str = "SELECT id FROM whole ORDER BY v <-> '[7.1]' LIMIT 3";
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; {PARTS}")).await;
+    assert_eq!(run(&session, &format!("EXPLAIN {SEARCH}")).await.concat().matches("Nearest").count(), 2);
+    assert_eq!(run(&session, SEARCH).await, ["7", "8", "6"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_merge_fails_no_transaction_and_a_phantom_does() {
     const SEARCH: &str = "BEGIN; SELECT id FROM item ORDER BY v <-> '[0,0,0,0]' LIMIT 1";
     let cluster = single_node(Knobs::default()).await;

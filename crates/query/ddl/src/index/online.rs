@@ -123,7 +123,8 @@ fn entries_of(index: &IndexDescriptor) -> IndexDescriptor {
         parent: None,
         statistics_targets: Vec::new(),
         clustered: false,
-        options: Vec::new(),
+        // The options of a vector index shape its tree.
+        options: if index.method.is_vector() { index.options.clone() } else { Vec::new() },
         // Saving the table records these.
         collation_version: None,
         key_format: KeyFormat::Untyped,

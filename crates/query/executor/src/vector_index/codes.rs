@@ -131,6 +131,19 @@ mod tests {
         (0..dimensions.next_multiple_of(64)).map(element).collect()
     }
 
+    /// Stored indexes depend on these bytes.
+    #[test]
+    fn the_rotation_and_the_codes_keep_their_format() {
+        let point = rotated((0..192_u8).map(f32::from).collect());
+        let [signs, bytes] = [Coding::Signs, Coding::Bytes].map(|coding| coding.encode(&point, &[0.0; 192]));
+        let expected: [u8; 24] = [
+            110, 188, 154, 53, 88, 255, 78, 89, 142, 122, 208, 13, 100, 26, 40, 230, 79, 160, 77, 122, 145, 81, 139,
+            107,
+        ];
+        assert_eq!(signs[8..], expected);
+        assert_eq!(bytes[8..14], [-5, 93, 7, 9, -97, 12].map(i8::cast_unsigned));
+    }
+
     #[test]
     fn estimates_are_close_and_bounds_hold() {
         for (dimensions, is_by_product) in [(3, false), (64, true), (384, false), (384, true), (900, false)] {
