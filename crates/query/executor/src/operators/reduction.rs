@@ -121,7 +121,7 @@ impl Source {
         }
         let node = node_part!(self.plan, Node::Scan(scan) => scan);
         let wanted = Wanted { filter: node.filter.as_ref(), key_filters: &key_filters, reduction, is_small };
-        let scan = FragmentScan::open(ctx, &node, wanted).await?;
+        let scan = Box::pin(FragmentScan::open(ctx, &node, wanted)).await?;
         Ok(scan.map(|scan| Box::new(Reduced { scan, figures: scope.reduced_scan(&self.plan) }) as BoxOperator))
     }
 }
