@@ -4,7 +4,7 @@
 /** @import { Context } from "./route.js" */
 
 import { h } from "./dom.js";
-import { NONE, clock, time } from "./format.js";
+import { NONE, bytes, clock, time } from "./format.js";
 import { choice } from "./widgets.js";
 
 /** @typedef {{name: string, values: Series, color: string, isSparse?: boolean}} Line */
@@ -61,7 +61,12 @@ export function chart(context, title, columns, lines, format, fullScale) {
   const last = (lines[0]?.values.length ?? 1) - 1;
   const clamp = (/** @type {number} */ column) => Math.min(Math.max(Math.round(column), first), last);
   const shown = pointedMs === null ? last : clamp((pointedMs - start_ms) / step_ms);
-  const top = fullScale ?? topOfScale(lines.flatMap((line) => line.values.slice(first).map(Number)));
+  const top =
+    fullScale ??
+    topOfScale(
+      lines.flatMap((line) => line.values.slice(first).map(Number)),
+      format === bytes ? 1024 : 1000,
+    );
   const point = (/** @type {number | null} */ column) => {
     pointedMs = column === null ? null : start_ms + clamp(column) * step_ms;
     context.redraw();
@@ -113,12 +118,13 @@ function paths({ values, color }, first, top) {
   return [h("path.area", { d: area, style }), h("path.line", { d: stroke, style })];
 }
 
-/** A round number above the values, except for rare spikes that would flatten the rest. @param {number[]} values */
-function topOfScale(values) {
+/** A round number above the values, except for rare spikes that would flatten the rest. @param {number[]} values @param {number} unitRatio */
+function topOfScale(values, unitRatio) {
   const sorted = values.filter(Boolean).sort((a, b) => b - a);
   const [highest = 0, usual = 0] = [sorted[0], sorted[Math.floor(sorted.length / 20)]];
   const value = Math.min(highest, 4 * usual);
   if (value === 0) return 1;
-  const power = 10 ** Math.floor(Math.log10(value));
+  const unit = unitRatio ** Math.floor(Math.log(value) / Math.log(unitRatio));
+  const power = unit * 10 ** Math.floor(Math.log10(value / unit));
   return power * ([1.5, 2, 3, 4, 5, 6, 8, 10].find((step) => step * power >= value * 1.1) ?? 15);
 }

@@ -4,6 +4,7 @@
 /** @import { Child } from "./dom.js" */
 
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { href } from "./route.js";
 import { icon, link } from "./widgets.js";
 
@@ -24,11 +25,13 @@ export function consoleUrl(node) {
 /** @param {Cluster} cluster @param {Child} [figures] */
 export function healthBanner(cluster, figures) {
   const [, headline = cluster.summary, rest = ""] = /^(.*?)[.:] (.*)$/.exec(cluster.summary) ?? [];
-  const notes = [rest.charAt(0).toUpperCase() + rest.slice(1), ...cluster.warnings].map((text) => h("p", {}, text));
+  const named = cluster.problems.map(({ problem }) => problem).filter((problem) => rest.includes(problem));
+  const [state = ""] = named[0] ? rest.split(named[0]) : [rest];
+  const notes = [rest.slice(state.length), state.charAt(0).toUpperCase() + state.slice(1), ...cluster.warnings];
   return banner(
     toneOf(cluster),
-    headline,
-    [notes, problemLinks(cluster), !cluster.has_quorum && advice(cluster)],
+    named.length > 0 ? `${headline}, with ${plural(cluster.problems.length, "problem")}` : headline,
+    [notes.map((text) => text && h("p", {}, text)), problemLinks(cluster), !cluster.has_quorum && advice(cluster)],
     figures,
   );
 }

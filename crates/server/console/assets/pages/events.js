@@ -13,7 +13,12 @@ import { badge, card, matches, muted, nodeLink, searchBox } from "../widgets.js"
 /** @type {Column<LogEvent>[]} */
 const COLUMNS = [
   { name: "Time", cell: (it) => muted(time(it.at)), order: (it) => it.at },
-  { name: "Kind", cell: (it) => badge(it.is_warning ? "warn" : "plain", it.kind), order: (it) => it.kind },
+  {
+    name: "Kind",
+    look: "optional",
+    cell: (it) => badge(it.is_warning ? "warn" : "plain", it.kind),
+    order: (it) => it.kind,
+  },
   { name: "Event", look: "grow", cell: (it) => it.text },
   { name: "Seen by", look: "optional", cell: (it) => nodeLink(it.node) },
 ];
