@@ -349,7 +349,12 @@ fn describe_survivor(reports: &[Report], step: &Step) -> Option<String> {
     let time = jiff::Timestamp::from_millisecond(replica.last_write_ms.cast_signed()).ok();
     let written = time
         .filter(|_| replica.last_write_ms > 0)
-        .map_or_else(|| "without rows".to_owned(), |time| format!("last written at {time}"));
+        .map_or_else(|| "no applied write".to_owned(), |time| format!("last written at {time}"));
+    // A stopped replica does not know whether the end of its log is committed. The plan applies all of it.
+    let written = match replica.last_index.saturating_sub(replica.applied) {
+        0 => written,
+        count => format!("{written} (later log entries that will be applied: {count})"),
+    };
     let names = tables::within(reports, &Span::new(replica.start.0.clone(), replica.end.0.clone()));
     let contents = if step.range == SYSTEM_RANGE.0 {
         "the catalog, roles and jobs".to_owned()
