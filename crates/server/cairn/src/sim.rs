@@ -47,7 +47,7 @@ pub struct Arguments {
     log: Option<String>,
     /// Apply a mutation of docs/internals/sabotage.md, to test that the simulator detects it
     #[cfg(feature = "sabotage")]
-    #[arg(long, value_name = "MUTATION")]
+    #[arg(long, value_name = "MUTATION", hide = true)]
     sabotage: Option<String>,
     /// The recorded workloads to run beside the standard ones: append, register, set, longfork, causal, g2, monotonic,
     /// sequential, upsert, families, notices, queue, sequence, listen, triggers, backups, reports, bulk, feed, slot, prepared;
