@@ -86,7 +86,10 @@ impl Document {
             }
             Content::Object(pairs) => {
                 self.bytes += 2 * size_of::<Datum>() + key.len() + second.heap_bytes();
-                pairs.push((key.into(), jsonb_of(second, self.types[1], ctx)?.within_depth_limit(1)?));
+                let value = jsonb_of(second, self.types[1], ctx)?.within_depth_limit(1)?;
+                if !(self.skips_nulls && matches!(value, Jsonb::Null)) {
+                    pairs.push((key.into(), value));
+                }
             }
         }
         Ok(())

@@ -83,8 +83,10 @@ fn container(call: &Call<'_>, form: Form, operands: &[&Datum]) -> SqlResult<Datu
 
     if is_binary {
         let pairs = members.into_iter().map(|(key, value, ty)| Ok((key.into(), jsonb_of(value, ty, call.ctx)?)));
-        let pairs: Vec<types::json::Pair> = pairs.collect::<SqlResult<_>>()?;
+        let mut pairs: Vec<types::json::Pair> = pairs.collect::<SqlResult<_>>()?;
         let document = if is_object {
+            // As in PostgreSQL, a jsonb object leaves out JSON nulls too.
+            pairs.retain(|(_, value)| !(form.absent_on_null && matches!(value, Jsonb::Null)));
             Jsonb::object(pairs)
         } else {
             Jsonb::Array(pairs.into_iter().map(|(_, value)| value).collect())
