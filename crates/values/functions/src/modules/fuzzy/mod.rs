@@ -95,7 +95,21 @@ fn double_metaphone(text: &str) -> DoubleMetaphoneResult {
     let is_kept = |at: usize, byte: u8| byte.is_ascii_graphic() || byte == b' ' && at > 0 && at + 1 < text.len();
     let ascii: String =
         text.bytes().enumerate().map(|(at, byte)| if is_kept(at, byte) { char::from(byte) } else { '?' }).collect();
-    DoubleMetaphone::default().double_metaphone(&ascii)
+    DoubleMetaphone::default().double_metaphone(&with_hard_ch(&ascii.to_ascii_uppercase()))
+}
+
+/// The crate misses the hard CH of names like "Ochs" and "van Michel". It reads CQ as that sound.
+fn with_hard_ch(name: &str) -> String {
+    let has_particle = name.starts_with("VAN ") || name.starts_with("VON ");
+    let mut letters = name.as_bytes().to_vec();
+    for (at, _) in name.match_indices("CH") {
+        let (before, after) = (&name[..at], &name[at + 2..]);
+        let is_hard = at < 2 && after.starts_with(['S', 'T']) || has_particle && !after.starts_with("AE");
+        if is_hard && !before.ends_with(['C', 'S', 'T']) {
+            letters[at + 1] = b'Q';
+        }
+    }
+    letters.into_iter().map(char::from).collect()
 }
 
 fn daitch_mokotoff(text: &str) -> Datum {
