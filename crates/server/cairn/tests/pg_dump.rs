@@ -140,7 +140,7 @@ fn the_programs_of_postgresql_15_warn_of_what_they_cannot_dump() {
         [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("the output is UTF-8"))
     };
 
-    let [dump, warnings] = run("pg_dump", "--schema-only");
+    let [dump, warnings] = run("pg_dump", "--verbose");
     assert!(dump.contains("twice integer GENERATED ALWAYS AS ((2 * n)) STORED"), "{dump}");
     assert!(warnings.contains("virtual column \"twice\"") && warnings.contains("MAINTAIN on public.t"), "{warnings}");
     let [_, warnings] = run("pg_dumpall", "--roles-only");

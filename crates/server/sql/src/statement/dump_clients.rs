@@ -1,7 +1,7 @@
 //! Keeps PostgreSQL's dump programs from silently changing what they do not know.
 //!
 //! They take Cairn for PostgreSQL 15, and an old `pg_dump` does not expect the values that later versions put into the
-//! catalogs. Both programs print the warnings of the server.
+//! catalogs. `pg_dumpall` prints the warnings of the server, and `pg_dump` does so with `--verbose`.
 
 use catalog::{Catalog, Privileges, virtual_relations};
 use sqlstate::Notice;
