@@ -1,6 +1,8 @@
 //! Compiles the adapter to RocksDB's encrypted `Env`, and links the C++ runtime.
 //!
 //! The headers are those of `librocksdb-sys`, so a RocksDB that was built beforehand (`scripts/cargo`) must have its version.
+//! The C++ standard and `NDEBUG` are as in that crate's build script. The adapter derives from RocksDB's classes, so the
+//! library must not be compiled with `-fno-rtti`.
 
 use std::path::Path;
 

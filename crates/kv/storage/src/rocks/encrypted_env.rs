@@ -3,6 +3,8 @@
 use std::ffi::c_void;
 use std::sync::Arc;
 
+use librocksdb_sys::rocksdb_env_t;
+
 use crate::encryption::{FileCipher, HEADER_LEN, Keyring};
 
 #[repr(C)]
@@ -19,7 +21,7 @@ static CALLBACKS: Callbacks =
     Callbacks { header_len: HEADER_LEN, new_header, open_cipher, apply, drop_cipher, drop_keyring };
 
 unsafe extern "C" {
-    fn cairn_encrypted_env(callbacks: *const Callbacks, keyring: *const c_void) -> *mut c_void;
+    fn cairn_encrypted_env(callbacks: *const Callbacks, keyring: *const c_void) -> *mut rocksdb_env_t;
 }
 
 /// Makes RocksDB encrypt the files that it opens with `options`, if there is a keyring.
@@ -28,7 +30,7 @@ pub(super) fn with_encryption(mut options: rocksdb::Options, keyring: Option<Arc
         // SAFETY: the callbacks are static, and the function takes over the reference to the keyring.
         let raw = unsafe { cairn_encrypted_env(&raw const CALLBACKS, Arc::into_raw(keyring).cast()) };
         // SAFETY: `raw` is a new `rocksdb_env_t` that has no other owner.
-        options.set_env(&unsafe { rocksdb::Env::from_raw(raw.cast()) });
+        options.set_env(&unsafe { rocksdb::Env::from_raw(raw) });
     }
     options
 }
