@@ -55,11 +55,12 @@ pub struct TlsSession {
 pub struct Security {
     env: Env,
     config: SecurityConfig,
-    loaded: RwLock<Loaded>,
+    identity: RwLock<Option<Arc<Identity>>>,
+    access: RwLock<Access>,
     /// The contents of the files at the last attempt to load them. Its lock serialises reloads.
     file_contents: Mutex<Vec<Option<Vec<u8>>>>,
-    /// Why the last attempt failed.
-    reload_error: Mutex<Option<String>>,
+    /// What the last attempt could not load, as sentences.
+    reload_errors: Mutex<Vec<String>>,
     /// The expiry of the node's certificate and of its CA.
     expiry_gauges: Option<[Gauge; 2]>,
     open_chains: Mutex<OpenChains>,
@@ -67,8 +68,8 @@ pub struct Security {
     throttle: Throttle,
 }
 
-struct Loaded {
-    identity: Option<Arc<Identity>>,
+/// The host rules, with the files that they name.
+struct Access {
     rules: Option<HostRules>,
     /// The keys of the rules' identity providers, by the file names in the rules.
     key_sets: BTreeMap<PathBuf, KeySet>,
@@ -92,13 +93,17 @@ impl SecurityConfig {
         self.host_rules.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).join(name)
     }
 
-    fn load(&self) -> Result<Loaded> {
+    fn load_identity(&self) -> Result<Option<Arc<Identity>>> {
+        Ok(self.certs.as_ref().map(Identity::load).transpose()?.map(Arc::new))
+    }
+
+    fn load_access(&self) -> Result<Access> {
         let (rules, mut key_sets) = (self.rules()?, BTreeMap::new());
         for name in rules.iter().flat_map(HostRules::key_files) {
             let keys = KeySet::read(&self.beside_rules(&name))?;
             key_sets.insert(name, keys);
         }
-        Ok(Loaded { identity: self.certs.as_ref().map(Identity::load).transpose()?.map(Arc::new), rules, key_sets })
+        Ok(Access { rules, key_sets })
     }
 
     fn file_contents(&self) -> Vec<Option<Vec<u8>>> {
@@ -115,7 +120,8 @@ impl SecurityConfig {
 impl Security {
     /// Loads the files of `config`, and reloads them whenever they change.
     pub fn start(env: &Env, config: SecurityConfig) -> Result<Arc<Security>> {
-        let (file_contents, loaded) = (config.file_contents(), config.load()?);
+        let file_contents = config.file_contents();
+        let (access, identity) = (config.load_access()?, config.load_identity()?);
         let has_files = !file_contents.is_empty();
         let gauge = |of: &str, name: &str| {
             let help = format!("When the certificate of {of} expires, in Unix seconds");
@@ -125,9 +131,10 @@ impl Security {
             env: env.clone(),
             expiry_gauges: config.certs.as_ref().map(|_| [gauge("this node", "node"), gauge("this node's CA", "ca")]),
             config,
-            loaded: RwLock::new(loaded),
+            identity: RwLock::new(identity),
+            access: RwLock::new(access),
             file_contents: Mutex::new(file_contents),
-            reload_error: Mutex::new(None),
+            reload_errors: Mutex::default(),
             open_chains: Mutex::default(),
             refusals: Refusals::new(env),
             throttle: Throttle::new(env.clone()),
@@ -153,11 +160,11 @@ impl Security {
     }
 
     fn identity(&self) -> Option<Arc<Identity>> {
-        self.loaded.read().identity.clone()
+        self.identity.read().clone()
     }
 
-    /// Loads the files again, and logs the outcome. If one is invalid, all stay as they were. Open connections end only
-    /// if their certificate is revoked. It blocks on the disk.
+    /// Loads the files again, and logs the outcome. Certificates and host rules load separately, so that an invalid rule
+    /// does not delay a revocation. Open connections end only if their certificate is revoked. It blocks on the disk.
     pub fn reload(&self) {
         self.reload_files(true);
     }
@@ -169,19 +176,30 @@ impl Security {
             return;
         }
         *known = contents;
-        let loaded = self.config.load();
-        *self.reload_error.lock() = loaded.as_ref().err().map(Error::to_string);
-        match loaded {
-            Ok(loaded) => {
-                *self.loaded.write() = loaded;
-                if let Some(identity) = self.identity() {
-                    self.open_chains.lock().revoke(&identity.revocation_lists);
-                }
-                self.publish_expiry();
-                tracing::info!("reloaded the certificates and host rules");
+        let outcomes = [
+            ("certificates and revocations", self.reload_identity()),
+            ("host rules and token keys", self.config.load_access().map(|access| *self.access.write() = access)),
+        ];
+        let mut errors = Vec::new();
+        for (what, outcome) in outcomes {
+            if let Err(error) = outcome {
+                tracing::error!(%error, "the previous {what} stay in use");
+                errors.push(format!("The previous {what} stay in use: {error}."));
             }
-            Err(error) => tracing::error!(%error, "the previous certificates and host rules stay in use"),
         }
+        if errors.is_empty() {
+            tracing::info!("reloaded the certificates and host rules");
+        }
+        *self.reload_errors.lock() = errors;
+    }
+
+    fn reload_identity(&self) -> Result<()> {
+        if let Some(identity) = self.config.load_identity()? {
+            *self.identity.write() = Some(identity.clone());
+            self.open_chains.lock().revoke(&identity.revocation_lists);
+            self.publish_expiry();
+        }
+        Ok(())
     }
 
     fn publish_expiry(&self) {
@@ -193,9 +211,7 @@ impl Security {
 
     /// Sentences for `cairn status`.
     pub fn warnings(&self) -> Vec<String> {
-        let error = self.reload_error.lock().clone();
-        let failed =
-            error.map(|why| format!("The previous certificates, revocations and host rules stay in use: {why}."));
+        let failed = self.reload_errors.lock().clone();
         failed.into_iter().chain(self.certificate_warnings()).collect()
     }
 
@@ -221,7 +237,7 @@ impl Security {
         if self.is_secure() && !login.is_tls && login.system_user.is_none() {
             return Err(Error::new(format!("this node requires TLS; connection rejected for {}", login.describe())));
         }
-        match &self.loaded.read().rules {
+        match &self.access.read().rules {
             Some(rules) => rules.method_for(login),
             None if login.is_own_system_user() => Ok(Method::Peer),
             None if login.has_own_certificate() => Ok(Method::Certificate),
@@ -232,9 +248,9 @@ impl Security {
 
     /// Checks the token of a login whose method is [`Method::Token`]. The error is the message for the client.
     pub fn check_token(&self, login: &Login<'_>, token: &str) -> Result<()> {
-        let loaded = self.loaded.read();
-        let checked = match loaded.rules.as_ref().and_then(|rules| rules.provider_for(login)) {
-            Some(provider) => provider.check(&loaded.key_sets[&provider.key_file], token, login.user, unix_now()),
+        let access = self.access.read();
+        let checked = match access.rules.as_ref().and_then(|rules| rules.provider_for(login)) {
+            Some(provider) => provider.check(&access.key_sets[&provider.key_file], token, login.user, unix_now()),
             None => Err("is not accepted by the host rules"),
         };
         checked.map_err(|why| {

@@ -144,6 +144,26 @@ async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
     assert!(third.start().is_err() && !peers_connect(&leaked, &joined).await);
 }
 
+#[tokio::test]
+async fn invalid_token_keys_do_not_delay_a_revocation() {
+    let (first, second) = (Site::with_ca(), Site::empty());
+    let [rules, keys] = ["rules", "keys.json"].map(|name| first.dir.ca_certificates().with_file_name(name));
+    std::fs::write(&rules, "hostssl all all all jwt jwks=keys.json issuer=i audience=a").unwrap();
+    std::fs::write(&keys, r#"{"keys": []}"#).unwrap();
+    let config = SecurityConfig { certs: Some(first.dir.clone()), insecure: false, host_rules: Some(rules) };
+    let issuer = Security::start(&Env::os(), config).unwrap();
+    enrol(&Token::issue(&first.dir, unix_now() + 600).unwrap(), &issuer, &second).await.unwrap();
+    let leaked = second.start().unwrap();
+    assert!(peers_connect(&leaked, &issuer).await);
+
+    std::fs::write(&keys, "").unwrap();
+    let chain = read_certificates(&second.dir.node_certificate()).unwrap();
+    Authority::open(&first.dir).unwrap().revoke(&first.dir, &chain[0]).unwrap();
+    issuer.reload();
+    assert!(!peers_connect(&leaked, &issuer).await);
+    assert!(issuer.warnings()[0].starts_with("The previous host rules and token keys stay in use"));
+}
+
 #[test]
 fn no_role_gets_the_name_of_a_node() {
     let authority = Authority::open(&Site::with_ca().dir).unwrap();
