@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::task::Waker;
 
+use env::sync::Mutex;
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 
@@ -46,24 +48,50 @@ pub(crate) fn is_revoked(lists: &[RevocationList], chain: &[Certificate]) -> boo
         .any(|link| lists.iter().any(|list| list.issuer == link.issuer && list.revoked.contains_key(&link.serial)))
 }
 
+/// Tells a connection that its peer's certificate has been revoked.
+#[derive(Default)]
+pub(crate) struct RevokedFlag {
+    is_set: AtomicBool,
+    reader: Mutex<Option<Waker>>,
+}
+
+impl RevokedFlag {
+    pub fn is_set(&self) -> bool {
+        self.is_set.load(Ordering::Relaxed)
+    }
+
+    /// The caller must check the flag afterwards. The lock orders that check with [`RevokedFlag::set`].
+    pub fn wake_when_set(&self, waker: &Waker) {
+        self.reader.lock().get_or_insert_with(|| waker.clone()).clone_from(waker);
+    }
+
+    fn set(&self) {
+        self.is_set.store(true, Ordering::Relaxed);
+        let reader = self.reader.lock().take();
+        if let Some(reader) = reader {
+            reader.wake();
+        }
+    }
+}
+
 /// The certificate chains that the peers of open connections have presented.
 #[derive(Default)]
-pub(crate) struct OpenChains(Vec<(Vec<Certificate>, Weak<AtomicBool>)>);
+pub(crate) struct OpenChains(Vec<(Vec<Certificate>, Weak<RevokedFlag>)>);
 
 impl OpenChains {
     /// Returns the flag that [`OpenChains::revoke`] sets. The connection owns it.
-    pub fn add(&mut self, chain: Vec<Certificate>) -> Arc<AtomicBool> {
+    pub fn add(&mut self, chain: Vec<Certificate>) -> Arc<RevokedFlag> {
         if self.0.len() == self.0.capacity() {
             self.0.retain(|(_, flag)| flag.strong_count() > 0);
             self.0.reserve(self.0.len());
         }
-        let flag = Arc::new(AtomicBool::new(false));
+        let flag = Arc::new(RevokedFlag::default());
         self.0.push((chain, Arc::downgrade(&flag)));
         flag
     }
 
     pub fn revoke(&self, lists: &[RevocationList]) {
         let revoked = self.0.iter().filter(|(chain, _)| is_revoked(lists, chain));
-        revoked.filter_map(|(_, flag)| flag.upgrade()).for_each(|flag| flag.store(true, Ordering::Relaxed));
+        revoked.filter_map(|(_, flag)| flag.upgrade()).for_each(|flag| flag.set());
     }
 }

@@ -3,13 +3,13 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use rustls::CommonState;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
+use crate::revocation::RevokedFlag;
 use crate::{Certificate, Error, NODE_NAME};
 
 /// The first byte of a TLS handshake. No PostgreSQL startup packet, HTTP request or HTTP/2 preface begins with it.
@@ -19,8 +19,8 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub struct Peekable<S> {
     socket: S,
     peeked: Option<u8>,
-    /// Set when the peer's certificate is revoked. Every later read and write fails.
-    is_revoked: Option<Arc<AtomicBool>>,
+    /// Set when the peer's certificate is revoked. A waiting read fails, and so does every later read and write.
+    is_revoked: Option<Arc<RevokedFlag>>,
 }
 
 pub enum Stream<S> {
@@ -65,7 +65,7 @@ impl<S: AsyncRead + Unpin> Stream<S> {
         chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
     }
 
-    pub(crate) fn end_when(&mut self, is_revoked: Arc<AtomicBool>) {
+    pub(crate) fn end_when(&mut self, is_revoked: Arc<RevokedFlag>) {
         if let Stream::Tls(stream) = self {
             stream.get_mut().0.is_revoked = Some(is_revoked);
         }
@@ -86,12 +86,15 @@ pub(crate) fn revoked() -> io::Error {
 
 impl<S> Peekable<S> {
     fn check_revocation(&self) -> io::Result<()> {
-        if self.is_revoked.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) { Err(revoked()) } else { Ok(()) }
+        if self.is_revoked.as_ref().is_some_and(|flag| flag.is_set()) { Err(revoked()) } else { Ok(()) }
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Peekable<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if let Some(flag) = &self.is_revoked {
+            flag.wake_when_set(cx.waker());
+        }
         self.check_revocation()?;
         match self.peeked.take_if(|_| buffer.remaining() > 0) {
             Some(byte) => {

@@ -1,5 +1,9 @@
 //! Handshakes and join tokens over in-memory connections.
 
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use env::Env;
@@ -12,6 +16,15 @@ use super::*;
 struct Site {
     _folder: TempDir,
     dir: CertsDir,
+}
+
+#[derive(Default)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
 }
 
 fn node() -> Subject {
@@ -40,7 +53,7 @@ impl Site {
         self.dir.store(subject, &Authority::open(&self.dir).unwrap().issue(subject, validity).unwrap()).unwrap();
     }
 
-    fn start(&self) -> Result<std::sync::Arc<Security>> {
+    fn start(&self) -> Result<Arc<Security>> {
         Security::start(&Env::os(), SecurityConfig { certs: Some(self.dir.clone()), ..SecurityConfig::default() })
     }
 }
@@ -123,6 +136,10 @@ async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
     let near = env::sync::Mutex::new(Some(near));
     let dial = || std::future::ready(Ok(near.lock().take().expect("a secure node dials once")));
     let (_connected, accepted) = tokio::join!(leaked.connect_to_peer("peer", dial), issuer.accept_peer(far, None));
+    let mut accepted = accepted.unwrap();
+    let woken = Arc::new(Woken::default());
+    let waker = Waker::from(woken.clone());
+    assert!(pin!(accepted.read_u8()).poll(&mut Context::from_waker(&waker)).is_pending());
 
     let revoke =
         |file: std::path::PathBuf| Authority::open(&first.dir)?.revoke(&first.dir, &read_certificates(&file)?[0]);
@@ -132,7 +149,7 @@ async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
     assert!(revoke(first.dir.ca_certificates()).is_err());
     issuer.reload();
     assert!(!peers_connect(&leaked, &issuer).await && !peers_connect(&issuer, &leaked).await);
-    let mut accepted = accepted.unwrap();
+    assert!(woken.0.load(Ordering::Relaxed), "an idle connection ends too");
     assert!(accepted.write_u8(1).await.is_err());
     assert_eq!(accepted.read_u8().await.unwrap_err().to_string(), "the peer's certificate has been revoked");
 
