@@ -24,13 +24,14 @@ use crate::settings::ClusterValues;
 
 /// The settings that override a flag of `cairn start`.
 const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 5] = [
-    ("cairn.cluster_version_max", |knobs| &knobs.cluster_version_max),
+    (CLUSTER_VERSION_MAX, |knobs| &knobs.cluster_version_max),
     ("cairn.disk_reserve", |knobs| &knobs.disk_reserve),
     ("cairn.range_bytes_max", |knobs| &knobs.range_bytes_max),
     ("cairn.range_load_max", |knobs| &knobs.range_load_max),
     ("cairn.snapshot_rate", |knobs| &knobs.snapshot_rate),
 ];
 
+const CLUSTER_VERSION_MAX: &str = "cairn.cluster_version_max";
 const HISTORY_RETENTION: &str = "cairn.history_retention";
 const PRIMARY_REGION: &str = "cairn.primary_region";
 
@@ -80,6 +81,15 @@ impl Server {
             .with_hint("Start nodes with --locality region=NAME. The view cairn.nodes shows their localities."))
     }
 
+    /// A limit that comes too late would let the operator believe that there is a way back.
+    fn check_version_limit(&self, limit: u32) -> SqlResult<()> {
+        let active = self.views().cluster.as_ref().and_then(|cluster| cluster.version());
+        let Some(active) = active.filter(|active| *active > limit) else { return Ok(()) };
+        let message = format!("the cluster version is already {active}, and cannot be lowered");
+        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            .with_hint("To return to an earlier release, restore a backup that it has made."))
+    }
+
     /// Reads the stored settings, and applies them to this node.
     pub fn load_settings(&self) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
@@ -111,7 +121,8 @@ impl Server {
         }
     }
 
-    /// Stores the text of a setting. No text removes its value, and no name removes all but the resource groups.
+    /// Stores the text of a setting. No text removes its value, and no name removes all but the resource groups and
+    /// the limit on the cluster version, whose removal cannot be undone.
     pub(crate) async fn store_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
         if let Some(name @ (HISTORY_RETENTION | PRIMARY_REGION)) = name
             && !self.is_version_active(V8).await
@@ -121,6 +132,11 @@ impl Server {
         if let Some(region) = text.filter(|text| name == Some(PRIMARY_REGION) && !text.is_empty()) {
             self.check_region(region).await?;
         }
+        if let Some(limit) =
+            text.filter(|_| name == Some(CLUSTER_VERSION_MAX)).and_then(|text| text.parse::<u32>().ok())
+        {
+            self.check_version_limit(limit)?;
+        }
         let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = self.config.txn.begin(options).await?;
         txn.begin_statement().await?;
@@ -128,7 +144,8 @@ impl Server {
             Some(name) => vec![setting_key(name)],
             None => {
                 let names = stored_settings(&txn).await?.into_iter().map(|(name, _)| name);
-                names.filter(|name| !name.starts_with(STORED_PREFIX)).map(|name| setting_key(&name)).collect()
+                let removed = names.filter(|name| !name.starts_with(STORED_PREFIX) && name != CLUSTER_VERSION_MAX);
+                removed.map(|name| setting_key(&name)).collect()
             }
         };
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
