@@ -18,7 +18,7 @@ use crate::relation::foreign_keys;
 use crate::table::alter::is_inherited;
 use crate::user_type::domain;
 
-/// Readers are never blocked, so EXCLUSIVE is the strongest mode that DDL needs.
+/// Readers have their own snapshots, so EXCLUSIVE is the strongest mode that DDL needs.
 const ACCESS_EXCLUSIVE: LockMode = LockMode::Exclusive;
 
 /// How a statement waits for its table locks.
@@ -30,13 +30,16 @@ pub enum Locking {
     Together,
     /// Like `Together`, and new writers proceed while it waits for open ones.
     Concurrently,
+    /// Like `Concurrently`, but it first tries for a moment without readers too. A transaction that reads the table before the
+    /// change, and writes after it, would fail.
+    BetweenTransactions,
 }
 
 impl Locking {
     pub fn of(statement: &Ddl) -> Locking {
         match statement {
             Ddl::CreateIndex(create) if create.concurrently => Locking::Concurrently,
-            Ddl::AlterTable(alter) if alter.concurrently => Locking::Concurrently,
+            Ddl::AlterTable(alter) if alter.concurrently => Locking::BetweenTransactions,
             Ddl::AlterTable(alter)
                 if matches!(alter.actions[..], [AlterTableAction::DetachPartition { concurrently: true, .. }]) =>
             {

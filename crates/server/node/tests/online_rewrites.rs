@@ -257,3 +257,52 @@ async fn branches_views_slots_and_prepared_transactions_follow() {
     ];
     check(&connect_to(cluster.node(0), "branch").await, &cases).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn short_transactions_that_read_before_they_write_do_not_fail() {
+    let (cluster, client) = start(1).await;
+    client
+        .batch_execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)")
+        .await
+        .unwrap();
+    let mut writers = Vec::new();
+    for (id, level) in [(1, "REPEATABLE READ"), (2, "SERIALIZABLE")] {
+        let writer = connect(cluster.node(0)).await;
+        writers.push(tokio::spawn(async move {
+            let read = format!("BEGIN ISOLATION LEVEL {level}; SELECT pg_typeof(n) FROM t WHERE id = {id}");
+            let write = format!("UPDATE t SET n = n + 1 WHERE id = {id}; COMMIT");
+            loop {
+                let seen = run(&writer, &read).await;
+                sleep(Duration::from_millis(20)).await;
+                writer.batch_execute(&write).await.expect(level);
+                if seen.contains("bigint") {
+                    return;
+                }
+            }
+        }));
+    }
+    sleep(Duration::from_millis(30)).await;
+    client.batch_execute("ALTER TABLE CONCURRENTLY t ALTER n TYPE bigint").await.unwrap();
+    for writer in writers {
+        writer.await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_passes_a_long_reader_and_gives_way_to_open_ddl() {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ALTER id TYPE bigint").await;
+    let (reader, definer) = (connect(cluster.node(0)).await, connect(cluster.node(0)).await);
+    reader.batch_execute("BEGIN; SELECT count(*) FROM t").await.unwrap();
+    definer.batch_execute("BEGIN; CREATE VIEW v AS SELECT code FROM t").await.unwrap();
+    client.batch_execute("DELETE FROM closed; SET lock_timeout = '1s'").await.unwrap();
+    for _ in 0..8 {
+        sleep(Duration::from_secs(1)).await;
+        check(&client, &[("UPDATE t SET n = 0 WHERE id = 1", "1 rows")]).await;
+    }
+    definer.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    check(&reader, &[("SELECT n, pg_typeof(n) FROM t WHERE id = 1", "1 integer")]).await;
+    check(&client, &[("SELECT count(*) FROM v", "1100")]).await;
+}

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use catalog::{Catalog, Lsn, Principal, Table, TableUses};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
@@ -29,6 +30,9 @@ use crate::statement::snapshot::{self, StatementSnapshot};
 use crate::statement::{Command, Prepared, StatementContext, audit, transaction};
 use crate::{routines, settings};
 
+/// How long a change that [gives way](Change::gives_way) waits for a further lock once it has those of its tables.
+const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(200);
+
 #[derive(Clone, Copy)]
 pub enum Change<'a> {
     Statement(&'a Ddl),
@@ -49,6 +53,19 @@ impl<'a> Change<'a> {
             }
             _ => None,
         }
+    }
+
+    /// True if it must not keep the users of its tables waiting while it waits for another transaction.
+    fn gives_way(self) -> bool {
+        matches!(self, Change::RewriteStep(RewriteStep::Begin { .. } | RewriteStep::Finish { .. }))
+    }
+
+    /// Turns the expiry of [`GIVE_WAY_TIMEOUT`] into an error after which the job runs again.
+    fn postponed(self, error: SqlError) -> SqlError {
+        if !self.gives_way() || error.state() != sqlstate::LOCK_NOT_AVAILABLE {
+            return error;
+        }
+        SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the rewrite is waiting for a concurrent transaction to end")
     }
 }
 
@@ -166,11 +183,11 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
             .await?;
     } else if let Change::RewriteStep(step) = change {
         let needed = |catalog: &Catalog| step.locks(catalog, &cx.search_path(catalog));
-        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, needed)).await?;
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::BetweenTransactions, needed)).await?;
     }
     attempt.first = Some(snapshot);
-    let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;
-    Box::pin(schema_locks::complete(cx, &open, &outcome)).await?;
+    let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await.map_err(|error| change.postponed(error))?;
+    Box::pin(schema_locks::complete(cx, &open, &outcome)).await.map_err(|error| change.postponed(error))?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
     let catalog = match reads_latest.take().is_some() && has_queried {
         true => shown_at_snapshot(cx, open.txn.timestamp(), &before, &outcome.catalog).await?,
@@ -265,6 +282,9 @@ impl Attempt for Execute<'_> {
         let context = host.context(&snapshot, &path);
         let _editing = snapshot.open.txn.edit_catalog();
         let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
+        if self.work.change.gives_way() {
+            snapshot.open.txn.set_lock_timeout(Some(GIVE_WAY_TIMEOUT));
+        }
         let outcome = match self.work.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
             Change::IndexStep(step) => cx.guard(ddl::index_step(context, step)).await?,

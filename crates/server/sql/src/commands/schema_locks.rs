@@ -27,6 +27,9 @@ const PAUSES: [Duration; 3] = [Duration::from_millis(2), Duration::from_millis(8
 /// would starve it.
 const ATTEMPTS_MAX: u32 = 8;
 
+/// The attempts of [`Locking::BetweenTransactions`] that also exclude readers. They are few, because a reader may be a dump.
+const ATTEMPTS_WITHOUT_READERS: u32 = 3;
+
 /// Takes the locks that `needed` lists, and moves `snapshot` past the writers that they have excluded.
 pub async fn acquire(
     cx: &StatementContext,
@@ -52,8 +55,9 @@ pub async fn acquire(
         }
         let has_waited = match locking {
             Locking::InOrder => in_order(cx, open, &missing).await?,
-            Locking::Together => together(cx, open, &missing, false).await?,
-            Locking::Concurrently => together(cx, open, &missing, true).await?,
+            Locking::Together | Locking::Concurrently | Locking::BetweenTransactions => {
+                together(cx, open, &missing, locking).await?
+            }
         };
         // Even without a wait, a writer may have committed between the snapshot and the lock.
         let stops_writers = missing.iter().any(freezes);
@@ -103,7 +107,8 @@ async fn in_order(cx: &StatementContext, open: &Open, wanted: &[Lock]) -> SqlRes
 
 /// Queues for one lock, and takes the others if they are free. Otherwise it releases all, and begins with the one that was
 /// not. Returns true if it had to wait.
-async fn together(cx: &StatementContext, open: &Open, wanted: &[Lock], is_concurrent: bool) -> SqlResult<bool> {
+async fn together(cx: &StatementContext, open: &Open, wanted: &[Lock], locking: Locking) -> SqlResult<bool> {
+    let is_concurrent = locking != Locking::Together;
     if is_concurrent {
         // This waits for other schema changes, and lets writers pass.
         for (table, _) in wanted {
@@ -118,7 +123,11 @@ async fn together(cx: &StatementContext, open: &Open, wanted: &[Lock], is_concur
             wait_for_users(cx, open, wanted).await?;
         }
         let queued = if attempt < ATTEMPTS_MAX { 1 } else { order.len() };
-        let Some(refused) = first_refused(cx, open, &order, queued, turn, &mut has_waited).await? else { break };
+        let mut asked = order.clone();
+        if locking == Locking::BetweenTransactions && attempt < ATTEMPTS_WITHOUT_READERS {
+            asked.iter_mut().for_each(|(_, mode)| *mode = LockMode::AccessExclusive);
+        }
+        let Some(refused) = first_refused(cx, open, &asked, queued, turn, &mut has_waited).await? else { break };
         open.used.rollback_modes_to(modes.clone());
         cx.guard(open.txn.rollback_to(savepoint)).await?;
         order[..=refused].rotate_right(1);
