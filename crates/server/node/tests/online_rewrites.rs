@@ -140,6 +140,9 @@ async fn a_rewrite_excludes_other_changes_until_it_is_canceled() {
         ("ALTER TABLE CONCURRENTLY t ALTER id TYPE bigint", "55006"),
         ("ALTER FUNCTION gate RENAME TO door", "55006"),
         ("DROP FUNCTION gate CASCADE", "55006"),
+        ("CREATE VIEW v AS SELECT n FROM t", "55006"),
+        ("CREATE POLICY p ON t USING (n > 0)", "55006"),
+        ("CREATE POLICY p ON t USING (code > 0)", "0 rows"),
         ("INSERT INTO t VALUES (0, 100000)", "22003"),
         ("INSERT INTO t VALUES (0, 1)", "23505"),
     ];

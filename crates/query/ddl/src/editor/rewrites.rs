@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{Catalog, ColumnId, DescriptorId, DescriptorKind, ObjectId, StoredExpr, Table, TableDescriptor};
+use catalog::{
+    Catalog, ColumnId, Dependency, DependencyKind, DescriptorId, DescriptorKind, ObjectId, StoredExpr, Table,
+    TableDescriptor,
+};
 use sqlstate::SqlError;
 use types::Oid;
 
@@ -29,7 +32,7 @@ impl OnlineRewrite {
     }
 }
 
-/// The tables, each with its job, whose rewrites rely on a descriptor that has been changed or dropped.
+/// The tables, each with its job, whose rewrites would fail because a descriptor has been created, changed or dropped.
 pub fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): DescriptorId) -> Vec<(&'c Table, u64)> {
     let mut tables: Vec<&Table> = Vec::new();
     if let Some(old) = before.table(oid).filter(|_| kind == DescriptorKind::Relation)
@@ -46,7 +49,31 @@ pub fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): Des
             tables.push(table);
         }
     }
+    for edge in after.get(kind, oid).map(|(_, descriptor)| descriptor.dependencies()).unwrap_or_default() {
+        tables.extend(obstructed_by(before, &edge));
+    }
     tables.into_iter().filter_map(|table| Some((table, table.rewrite.as_ref()?.job))).collect()
+}
+
+/// A table whose rewrite converts or drops the column on which a view, a policy or the like has come to depend. The job would
+/// otherwise fail after it has copied all rows.
+fn obstructed_by<'c>(before: &'c Catalog, edge: &Dependency) -> Option<&'c Table> {
+    let ObjectId::Column { table, column } = edge.referenced else { return None };
+    // A foreign key follows a change of type.
+    if edge.kind != DependencyKind::Normal || matches!(edge.dependent, ObjectId::Constraint { .. }) {
+        return None;
+    }
+    let root = before.table(table)?;
+    let name = &root.column(column)?.name;
+    let member = before.with_descendants(root).into_iter().find(|member| replaces_column(member, name))?;
+    before.dependents(edge.referenced).iter().all(|known| known.dependent != edge.dependent).then_some(member)
+}
+
+fn replaces_column(table: &TableDescriptor, name: &str) -> bool {
+    let Some(rewrite) = &table.rewrite else { return false };
+    let Some((old, new)) = table.column_named(name).zip(rewrite.target.column_named(name)) else { return true };
+    (old.id, old.declared_type(), old.collation) != (new.id, new.declared_type(), new.collation)
+        || rewrite.values.iter().any(|(id, _)| *id == old.id)
 }
 
 /// True if only parts have changed on which no copy of a row depends. A field that is not named here is guarded.
