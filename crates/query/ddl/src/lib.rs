@@ -69,7 +69,7 @@ pub use self::extension::{ExtensionStep, PLPGSQL};
 pub use self::ids::IdPool;
 pub use self::index::online::IndexStep;
 pub use self::locks::{Locking, locks_needed};
-pub use self::online_rewrite::{CONVERSION_SETTINGS, RewriteStep, rewritten_tables};
+pub use self::online_rewrite::{RewriteStep, rewritten_tables};
 pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;
 pub use self::subscription::{Refresh, refresh_of};
@@ -106,7 +106,9 @@ pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFu
         let mut editor = Editor::with_newest_format(context).await;
         match step {
             RewriteStep::Check(statement) => drop(online_rewrite::dry_run(&editor, statement).await?),
-            RewriteStep::Begin { statement, job } => online_rewrite::begin(&mut editor, statement, job).await?,
+            RewriteStep::Begin { statement, job, settings } => {
+                online_rewrite::begin(&mut editor, statement, job, settings).await?
+            }
             RewriteStep::Finish { statement, job } => {
                 let sequences = online_rewrite::prepare_finish(&mut editor, job)?;
                 run(&mut editor, statement).await?;

@@ -27,24 +27,13 @@ use crate::removal::cascade;
 use crate::table::alter;
 use crate::{Editor, access, options};
 
-/// The settings on which the result of a conversion can depend.
-pub const CONVERSION_SETTINGS: [&str; 7] = [
-    "search_path",
-    "timezone",
-    "datestyle",
-    "intervalstyle",
-    "extra_float_digits",
-    "bytea_output",
-    "default_text_search_config",
-];
-
 /// Each step is a transaction of its own.
 #[derive(Clone, Copy)]
 pub enum RewriteStep<'a> {
     /// Fails if the statement is invalid, and changes nothing.
     Check(&'a Ddl),
-    /// Makes writers maintain the new storage of each table whose rows need work.
-    Begin { statement: &'a Ddl, job: u64 },
+    /// Makes writers maintain the new storage of each table whose rows need work. They convert rows under `settings`.
+    Begin { statement: &'a Ddl, job: u64, settings: &'a [(String, String)] },
     /// Runs the statement, which takes over the filled storage.
     Finish { statement: &'a Ddl, job: u64 },
     /// Undoes `Begin`.
@@ -95,7 +84,7 @@ pub async fn dry_run<'a>(editor: &Editor<'a>, statement: &Ddl) -> SqlResult<Edit
     Ok(trial)
 }
 
-pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64) -> SqlResult<()> {
+pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings: &[(String, String)]) -> SqlResult<()> {
     // The outcome of an earlier attempt may have been unknown.
     if !rewritten_tables(&editor.catalog, editor.database(), job).is_empty() {
         return Ok(());
@@ -105,7 +94,7 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64) -> SqlRes
         Some(OnlineRewrite::Planning(planned)) if !planned.is_empty() => planned,
         _ => return Ok(()),
     };
-    let (settings, mut sequences) = (conversion_settings(editor)?, Vec::new());
+    let mut sequences = Vec::new();
     for mut relation in created_relations(&trial) {
         if let RelationKind::Sequence(sequence) = &mut relation.kind
             && let Some((_, column)) = sequence.owned_by.take()
@@ -118,7 +107,7 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64) -> SqlRes
         uses.extend(sequences.iter().map(|(sequence, _)| ObjectId::Relation(*sequence)));
         let (source, uses) = (editor.table(plan.target.oid), Vec::from_iter(uses));
         editor.presplit_target(&source, &plan.target);
-        let (settings, sequences) = (settings.clone(), sequences.clone());
+        let (settings, sequences) = (settings.to_vec(), sequences.clone());
         let rewrite = TableRewrite { job, target: plan.target, values: plan.values, settings, sequences, uses };
         editor.save_table(TableDescriptor { rewrite: Some(Arc::new(rewrite)), ..TableDescriptor::clone(&source) });
     }
@@ -187,19 +176,6 @@ fn detach(editor: &mut Editor<'_>, job: u64) -> BTreeMap<ColumnId, Table> {
 fn created_relations(editor: &Editor<'_>) -> Vec<TableDescriptor> {
     let created = editor.created_since(editor.cx.catalog).into_iter();
     created.filter_map(|object| editor.catalog.table(object.oid())).map(|table| TableDescriptor::clone(table)).collect()
-}
-
-fn conversion_settings(editor: &Editor<'_>) -> SqlResult<Vec<(String, String)>> {
-    let mut settings = Vec::new();
-    for name in CONVERSION_SETTINGS {
-        let mut value = editor.cx.host.current_setting(name)?;
-        // A writer's temporary tables must not hide those that the owner's functions mean.
-        if name == "search_path" {
-            value += if value.trim().is_empty() { "pg_temp" } else { ", pg_temp" };
-        }
-        settings.push((name.to_owned(), value));
-    }
-    Ok(settings)
 }
 
 fn objects_used_by(catalog: &Catalog, plan: &PlannedRewrite) -> BTreeSet<ObjectId> {

@@ -309,3 +309,18 @@ async fn the_end_passes_a_long_reader_and_gives_way_to_open_ddl() {
     check(&reader, &[("SELECT n, pg_typeof(n) FROM t WHERE id = 1", "1 integer")]).await;
     check(&client, &[("SELECT count(*) FROM v", "1100")]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn conversions_see_the_custom_settings_of_the_statement_only() {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    let other = connect(cluster.node(0)).await;
+    other.batch_execute("SET app.tenant = 'a'").await.unwrap();
+    let (tenant, writer) = ("current_setting('app.tenant', true)", "current_setting('app.writer', true)");
+    let changes = format!("ALTER body TYPE text USING concat({tenant}, {writer}), ADD tenant text DEFAULT {tenant}");
+    let rewrite = begin_rewrite(other, &changes).await;
+    client.batch_execute("SET app.writer = 'b'; INSERT INTO t VALUES (0, 0); DELETE FROM closed").await.unwrap();
+    assert_eq!(run(&client, &format!("SELECT {tenant}, {writer}")).await, "NULL b");
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    check(&client, &[("SELECT DISTINCT body, tenant FROM t", "a a")]).await;
+}

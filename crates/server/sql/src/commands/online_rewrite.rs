@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use catalog::{Table, TableUse};
-use ddl::{CONVERSION_SETTINGS, RewriteStep, as_build_error, rewritten_tables};
+use ddl::{RewriteStep, as_build_error, rewritten_tables};
 use env::BoxFuture;
 use executor::write::{CopiedBatch, CopyBatch, copy_batch};
 use jobs::{Control, Job, JobUpdate, Lease, NewJob};
@@ -34,8 +34,17 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an interrupted statement waits for the end of its job.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The job's session takes these from the client's, besides [`CONVERSION_SETTINGS`].
-const STATEMENT_SETTINGS: [&str; 2] = ["standard_conforming_strings", "lock_timeout"];
+/// The built-in settings on which the result of a conversion can depend.
+const CONVERSION_SETTINGS: [&str; 8] = [
+    "search_path",
+    "timezone",
+    "datestyle",
+    "intervalstyle",
+    "extra_float_digits",
+    "bytea_output",
+    "array_nulls",
+    "default_text_search_config",
+];
 
 /// Returns the command tag.
 pub fn run<'a>(cx: &'a StatementContext, statement: &'a Ddl, command: Command<'a>) -> BoxFuture<'a, SqlResult<String>> {
@@ -76,11 +85,29 @@ async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) ->
     Err(interruption.with_hint(format!("Job {id} has not ended. The view cairn.jobs shows its state.")))
 }
 
-fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
-    let mut settings = Vec::new();
-    for name in CONVERSION_SETTINGS.into_iter().chain(STATEMENT_SETTINGS) {
-        settings.push(RewriteSetting { name: name.to_owned(), value: variable::value_of(cx, name)? });
+/// The session's [`CONVERSION_SETTINGS`], and all its custom ones.
+fn conversion_settings(cx: &StatementContext) -> SqlResult<Vec<(String, String)>> {
+    let mut values = cx.state().settings(|settings| settings.all_custom());
+    for name in CONVERSION_SETTINGS {
+        values.push((name.to_owned(), variable::value_of(cx, name)?));
     }
+    Ok(values)
+}
+
+fn settings_for_writers(cx: &StatementContext) -> SqlResult<Vec<(String, String)>> {
+    let mut values = conversion_settings(cx)?;
+    // A writer's temporary tables must not hide those that the owner's functions mean.
+    if let Some((_, path)) = values.iter_mut().find(|(name, _)| name == "search_path") {
+        let last = if path.trim().is_empty() { "pg_temp" } else { ", pg_temp" };
+        path.push_str(last);
+    }
+    Ok(values)
+}
+
+fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
+    let mut values = conversion_settings(cx)?;
+    values.push(("lock_timeout".to_owned(), variable::value_of(cx, "lock_timeout")?));
+    let settings = values.into_iter().map(|(name, value)| RewriteSetting { name, value }).collect();
     let (role, text) = (cx.state().role(), command.prepared.text());
     let details =
         RewriteDetails { statement: text.to_owned(), database: cx.state().database.oid.0, role: role.oid.0, settings };
@@ -96,7 +123,9 @@ fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
 async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, job: &Job) -> SqlResult<()> {
     let (command, lease) = (Some(command), Some(job.lease()));
     if tables_of(cx, job).await?.is_empty() {
-        CatalogStep { step: RewriteStep::Begin { statement, job: job.id }, command, lease }.commit(cx).await?;
+        let settings = settings_for_writers(cx)?;
+        let step = RewriteStep::Begin { statement, job: job.id, settings: &settings };
+        CatalogStep { step, command, lease }.commit(cx).await?;
     }
     copy_rows(cx, job).await?;
     CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease }.commit(cx).await

@@ -24,7 +24,7 @@ pub(crate) use check::split_identifiers;
 pub(crate) use cluster::{ClusterValues, cluster_setting, cluster_text};
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
 pub(crate) use login::stored_text;
-pub(crate) use overrides::Overridden;
+pub(crate) use overrides::{Hidden, Overridden};
 pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::{Identity, Value};
 
@@ -311,6 +311,11 @@ impl Settings {
         let lower = name.to_ascii_lowercase();
         let maps = [&self.layers.local.custom, &self.layers.session.custom, &self.custom_start];
         maps.into_iter().find_map(|map| map.get(&lower))
+    }
+
+    /// The names and values of all custom settings.
+    pub fn all_custom(&self) -> Vec<(String, String)> {
+        self.custom_start.keys().filter_map(|name| Some((name.clone(), self.custom(name)?.to_string()))).collect()
     }
 
     pub fn active(&self) -> &Arc<Active> {

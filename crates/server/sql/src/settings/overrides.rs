@@ -1,11 +1,12 @@
-//! The SET clauses of a routine, which apply only while it runs.
+//! Settings that apply only while some code runs: the SET clauses of a routine, and those of an online rewrite.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::Catalog;
 use sqlstate::SqlResult;
 
-use super::{SettingId, Settings, Value, definition};
+use super::{Layers, SettingId, Settings, Value, definition};
 
 /// The transaction-local value that an override has replaced.
 pub(crate) enum Overridden {
@@ -13,7 +14,30 @@ pub(crate) enum Overridden {
     Custom(String, Option<Arc<str>>),
 }
 
+/// The settings before [`Settings::hide_custom`].
+#[derive(Default)]
+pub(crate) struct Hidden {
+    layers: Layers,
+    custom_start: BTreeMap<String, Arc<str>>,
+}
+
 impl Settings {
+    /// Makes the session one that has never had a custom setting.
+    pub fn hide_custom(&mut self) -> Hidden {
+        let hidden = Hidden { layers: self.mark(), custom_start: std::mem::take(&mut self.custom_start) };
+        for layer in [&mut self.layers.local, &mut self.layers.session] {
+            Arc::make_mut(layer).custom.clear();
+        }
+        self.generation += 1;
+        hidden
+    }
+
+    /// Also undoes every change since. Unlike after a rollback, the names of new custom settings are unknown again.
+    pub fn unhide_custom(&mut self, hidden: Hidden) {
+        self.custom_start = hidden.custom_start;
+        self.restore(hidden.layers);
+    }
+
     pub fn override_with(&mut self, catalog: &Catalog, name: &str, text: &str) -> SqlResult<Overridden> {
         let local = &self.layers.local;
         let overridden = match definition::find(name) {

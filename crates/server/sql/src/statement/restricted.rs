@@ -14,7 +14,7 @@ use types::Oid;
 
 use super::settings_guard::SettingsGuard;
 use super::{SessionContext, StatementContext};
-use crate::settings::Layers;
+use crate::settings::{Hidden, Layers};
 
 /// Ends the operation when dropped.
 #[must_use]
@@ -39,6 +39,18 @@ impl Drop for PreservedSettings {
     }
 }
 
+/// Gives the session its custom settings back when dropped.
+struct HiddenSettings {
+    session: Arc<SessionContext>,
+    hidden: Hidden,
+}
+
+impl Drop for HiddenSettings {
+    fn drop(&mut self) {
+        self.session.state.settings(|settings| settings.unhide_custom(std::mem::take(&mut self.hidden)));
+    }
+}
+
 /// Restores the session's `lastval` when dropped.
 struct PreservedLastval {
     session: Arc<SessionContext>,
@@ -57,9 +69,11 @@ impl StatementContext {
         let Some(rewrite) = &table.rewrite else { return Ok(None) };
         let sequence = self.state().sequences(|sequences| sequences.replace_last(None));
         let lastval = PreservedLastval { session: self.session.clone(), sequence };
+        let hidden = self.state().settings(|settings| settings.hide_custom());
+        let custom = HiddenSettings { session: self.session.clone(), hidden };
         let as_owner = self.restrict_to(table.owner);
         // The fields of a tuple are dropped in order.
-        Ok(Some(Box::new((self.override_settings(&rewrite.settings)?, as_owner, lastval))))
+        Ok(Some(Box::new((self.override_settings(&rewrite.settings)?, as_owner, custom, lastval))))
     }
 
     pub fn preserve_settings(&self) -> PreservedSettings {
