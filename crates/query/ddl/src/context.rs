@@ -102,6 +102,9 @@ pub trait DdlHost: Send + Sync {
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;
 
+    /// Applies the settings under which an incremental view is computed, until the result is dropped.
+    fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>>;
+
     /// Runs functions as `owner` until the result is dropped.
     fn restrict_to(&self, owner: Oid) -> Box<dyn Send>;
 

@@ -229,6 +229,21 @@ async fn large_values_and_spellings_come_and_go() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_settings_of_a_session_or_a_role_do_not_matter() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let functions = "DROP MATERIALIZED VIEW v;
+        CREATE FUNCTION epoch() RETURNS timestamptz IMMUTABLE RETURN to_timestamp(0);
+        CREATE FUNCTION clock(int) RETURNS time IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN epoch(); END'";
+    let settings = "SET bytea_output = escape; SET timezone = 'Asia/Tokyo'; CREATE ROLE bob;
+        ALTER ROLE root SET role = bob; ALTER ROLE root SET timezone = 'Europe/Oslo'";
+    let create = format!("{CREATE} SELECT DISTINCT clock(n), decode(s, 'escape')::text FROM t WHERE n = 1");
+    execute(&client, &[functions, settings, &create, "INSERT INTO t VALUES (3, 1, 'a')", REFRESH, "CHECK TABLE v"])
+        .await;
+    assert_eq!(run(&client, "SELECT *, clock(1) FROM v").await, r"00:00:00 \x61 09:00:00");
+    execute(&client, &[&format!("DELETE FROM t; {REFRESH}"), REFRESH]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn check_table_finds_a_view_that_differs_from_its_query() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let liar = "CREATE FUNCTION liar(int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END'";

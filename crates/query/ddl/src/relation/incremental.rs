@@ -44,6 +44,7 @@ pub async fn load(editor: &mut Editor<'_>, view: &Table, mut tables: TableUses) 
     host.lock_for_query(&tables).await?;
     let reads = txn.snapshot_reads();
     editor.flush().await?;
+    let _settings = host.enter_view(view)?;
     let ctx = host.executor_context(&editor.snapshot())?;
     let built = executor::incremental::build(&ctx, view, &circuit, is_schema_committed).await;
     let rows = built.map_err(|error| rewrite::as_build_error(error, view))?;

@@ -14,6 +14,7 @@ use txn::Transaction;
 use types::{EvalContext, Oid, Row};
 
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
+use crate::statement::owner_settings::has_trusted_search_path;
 
 /// They override the defaults of the role and the database, so that names and values mean the same everywhere.
 const SETTINGS: [(&str, &str); 4] = [
@@ -130,13 +131,6 @@ pub fn login(catalog: &Catalog, table: &TableDescriptor) -> SqlResult<(String, S
     let found = catalog.role_by_oid(table.owner).zip(catalog.database_by_oid(table.database));
     let names = found.map(|(owner, database)| (owner.name.clone(), database.name.clone()));
     names.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table has no owner or no database"))
-}
-
-/// The table's triggers may rely on the default search path, but the owner of the database can set that. It must not make
-/// the job run its functions with the privileges of another role.
-fn has_trusted_search_path(catalog: &Catalog, table: &TableDescriptor) -> bool {
-    let database = catalog.database_by_oid(table.database);
-    database.is_some_and(|database| catalog.principal(table.database, database.owner).has_privileges_of(table.owner))
 }
 
 fn no_client<T>() -> SqlResult<T> {

@@ -61,6 +61,7 @@ pub async fn recompute_view(cx: &StatementContext, outdated: &Table) -> SqlResul
 
 /// Compares the view with its query, if that has one certain result at a timestamp which can still be read.
 pub async fn check(cx: &StatementContext, ctx: &Context, view: &Table) -> SqlResult<()> {
+    let _settings = cx.enter_view(view)?;
     let compare = async {
         let Some(progress) = Progress::read(ctx, view).await? else { return Ok(()) };
         let plan = ViewPlan::new(ctx, cx.server().catalog_as_of(progress.at).await?, view)?;

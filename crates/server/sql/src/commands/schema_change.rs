@@ -366,6 +366,10 @@ impl DdlHost for Host<'_> {
         )
     }
 
+    fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>> {
+        Ok(Box::new(self.cx.enter_view(view)?))
+    }
+
     fn restrict_to(&self, owner: Oid) -> Box<dyn Send> {
         Box::new(self.cx.restrict_to(owner))
     }

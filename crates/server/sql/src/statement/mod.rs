@@ -35,6 +35,7 @@ pub mod named;
 mod nested;
 pub mod newer_relations;
 mod output;
+pub mod owner_settings;
 pub mod planning;
 pub mod portal;
 mod prepared_wait;

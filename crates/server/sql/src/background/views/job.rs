@@ -11,8 +11,8 @@ use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use types::Oid;
 
-use super::maintainer::{Maintainer, Round, is_temporary};
-use crate::background::session::{JobSession, login};
+use super::maintainer::{Maintainer, Round, is_temporary, open_session};
+use crate::background::session::login;
 use crate::services::Server;
 use crate::services::job_service::JobService;
 
@@ -156,7 +156,7 @@ impl JobKind for ViewJobs {
             && let Some(view) = catalog.table(view_of(job)).filter(|view| view.is_maintained())
         {
             let name = catalog.qualified_name(view.schema, &view.name);
-            let mut session = JobSession::of_owner(&self.server, &catalog, view).await?;
+            let mut session = open_session(&self.server, &catalog, view).await?;
             session.run(&format!("ALTER MATERIALIZED VIEW {name} RESET (refresh)")).await?;
         }
         self.service.protections.release(&protection_owner(job.id)).await

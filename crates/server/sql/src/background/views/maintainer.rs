@@ -15,11 +15,12 @@ use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
 use types::Oid;
 
-use crate::background::session::JobSession;
+use crate::background::session::{JobSession, login};
 use crate::services::Server;
+use crate::statement::owner_settings::view_settings;
 
 const SETTINGS: &str =
-    "SET statement_timeout = 0; SET transaction_timeout = 0; SET default_transaction_read_only = off";
+    "SET statement_timeout = 0; SET transaction_timeout = 0; SET default_transaction_read_only = off; SET ROLE NONE";
 
 /// How long a round waits for a lock, unless a REFRESH has a timeout of its own.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -68,20 +69,20 @@ impl Maintainer {
         Box::pin(async move {
             let catalog = self.server.catalogs.latest(None).await?;
             let Some(view) = self.find(&catalog) else { return Ok(Round::Obsolete) };
-            let login = [view.owner, view.database];
+            let identity = [view.owner, view.database];
             let mut session = match self.session.take() {
-                Some((session, known)) if known == login => session,
+                Some((session, known)) if known == identity => session,
                 _ => {
                     self.plan = None;
-                    let mut session = JobSession::of_owner(&self.server, &catalog, &view).await?;
-                    let settings = format!("{SETTINGS}; SET lock_timeout = {}", self.lock_timeout.as_millis());
+                    let mut session = open_session(&self.server, &catalog, &view).await?;
+                    let settings = format!("SET lock_timeout = {}", self.lock_timeout.as_millis());
                     session.run(&settings).await?;
                     session
                 }
             };
             let outcome = self.advance_in(&mut session, &view, until, idle_lag).await;
             match outcome {
-                Ok(_) => self.session = Some((session, login)),
+                Ok(_) => self.session = Some((session, identity)),
                 Err(_) => session.close().await,
             }
             outcome
@@ -189,6 +190,14 @@ impl Maintainer {
         }
         Ok(())
     }
+}
+
+/// A session of the view's owner, whatever the defaults of that role and of the database are.
+pub(super) async fn open_session(server: &Arc<Server>, catalog: &Catalog, view: &Table) -> SqlResult<JobSession> {
+    let ((user, database), settings) = (login(catalog, view)?, view_settings(catalog, view));
+    let mut session = JobSession::with_settings(server, &user, &database, &settings).await?;
+    session.run(SETTINGS).await?;
+    Ok(session)
 }
 
 /// True if the same round may succeed later.
