@@ -244,6 +244,22 @@ async fn the_settings_of_a_session_or_a_role_do_not_matter() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_view_follows_the_definition_of_its_function() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let returning = |value: i32| {
+        format!(
+            "CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN {value}; END'"
+        )
+    };
+    let create = format!("{CREATE} SELECT sum(f(nullif(n, 1))) FROM t");
+    execute(&client, &["DROP MATERIALIZED VIEW v", &returning(1), &create, &returning(5), "CHECK TABLE v", REFRESH])
+        .await;
+    assert_eq!(run(&client, "TABLE v").await, "10");
+    execute(&client, &["ALTER FUNCTION f STRICT", REFRESH]).await;
+    assert_eq!(run(&client, "TABLE v").await, "5");
+}
+
+#[tokio::test(start_paused = true)]
 async fn check_table_finds_a_view_that_differs_from_its_query() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let liar = "CREATE FUNCTION liar(int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END'";

@@ -1,10 +1,11 @@
 //! The operators of a circuit. Their expressions refer to the columns of their input by position.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::Table;
 use functions::Expr;
-use types::SqlType;
+use types::{Oid, SqlType};
 
 use crate::plan::{JoinKind, Plan};
 
@@ -21,6 +22,8 @@ pub struct Circuit {
     pub member_signatures: String,
     /// It adds up floating-point numbers, so the query's result depends on the order of the rows.
     pub is_approximate: bool,
+    /// The definitions of the user-defined functions that it calls.
+    pub(super) functions: BTreeMap<Oid, String>,
     pub(super) slots: usize,
     /// No plan of the circuit has a column id from this one on.
     pub(super) free_column: usize,

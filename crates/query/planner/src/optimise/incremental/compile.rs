@@ -8,7 +8,7 @@ use catalog::{Catalog, ColumnId, RoutineDescriptor, SearchPath, Table};
 use functions::{Aggregate, Expr};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
-use types::{PartTypes, SqlType};
+use types::{Oid, PartTypes, SqlType};
 
 use super::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
 use super::normal_form::normalise;
@@ -39,12 +39,21 @@ impl Circuit {
         if plan.nodes().any(|node| matches!(node, Node::Recursive { .. })) {
             return Err(refuse("WITH RECURSIVE"));
         }
-        let (sources, signature, member_signatures, definitions) = Default::default();
-        let mut compiler =
-            Compiler { catalog, path, sources, signature, member_signatures, definitions, groupings: 0, float_sums: 0 };
+        let (sources, signature, member_signatures, functions, row_types) = Default::default();
+        let mut compiler = Compiler {
+            catalog,
+            path,
+            sources,
+            signature,
+            member_signatures,
+            functions,
+            row_types,
+            groupings: 0,
+            float_sums: 0,
+        };
         let (root, key) = (compiler.step(&plan, 0)?, key_of(&plan));
         compiler.sign(&key);
-        compiler.signature.extend(compiler.definitions);
+        compiler.signature.extend(compiler.functions.values().chain(&compiler.row_types).map(String::as_str));
         Ok(Circuit {
             root,
             key,
@@ -52,9 +61,15 @@ impl Circuit {
             signature: compiler.signature,
             member_signatures: compiler.member_signatures,
             is_approximate: compiler.float_sums > 0,
+            functions: compiler.functions,
             slots: cx.slots,
             free_column: cx.columns,
         })
+    }
+
+    /// Whether its functions are the same in `catalog`. A call runs the present definition, whatever timestamp is read.
+    pub fn has_functions_of(&self, catalog: &Catalog) -> bool {
+        self.functions.iter().all(|(oid, known)| catalog.routine(*oid).is_some_and(|it| definition_of(it) == *known))
     }
 }
 
@@ -64,8 +79,9 @@ struct Compiler<'a> {
     sources: BTreeMap<TableId, Table>,
     signature: String,
     member_signatures: String,
-    /// Those of the functions and the row types in use. They are a part of the signature.
-    definitions: BTreeSet<String>,
+    /// The definitions of the functions and the row types in use. They are a part of the signature.
+    functions: BTreeMap<Oid, String>,
+    row_types: BTreeSet<String>,
     groupings: u64,
     float_sums: usize,
 }
@@ -229,11 +245,11 @@ impl Compiler<'_> {
             if let Expr::Routine { routine, .. } = part
                 && let Some(routine) = catalog.routine(routine.oid)
             {
-                self.definitions.insert(definition_of(routine));
+                self.functions.insert(routine.oid, definition_of(routine));
             }
         }
         for ty in plan.fields.iter().map(|field| field.ty).filter(|ty| ty.has_parts()) {
-            self.definitions.insert(format!("{ty:?}{:?}", PartTypes::of(ty, &catalog.definitions(path))));
+            self.row_types.insert(format!("{ty:?}{:?}", PartTypes::of(ty, &catalog.definitions(path))));
         }
         Ok(())
     }
@@ -265,7 +281,8 @@ fn mapping_of(plan: &Plan) -> Option<Mapping> {
 fn definition_of(routine: &RoutineDescriptor) -> String {
     let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
     let body: Vec<_> = statements.map(|query| (&query.text, &query.depends_on)).collect();
-    format!("{:?}", (routine.oid, &routine.language, &routine.source, body, &routine.settings))
+    let flags = (routine.strict, routine.security_definer);
+    format!("{:?}", (routine.oid, &routine.language, &routine.source, body, flags, &routine.settings))
 }
 
 fn output_ids(plan: &Plan) -> Vec<usize> {

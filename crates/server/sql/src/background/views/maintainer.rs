@@ -140,7 +140,10 @@ impl Maintainer {
         let limit_ms = self.interval_ms;
         let old = self.plan_at(&ctx, &view, after, until).await?;
         let new = self.plan_at(&ctx, &view, at, until).await?;
-        if !progress.fits(&old.circuit) || old.circuit.signature != new.circuit.signature {
+        if !progress.fits(&old.circuit)
+            || old.circuit.signature != new.circuit.signature
+            || !new.circuit.has_functions_of(&ctx.shared.catalog)
+        {
             return Err(outdated("a definition that the query uses has changed"));
         }
         // An open reader holds back garbage collection.
