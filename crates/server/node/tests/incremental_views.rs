@@ -260,6 +260,15 @@ async fn a_view_follows_the_definition_of_its_function() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_view_does_not_feed_itself() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let source = "DROP MATERIALIZED VIEW v; CREATE VIEW w AS SELECT n FROM t";
+    execute(&client, &[source, &format!("{CREATE} SELECT n + 1 AS n FROM w"), "CREATE OR REPLACE VIEW w AS TABLE v"])
+        .await;
+    assert_eq!([run(&client, REFRESH).await, run(&client, "TABLE v ORDER BY n").await], ["42P17", "2 3"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn check_table_finds_a_view_that_differs_from_its_query() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let liar = "CREATE FUNCTION liar(int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END'";
