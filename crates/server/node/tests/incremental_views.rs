@@ -269,6 +269,16 @@ async fn a_view_does_not_feed_itself() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_client_of_a_refresh_outlives_a_failed_login_of_the_owner() {
+    let (cluster, client) = start(1, "SELECT 1").await;
+    execute(&client, &["CREATE DATABASE other"]).await;
+    let other = connect_to(cluster.node(0), "other").await;
+    execute(&other, &[&format!("{CREATE} SELECT 1")]).await;
+    execute(&client, &["ALTER DATABASE other ALLOW_CONNECTIONS false"]).await;
+    assert_eq!([run(&other, REFRESH).await, run(&other, "TABLE v").await], ["55000", "1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn check_table_finds_a_view_that_differs_from_its_query() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let liar = "CREATE FUNCTION liar(int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END'";

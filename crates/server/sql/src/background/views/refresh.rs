@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use catalog::{Catalog, ObjectId, RelationKind, Table};
 use env::BoxFuture;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Severity, SqlError, SqlResult};
 use types::Oid;
 
 use super::maintainer::{Maintainer, Round};
@@ -51,7 +51,11 @@ async fn catch_up(server: &Arc<Server>, view: Oid, lock_timeout: Option<Duration
                 server.config.env.sleep(RETRY_STEP * attempts).await;
                 attempts += 1;
             }
-            Err(error) => return Err(error),
+            Err(mut error) => {
+                // An error that ends the maintainer's session must not end the client's.
+                error.0.severity = Severity::Error;
+                return Err(error);
+            }
         }
     }
 }
