@@ -218,13 +218,14 @@ async fn the_job_and_a_refresh_wait_for_a_computation_and_do_not_repeat_it() {
 
 #[tokio::test(start_paused = true)]
 async fn large_values_and_spellings_come_and_go() {
-    let query = "SELECT round(1, n) AS one, min(s), sum(round(id, n)) FROM t GROUP BY 1";
+    let query =
+        "SELECT round(1, n) AS one, min(s), sum(round(id, n)), sum(DISTINCT round(1, n)) AS once FROM t GROUP BY 1";
     let (_cluster, client) = start(1, query).await;
     let computed = run(&client, COMPUTED).await;
     let large = "INSERT INTO t SELECT id, 0, repeat('a', 50000) || id FROM generate_series(3, 9) id";
     execute(&client, &[large, REFRESH, "DELETE FROM t WHERE id < 3", REFRESH]).await;
     execute(&client, &["DELETE FROM t WHERE id = 3", REFRESH, "CHECK TABLE v"]).await;
-    assert_eq!(run(&client, "SELECT one, right(min, 2), sum FROM v").await, "1 a4 39");
+    assert_eq!(run(&client, "SELECT one, right(min, 2), sum, once FROM v").await, "1 a4 39 1");
     assert_eq!(run(&client, COMPUTED).await, computed);
 }
 

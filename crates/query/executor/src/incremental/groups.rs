@@ -13,15 +13,19 @@ use keyspace::{Key, encoding};
 use planner::optimise::incremental::{Fold, FoldKind, Grouping};
 use sqlstate::SqlResult;
 use txn::ScanSpec;
-use types::{Datum, Row, SqlType, stored};
+use types::{Datum, Row, SqlType};
 
 use super::bag::{Bag, ENTRY_BYTES, identity};
 use super::fold::FoldState;
-use super::state::{self, HASH_BYTES, Section, group_hash, require_consistent, take_value, with_hash};
+use super::spellings::Spellings;
+use super::state::{self, HASH_BYTES, Section, group_hash, take_value, with_hash};
 use crate::Context;
 
 /// The most bytes of a value in its key. Values that agree in them are told apart by a hash, and are not in order.
 const ORDERED_BYTES_MAX: usize = 256;
+
+/// The memory of a map of spellings with one entry.
+const NODE_BYTES: usize = 368;
 
 pub(super) struct Groups<'a> {
     ctx: &'a Context,
@@ -34,8 +38,8 @@ pub(super) struct Groups<'a> {
 }
 
 struct Group {
-    /// The number of rows with each spelling of the keys, such as `1.0` and `1.00`. The result shows the first.
-    spellings: BTreeMap<Vec<u8>, i64>,
+    /// Of its keys, counted once for each row.
+    spellings: Spellings,
     folds: Vec<FoldState>,
 }
 
@@ -44,8 +48,7 @@ struct ValueChange {
     /// Positions among the changed groups, and among the aggregates.
     group: usize,
     fold: usize,
-    value: Datum,
-    weight: i64,
+    delta: Spellings,
 }
 
 impl<'a> Groups<'a> {
@@ -79,12 +82,12 @@ impl<'a> Groups<'a> {
             if let Some(output) = &mut output {
                 self.add_result(&group, -1, output)?;
             }
+            let mut delta = Spellings::default();
             for (spelling, row, weight) in rows {
-                *group.spellings.entry(spelling).or_default() += weight;
+                delta.add(spelling, weight);
                 self.add_row((changed.len(), hash), &mut group, row, weight, &mut values).await?;
             }
-            group.spellings.retain(|_, count| *count != 0);
-            require_consistent(group.spellings.values().all(|count| *count > 0))?;
+            group.spellings.apply(delta)?;
             changed.push((hash, group));
         }
         self.update_values(&mut changed, values).await?;
@@ -131,9 +134,10 @@ impl<'a> Groups<'a> {
             }
             if fold.is_distinct || fold.kind.is_extreme() {
                 let key = value_key(self.values_of(hash, number), fold, &value);
-                self.held.grow(ENTRY_BYTES + key.len() + value.heap_bytes())?;
-                values.entry(key).or_insert(ValueChange { group: position, fold: number, value, weight: 0 }).weight +=
-                    weight;
+                let spelling = identity(&[value]);
+                self.held.grow(NODE_BYTES + ENTRY_BYTES + key.len() + spelling.len())?;
+                let unchanged = ValueChange { group: position, fold: number, delta: Spellings::default() };
+                values.entry(key).or_insert(unchanged).delta.add(spelling, weight);
             } else {
                 group.folds[number].add(fold.kind, &value, weight)?;
             }
@@ -147,26 +151,29 @@ impl<'a> Groups<'a> {
         groups: &mut [(u128, Group)],
         mut values: BTreeMap<Key, ValueChange>,
     ) -> SqlResult<()> {
-        values.retain(|_, change| change.weight != 0);
+        values.retain(|_, change| !change.delta.is_empty());
         let keys: Vec<Key> = values.keys().cloned().collect();
         let (found, mut lost_extremes) = (state::get(self.ctx, &keys).await?, BTreeSet::new());
         for ((key, change), stored) in values.into_iter().zip(found) {
             self.ctx.step().await?;
             let (fold, folded) = (&self.grouping.folds[change.fold], &mut groups[change.group].1.folds[change.fold]);
-            let (before, value) = match stored {
-                Some(stored) => self.decode_value(&stored, fold)?,
-                None => (0, change.value),
+            let mut spellings = match stored {
+                Some(stored) => Spellings::take(&mut &stored[..])?,
+                None => Spellings::default(),
             };
-            let count = before + change.weight;
-            require_consistent(count >= 0)?;
-            state::put(self.ctx, key, (count > 0).then(|| encode_value(count, &value)))?;
+            let before = self.value_of(&spellings, fold)?;
+            spellings.apply(change.delta)?;
+            let after = self.value_of(&spellings, fold)?;
+            state::put(self.ctx, key, spellings.encode())?;
             if fold.is_distinct {
-                if before == 0 || count == 0 {
-                    folded.add(fold.kind, &value, change.weight.signum())?;
+                for (value, weight) in [(before, -1), (after, 1)] {
+                    if !value.is_null() {
+                        folded.add(fold.kind, &value, weight)?;
+                    }
                 }
-            } else if count > 0 {
-                keep_extreme(&mut folded.extreme, value, fold);
-            } else if types::same_group(&value, &folded.extreme, fold.argument.ty()) {
+            } else if !after.is_null() {
+                keep_extreme(&mut folded.extreme, after, fold);
+            } else if types::same_group(&before, &folded.extreme, fold.argument.ty()) {
                 lost_extremes.insert((change.group, change.fold));
             }
         }
@@ -183,13 +190,13 @@ impl<'a> Groups<'a> {
         let spec = ScanSpec { rows_max: 1, reverse: fold.kind == FoldKind::Max, ..state::scan_of(ctx, &prefix) };
         let mut scan = ctx.txn().scan(spec);
         let Some(first) = scan.next_page().await?.into_iter().next() else { return Ok(Datum::Null) };
-        let (_, mut extreme) = self.decode_value(&first.value, fold)?;
+        let mut extreme = self.decode_value(&first.value, fold)?;
         if first.key.len() == prefix.len() + ORDERED_BYTES_MAX + HASH_BYTES {
             let mut ties = ctx.txn().scan(state::scan_of(ctx, &first.key[..prefix.len() + ORDERED_BYTES_MAX]));
             while !ties.has_ended() {
                 ctx.yield_if_due().await?;
                 for entry in ties.next_page().await? {
-                    keep_extreme(&mut extreme, self.decode_value(&entry.value, fold)?.1, fold);
+                    keep_extreme(&mut extreme, self.decode_value(&entry.value, fold)?, fold);
                 }
             }
         }
@@ -204,7 +211,7 @@ impl<'a> Groups<'a> {
     }
 
     fn add_result(&self, group: &Group, weight: i64, output: &mut Bag) -> SqlResult<()> {
-        let mut keys: &[u8] = match group.spellings.keys().next() {
+        let mut keys: &[u8] = match group.spellings.first() {
             Some(first) => first,
             None if self.grouping.is_global => &[],
             None => return Ok(()),
@@ -220,33 +227,31 @@ impl<'a> Groups<'a> {
     }
 
     fn decode(&self, value: Option<&[u8]>) -> SqlResult<Group> {
-        let (folds, mut spellings) = (&self.grouping.folds, BTreeMap::new());
+        let folds = &self.grouping.folds;
         let Some(mut input) = value else {
-            return Ok(Group { spellings, folds: vec![FoldState::default(); folds.len()] });
+            return Ok(Group { spellings: Spellings::default(), folds: vec![FoldState::default(); folds.len()] });
         };
-        for _ in 0..stored::take_count(&mut input)? {
-            spellings.insert(stored::take_body(&mut input)?.to_vec(), stored::take_int(&mut input)?);
-        }
+        let spellings = Spellings::take(&mut input)?;
         let folds = folds.iter().map(|fold| FoldState::take(self.ctx, &mut input, fold)).collect::<SqlResult<_>>()?;
         Ok(Group { spellings, folds })
     }
 
-    fn decode_value(&self, mut input: &[u8], fold: &Fold) -> SqlResult<(i64, Datum)> {
-        Ok((stored::take_int(&mut input)?, take_value(self.ctx, &mut input, fold.argument.ty())?))
+    fn decode_value(&self, mut input: &[u8], fold: &Fold) -> SqlResult<Datum> {
+        self.value_of(&Spellings::take(&mut input)?, fold)
+    }
+
+    /// NULL if there are no spellings.
+    fn value_of(&self, spellings: &Spellings, fold: &Fold) -> SqlResult<Datum> {
+        spellings.first().map_or(Ok(Datum::Null), |mut first| take_value(self.ctx, &mut first, fold.argument.ty()))
     }
 }
 
 impl Group {
     /// `None` for a group without rows.
     fn encode(&self) -> Option<Vec<u8>> {
-        let mut out = Vec::new();
-        stored::put_uint(&mut out, self.spellings.len() as u64);
-        for (spelling, count) in &self.spellings {
-            stored::put_body(&mut out, spelling);
-            stored::put_int(&mut out, *count);
-        }
+        let mut out = self.spellings.encode()?;
         self.folds.iter().for_each(|fold| fold.put(&mut out));
-        (!self.spellings.is_empty()).then_some(out)
+        Some(out)
     }
 }
 
@@ -259,13 +264,6 @@ fn value_key(mut prefix: Vec<u8>, fold: &Fold, value: &Datum) -> Key {
     types::keys::put_ordered(&mut prefix, value, ty);
     prefix.truncate(length_max);
     with_hash(&prefix, state::hash(&identity(alone)))
-}
-
-fn encode_value(count: i64, value: &Datum) -> Vec<u8> {
-    let mut out = Vec::new();
-    stored::put_int(&mut out, count);
-    stored::put(&mut out, value);
-    out
 }
 
 fn keep_extreme(extreme: &mut Datum, value: Datum, fold: &Fold) {

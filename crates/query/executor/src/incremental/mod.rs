@@ -30,6 +30,7 @@ mod round;
 mod row_changes;
 mod rows;
 mod source;
+mod spellings;
 mod state;
 
 pub use self::build::build;

@@ -4,7 +4,7 @@
 //! /view/VIEW_STATE/0                                   → the progress
 //! /view/VIEW_STATE/1/hash of a row                     → the number of its copies, in a view without a key
 //! /view/VIEW_STATE/2/grouping/hash of a group          → its keys and the states of its aggregates
-//! /view/VIEW_STATE/3/grouping/hash/aggregate/value     → a count and the value, for min, max and DISTINCT
+//! /view/VIEW_STATE/3/grouping/hash/aggregate/value     → the counts of its spellings, for min, max and DISTINCT
 //! ```
 
 use bytes::Bytes;
