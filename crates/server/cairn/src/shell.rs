@@ -210,11 +210,13 @@ impl Shell {
             if input.is_terminal() {
                 self.replace_lost_session();
             }
+            // Each file of a pipe may begin with a byte order mark.
+            let line = if statements.is_empty() { line.trim_start_matches('\u{feff}') } else { line.as_str() };
             let is_first_line = input.is_terminal() && statements.is_empty();
             statements.push(match line.trim().trim_end_matches(';').to_ascii_lowercase().as_str() {
                 "help" if is_first_line => "\\?\n",
                 "exit" | "quit" if is_first_line => "\\q\n",
-                _ => line.as_str(),
+                _ => line,
             });
             while !self.is_quitting
                 && let Some(item) = statements.next(&self.variables)

@@ -273,6 +273,12 @@ fn variables_are_substituted_as_in_psql() {
         select :n::text as :name, :'text' as :"text", ':n', $$:n$$, :'loop', null, (array[1, 2])[1:2]; -- :two
         :two
         \unset n
+        \set database postgres
+        \c :"database"
+        select current_database();
+        \x
+        \x
+        \echo 'it''s'
         \echo :n :text 'a  b'
         \t on
         select :loop;
@@ -288,6 +294,18 @@ fn variables_are_substituted_as_in_psql() {
     assert!(printed.ends_with("reached\n"), "{printed}");
     assert_eq!(printed, run("psql -X"));
     operator.fails_with("cairn sql -v AUTOCOMMIT=off -c 'select 1'", "needs psql");
+}
+
+#[test]
+fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
+    let (_folder, node) = node();
+    for line in [r"\if false", r"\set AUTOCOMMIT off", r"\set a 1 \\ begin;", r"select 'described' \gdesc"] {
+        let (printed, errors) = shell(&node.url, &["-At"], &format!("select 1;\n{line}\n;select 2;"));
+        assert_eq!(printed, "1\n", "{line}");
+        assert!(errors.contains("the remaining statements were not run"), "{line}: {errors}");
+    }
+    let harmless = "\u{feff}select 1;\n\\pset border 2\n\u{feff}select 'a\n\u{feff}b';";
+    assert_eq!(shell(&node.url, &["-At"], harmless).0, "1\na\n\u{feff}b\n");
 }
 
 #[test]

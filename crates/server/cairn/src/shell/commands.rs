@@ -77,6 +77,10 @@ impl Shell {
         if let Err(why) = self.dispatch(name, argument.trim_start(), buffer, input) {
             eprintln!("{why}");
             self.has_failed = true;
+            // Going on would run both branches of an `\if`, commit despite AUTOCOMMIT, or run the statement of a `\gdesc`.
+            if matches!(name, "if" | "set") || !(input.is_terminal() || buffer.is_empty()) {
+                self.abort_reason = self.abort_reason.or(Some("a command failed on which the script depends"));
+            }
         }
         self.report_write_error();
     }
@@ -104,6 +108,7 @@ impl Shell {
             self.replace_lost_session();
             return outcome;
         }
+        let is_quiet = self.layout.is_quiet;
         match (name, argument) {
             ("a", "") => self.layout.is_unaligned = !self.layout.is_unaligned,
             ("c" | "connect", _) => self.switch_connection(argument)?,
@@ -127,7 +132,7 @@ impl Shell {
             ("nodes" | "nodes+", "") => self.execute("SELECT * FROM cairn.nodes ORDER BY node_id", input),
             ("o" | "out", _) => self.redirect(argument)?,
             ("password", _) => self.change_password(argument).map_err(|Failure(why)| why)?,
-            ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument)?,
+            ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument, is_quiet)?,
             ("r" | "reset", "") => drop(buffer.take()),
             ("ranges", "") => self.execute(RANGES, input),
             ("restrict", key) if !key.is_empty() => self.restriction = Some(key.to_owned()),
@@ -136,14 +141,14 @@ impl Shell {
                 [name, parts @ ..] => self.set_variable(name, Some(parts.concat().as_str()))?,
             },
             ("sf", _) => self.show_function(argument),
-            ("t", _) => switch(&mut self.layout.is_tuples_only, "Tuples only", argument)?,
+            ("t", _) => switch(&mut self.layout.is_tuples_only, "Tuples only", argument, is_quiet)?,
             ("unset", _) => self.set_variable(argument, None)?,
-            ("timing", _) => switch(&mut self.shows_timing, "Timing", argument)?,
+            ("timing", _) => switch(&mut self.shows_timing, "Timing", argument, is_quiet)?,
             ("watch", _) => {
                 let statement = self.current_statement(buffer, input)?;
                 self.watch(&statement, Schedule::parse(argument)?).map_err(|error| error.to_string())?;
             }
-            ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument)?,
+            ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument, is_quiet)?,
             ("!", _) => run_system_command(argument)?,
             ("?", "") => self.help(),
             ("q" | "quit", "") => self.is_quitting = true,
@@ -190,9 +195,9 @@ impl Shell {
 
     /// The server receives only the SCRAM verifier.
     fn change_password(&mut self, argument: &str) -> Result<(), Failure> {
-        let role = match &self.variables.words(argument)[..] {
+        let role = match &self.variables.names(argument)[..] {
             [] => "CURRENT_USER".to_owned(),
-            [name] if argument.starts_with('"') => escape_identifier(name),
+            [name] if argument.trim_start_matches(':').starts_with('"') => escape_identifier(name),
             [name] => escape_identifier(&name.to_ascii_lowercase()),
             _ => return Err(Failure::new("\\password takes one role")),
         };
@@ -249,7 +254,7 @@ impl Shell {
     /// On failure the previous connection stays, but a script stops, so that it does not run in the wrong database.
     fn switch_connection(&mut self, argument: &str) -> Result<(), String> {
         let earlier_reason = self.abort_reason.replace("\\c failed");
-        let words = self.variables.words(argument);
+        let words = self.variables.names(argument);
         if words.len() > 2 {
             return Err("\\c takes a database and a user".to_owned());
         }
@@ -289,14 +294,14 @@ impl Shell {
 }
 
 /// Without an argument it toggles the setting.
-fn switch(setting: &mut bool, name: &str, argument: &str) -> Result<(), String> {
+fn switch(setting: &mut bool, name: &str, argument: &str, is_quiet: bool) -> Result<(), String> {
     *setting = match argument {
         "" => !*setting,
         "on" => true,
         "off" => false,
         other => return Err(format!("{other:?} is neither on nor off")),
     };
-    if argument.is_empty() {
+    if argument.is_empty() && !is_quiet {
         println!("{name} is {}.", if *setting { "on" } else { "off" });
     }
     Ok(())

@@ -54,20 +54,17 @@ impl Variables {
         Some((text.len() - rest.len(), replacement))
     }
 
-    /// Splits the arguments of a command at spaces. A word that begins with a quote extends to the next such quote, and is
-    /// taken as it is. Variables are substituted in the other words.
-    pub fn words(&self, mut text: &str) -> Vec<String> {
-        let mut words = Vec::new();
-        while let Some(first) = text.chars().next() {
-            let is_quoted = matches!(first, '\'' | '"');
-            let (word, rest) = match is_quoted {
-                true => text[1..].split_once(first).unwrap_or((&text[1..], "")),
-                false => text.split_once(char::is_whitespace).unwrap_or((text, "")),
-            };
-            words.push(if is_quoted { word.to_owned() } else { self.substitute(word) });
-            text = rest.trim_start();
-        }
-        words
+    /// Splits the arguments of a command. Variables are substituted in the words without quotes.
+    pub fn words(&self, text: &str) -> Vec<String> {
+        split_words(text, |word| self.substitute(word))
+    }
+
+    /// Like [`Variables::words`], for the names of objects: `:"name"` loses its quotes too.
+    pub fn names(&self, text: &str) -> Vec<String> {
+        split_words(text, |word| {
+            let name = self.substitute(word);
+            if name.starts_with('"') { split_quoted(&name, '"').0 } else { name }
+        })
     }
 
     fn substitute(&self, mut text: &str) -> String {
@@ -85,6 +82,7 @@ impl Variables {
         let (mut words, mut word) = (Vec::new(), None::<String>);
         while let Some(first) = text.chars().next() {
             let (length, part) = match first {
+                '\\' => return Err("several commands on one line need psql".to_owned()),
                 '`' => return Err("commands in backquotes need psql".to_owned()),
                 '\'' | '"' => unquote(text, first).ok_or("unterminated quoted string")?,
                 _ => self.reference(text).unwrap_or_else(|| (first.len_utf8(), first.to_string())),
@@ -99,6 +97,33 @@ impl Variables {
         words.extend(word);
         Ok(words)
     }
+}
+
+/// Splits at spaces. A word that begins with a quote extends to the closing quote. The others pass through `expand`.
+fn split_words(mut text: &str, expand: impl Fn(&str) -> String) -> Vec<String> {
+    let mut words = Vec::new();
+    while let Some(first) = text.chars().next() {
+        let (word, rest) = if matches!(first, '\'' | '"') {
+            split_quoted(text, first)
+        } else {
+            let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+            (expand(word), rest)
+        };
+        words.push(word);
+        text = rest.trim_start();
+    }
+    words
+}
+
+/// The content of the quoted word at the start of `text`, and what follows it. A doubled quote is the only escape.
+fn split_quoted(mut text: &str, quote: char) -> (String, &str) {
+    let mut parts = Vec::new();
+    while let Some(inner) = text.strip_prefix(quote) {
+        let (part, rest) = inner.split_once(quote).unwrap_or((inner, ""));
+        parts.push(part);
+        text = rest;
+    }
+    (parts.join(quote.to_string().as_str()), text)
 }
 
 /// The length and the content of the quoted string at the start of `text`.
