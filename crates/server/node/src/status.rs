@@ -169,20 +169,25 @@ impl StatusInput<'_> {
             NodeMode::Draining { .. } if status.sessions == Some(0) && !leads() => Some("drained"),
             NodeMode::Active => None,
             NodeMode::Draining { .. } => Some("draining"),
+            NodeMode::Decommissioning if self.replicas_on(info.node) == 0 => Some("decommissioned"),
             NodeMode::Decommissioning => Some("leaving"),
         }
     }
 
+    fn replicas_on(&self, node: NodeId) -> usize {
+        let holds = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|replica| replica.node == node);
+        self.cluster_state.ranges.iter().filter(holds).count()
+    }
+
     fn node_row(&self, info: &NodeInfo) -> Value {
         let led = self.cluster_state.ranges.iter().filter(|range| range.leader == Some(info.node)).count();
-        let holds = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|replica| replica.node == info.node);
         let locality = self.localities.iter().find(|(node, _)| *node == info.node).map(|(_, locality)| locality);
         let disk = self.low_disks.iter().find(|(node, _)| *node == info.node).map(|(_, free)| nearly_full(*free));
         json!({
             "node": info.node.0,
             "state": if info.live { self.mode(info).unwrap_or("live") } else { "dead" },
             "silent_ms": info.silent_ms,
-            "replicas": self.cluster_state.ranges.iter().filter(holds).count(),
+            "replicas": self.replicas_on(info.node),
             "leaders": led,
             "sql": info.sql_address,
             "rpc": info.rpc_address,
@@ -309,6 +314,13 @@ mod tests {
         assert_eq!((&ranges[1]["missing"], &ranges[1]["table"]), (&Value::Null, &Value::Null));
         let disks = [&json["nodes"][0]["disk"], &json["nodes"][1]["disk"]];
         assert_eq!(disks, [&Value::Null, &json!("nearly full: 100 MiB free")]);
+
+        let four = self::cluster_state(&[true; 4], &[1, 2, 3]);
+        let mode = |node| NodeModeStatus { node, mode: NodeMode::Decommissioning, sessions: None, why_it_stays: None };
+        let modes = [NodeId(3), NodeId(4)].map(mode);
+        let leaving =
+            StatusInput { cluster_state: &four, modes: &modes, history: None, not_ready: None, ..input }.summary();
+        assert!(leaving.ends_with("n3 is leaving. n4 is decommissioned."), "{leaving}");
 
         let alone = self::cluster_state(&[true], &[1]);
         let recovered = StatusInput { cluster_state: &alone, low_disks: &[], is_recovered: true, ..input }.summary();
