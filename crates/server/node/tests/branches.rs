@@ -37,7 +37,7 @@ const READS: [&str; 7] = [
 ];
 
 /// Some of them violate a constraint.
-const WRITES: [&str; 15] = [
+const WRITES: [&str; 16] = [
     "INSERT INTO plain VALUES (1)",
     "INSERT INTO plain SELECT generate_series(100, 200)",
     "DELETE FROM plain WHERE id = 2",
@@ -51,6 +51,8 @@ const WRITES: [&str; 15] = [
     "DELETE FROM item WHERE id % 7 = 0 AND id <> 77",
     "DELETE FROM item WHERE id IN (SELECT id FROM item ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED)",
     "UPDATE item SET n = n + 5 WHERE id = 200; SELECT sum(n) FROM item",
+    "DELETE FROM item WHERE id IN (99, 151); INSERT INTO item VALUES (151, 151, 4, '{large}');
+        SELECT count(*), sum(id * n) FROM item WHERE sizes <> '{small}' OR id > 90",
     "SELECT lo_put(700, length(lo_get(700)), '!')",
     "CREATE INDEX ON item (n)",
 ];
@@ -235,4 +237,30 @@ async fn a_queue_does_not_fetch_its_deleted_rows_again() {
     execute(&branch, &["INSERT INTO t VALUES (7), (4000)"]).await;
     let summary = "SELECT count(*), min(id), max(id) FROM t";
     assert_eq!([run(&branch, summary).await, run(&old, summary).await], ["3 7 4000", "5000 1 5000"]);
+}
+
+async fn branch_of_3000_rows() -> (Cluster, Client) {
+    let (cluster, root) = with_ten_rows().await;
+    execute(&root, &["INSERT INTO t SELECT generate_series(11, 3000), 1", "CREATE DATABASE b TEMPLATE cairn"]).await;
+    let branch = connect_to(cluster.node(0), "b").await;
+    execute(&branch, &["ANALYZE t; SET cairn.fast_paths = eager"]).await;
+    (cluster, branch)
+}
+
+/// The result of a statement, and whether it has scanned at a base.
+async fn run_at_base(client: &Client, statement: &str) -> (String, bool) {
+    let uses = "SELECT uses FROM cairn.fast_paths WHERE name = 'base scan'";
+    let (before, result) = (run(client, uses).await, run(client, statement).await);
+    (result, run(client, uses).await != before)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_scans_of_a_writer_run_at_the_base() {
+    let (cluster, branch) = branch_of_3000_rows().await;
+    execute(&branch, &["BEGIN"]).await;
+    assert_eq!(run_at_base(&branch, "UPDATE t SET n = 5 WHERE id % 1000 = 0").await, ("3 rows".to_owned(), true));
+    let other = connect_to(cluster.node(0), "b").await;
+    assert_eq!(run(&other, "SELECT n FROM t WHERE id = 2000 FOR UPDATE NOWAIT").await, "55P03");
+    execute(&branch, &["DELETE FROM t WHERE id = 7; INSERT INTO t VALUES (0, 100), (3001, 200)"]).await;
+    assert_eq!(run_at_base(&branch, "SELECT count(*), sum(n) FROM t").await, ("3001 3311".to_owned(), true));
 }

@@ -5,7 +5,8 @@
 use std::borrow::Cow;
 
 use keyspace::branch::{INHERITED, index_of};
-use keyspace::{IndexId, Timestamp};
+use keyspace::encoding::take_uint;
+use keyspace::{Block, IndexId, Key, PackedWrite, Span, Timestamp};
 use mvcc::Version;
 use rpc::KvResult;
 use rpc::branch::{Layer, TypeOid};
@@ -18,6 +19,27 @@ use super::{Evaluation, engine_error};
 
 /// The most inherited rows that [`get`] should have to search.
 const SEARCHED_ROWS_MAX: usize = 8;
+
+#[inline]
+pub fn reads_base(read: &ReadRequest) -> bool {
+    read.layer.as_ref().is_some_and(|layer| layer.is_base)
+}
+
+/// Those of a branch's buffered writes that belong in `span` of its base, under the keys of that base.
+pub fn writes_in_base<'w>(writes: &'w Block, span: &Span) -> Vec<(Key, Option<&'w [u8]>)> {
+    let (entries, base) = (writes.entries(), split_storage(&span.start).0);
+    let key_in_base = |key: &[u8]| Key::from([base, split_storage(key).1].concat());
+    let count_below = |bound: &Key| entries.partition_point(|key| key_in_base(key) < *bound);
+    let within = (count_below(&span.start)..count_below(&span.end)).map(|position| entries.get(position));
+    within.map(|(key, write)| (key_in_base(key), PackedWrite::decode(write).value)).collect()
+}
+
+/// The encoded storage id of a key, and the rest.
+fn split_storage(key: &[u8]) -> (&[u8], &[u8]) {
+    let mut rest = key;
+    let length = take_uint(&mut rest).map_or(0, |_| key.len() - rest.len());
+    key.split_at(length)
+}
 
 /// True if a reader at `at` sees a row or a deletion that the storage has written itself.
 ///

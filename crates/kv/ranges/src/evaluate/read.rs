@@ -119,7 +119,7 @@ fn within_range<'r>(
     let mut reads = Vec::with_capacity(read.reads.len());
     let (mut visited, skips_locked) = (0, read.lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked));
     // Nothing is written at the timestamp of a base any more.
-    let reads_base = read.layer.as_ref().is_some_and(|layer| layer.is_base);
+    let reads_base = layer::reads_base(read);
     let is_narrowed = |scan: &ScanOp| {
         let is_one_of_many_lookups = read.reads.len() >= LOOKUPS_MIN && scan.span.end == scan.span.start.prefix_end();
         (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked && !is_one_of_many_lookups && !reads_base

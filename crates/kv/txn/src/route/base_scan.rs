@@ -36,7 +36,7 @@ impl Router {
     ) -> BoxFuture<'a, KvResult<Option<ReadReply>>> {
         Box::pin(async move {
             match self.try_scan_at_base(route, &read).await {
-                Err(KvError::BelowGcThreshold { .. } | KvError::Refused { .. }) => Ok(None),
+                Err(KvError::BelowGcThreshold { .. }) => Ok(None),
                 outcome => outcome,
             }
         })

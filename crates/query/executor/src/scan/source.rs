@@ -59,7 +59,13 @@ impl Source {
             None => None,
         };
         let program = reader.program(ctx, &spans);
-        let (lock, rows_max) = (request.lock_spec(program.is_some()), request.rows_max(program.is_some()));
+        let rows_max = request.rows_max(program.is_some());
+        // Only a scan without locks can filter at the base of a branch. The rows that pass are locked afterwards.
+        let filters_at_base = program.is_some()
+            && rows_max == 0
+            && spans.first().is_some_and(|span| ctx.txn().may_inherit(&span.start))
+            && ctx.is_large(node);
+        let lock = request.lock_spec(program.is_some()).filter(|_| !filters_at_base);
         let spec = ScanSpec {
             reverse: node.reverse,
             rows_max,

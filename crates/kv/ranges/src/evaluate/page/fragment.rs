@@ -14,10 +14,14 @@ use rpc::{KvError, KvResult};
 
 use super::blocks::BlockReader;
 use super::{Page, VISITED_BYTES_MAX, evaluation_error, rest_of, row_bytes, split_before};
+use crate::evaluate::layer;
 
 /// A page ends after this many blocks, or after this long, so that other tasks get the thread.
 const BLOCKS_MAX: usize = 32;
 const PAGE_TIME: Duration = Duration::from_millis(1);
+
+/// The page of a base may be this many times as long if it has writes of the branch. Those beyond its end are fetched again.
+const BASE_PAGE_FACTOR: usize = 4;
 
 impl Page<'_> {
     /// The result of the fragment is the only row of the response.
@@ -31,12 +35,13 @@ impl Page<'_> {
         if self.read.lock.is_some() {
             return Err(KvError::NotSupported { what: "a plan fragment that locks rows".to_owned() });
         }
-        if fragment.own_writes.is_some() && self.read.layer.as_ref().is_some_and(|layer| layer.is_base) {
-            return Err(KvError::Refused {
-                why: "the buffered writes of a branch have other keys than its base".into(),
-            });
-        }
-        let overlay = self.overlay(span, scan.reverse, &from_intents, fragment);
+        let moved = fragment.own_writes.as_ref().filter(|_| layer::reads_base(self.read));
+        let moved = moved.map(|writes| layer::writes_in_base(writes, span));
+        let own_writes: Vec<ChangedRow<'_>> = match &moved {
+            Some(moved) => moved.iter().map(|(key, value)| (&key[..], *value)).collect(),
+            None => fragment.own_writes_in(span),
+        };
+        let overlay = self.overlay(span, scan.reverse, &from_intents, own_writes);
         let span = &match overlay.get(BLOCK_ROWS_MAX) {
             Some((key, _)) => split_before(span, &Key::from(*key), scan.reverse).0,
             None => span.clone(),
@@ -59,9 +64,9 @@ impl Page<'_> {
         span: &Span,
         is_reverse: bool,
         from_intents: &'o [KeyValue],
-        fragment: &'o Fragment,
+        own_writes: Vec<ChangedRow<'o>>,
     ) -> Vec<ChangedRow<'o>> {
-        let mut rows = fragment.own_writes_in(span);
+        let mut rows = own_writes;
         if !self.intents.visible.is_empty() {
             let intents = self.intents.visible.range::<Key, _>(&span.start..&span.end);
             let mut all: BTreeMap<&[u8], Option<&[u8]>> = intents.map(|(key, _)| (&key[..], None)).collect();
@@ -83,13 +88,15 @@ impl Page<'_> {
     ) -> KvResult<usize> {
         let env = &self.request.shared.env;
         let (began, mut rows) = (env.now(), 0);
-        for _ in 0..BLOCKS_MAX {
+        let factor = if layer::reads_base(self.read) && !overlay.is_empty() { BASE_PAGE_FACTOR } else { 1 };
+        let (bytes_max, time_max) = (VISITED_BYTES_MAX * factor, PAGE_TIME * factor as u32);
+        for _ in 0..BLOCKS_MAX * factor {
             let Some(stored) = blocks.next_block()? else { break };
             let (own, later) = overlay.split_at(overlay.partition_point(|(key, _)| stored.span.contains(key)));
             let block = blocks.wanted_columns(&stored, own)?;
             (rows, overlay) = (rows + block.len, later);
             reducer.add(&block).map_err(evaluation_error)?;
-            if reducer.is_full() || blocks.bytes_read() >= VISITED_BYTES_MAX || env.now().since(began) >= PAGE_TIME {
+            if reducer.is_full() || blocks.bytes_read() >= bytes_max || env.now().since(began) >= time_max {
                 break;
             }
         }
