@@ -264,3 +264,25 @@ async fn the_scans_of_a_writer_run_at_the_base() {
     execute(&branch, &["DELETE FROM t WHERE id = 7; INSERT INTO t VALUES (0, 100), (3001, 200)"]).await;
     assert_eq!(run_at_base(&branch, "SELECT count(*), sum(n) FROM t").await, ("3001 3311".to_owned(), true));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_leaves_out_the_base_where_nothing_is_inherited() {
+    let (cluster, branch) = branch_of_3000_rows().await;
+    let old = connect_to(cluster.node(0), "b").await;
+    execute(&old, &["SET cairn.fast_paths = eager; BEGIN READ ONLY; SELECT FROM t LIMIT 1"]).await;
+    execute(&branch, &["UPDATE t SET n = 2 WHERE id > 100", "INSERT INTO t SELECT generate_series(3001, 5000), 3"])
+        .await;
+    // The intents become versions.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let all = "SELECT count(*), sum(n) FROM t";
+    execute(&branch, &["SET cairn.fast_paths = on", all]).await;
+    let middle = format!("{all} WHERE id > 1000 AND id <= 4000");
+    assert_eq!(run_at_base(&branch, &middle).await, ("3000 7000".to_owned(), false));
+    assert_eq!([run(&branch, all).await, run(&old, all).await], ["5000 11900", "3000 3000"]);
+    execute(&branch, &["DELETE FROM t WHERE id IN (50, 2000, 4000)", all, "CALL cairn.detach_branch('b')"]).await;
+    // The cached link expires in between.
+    for _ in 0..2 {
+        assert_eq!([run(&branch, all).await, run(&old, all).await], ["4997 11894", "3000 3000"]);
+        tokio::time::sleep(Duration::from_secs(6)).await;
+    }
+}

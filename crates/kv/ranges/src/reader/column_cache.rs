@@ -54,8 +54,19 @@ pub struct Lookup {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Partition {
     pub range: RangeId,
-    /// For the base of a branch: its timestamp, and one of the type OIDs of that branch if its rows are translated.
-    pub base: Option<(Timestamp, u32)>,
+    pub kind: PartitionKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PartitionKind {
+    Ordinary,
+    /// The own rows of an attached branch. They may or may not include the copies of inherited rows.
+    Branch,
+    /// The base of a branch. `wanted_type` is one of that branch's type OIDs if the rows are translated.
+    Base {
+        at: Timestamp,
+        wanted_type: Option<u32>,
+    },
 }
 
 /// The partition of a block and the start of its span.
@@ -242,7 +253,7 @@ impl Blocks {
 mod tests {
     use super::*;
 
-    const RANGE: Partition = Partition { range: RangeId(1), base: None };
+    const RANGE: Partition = Partition { range: RangeId(1), kind: PartitionKind::Ordinary };
 
     fn insert(cache: &ColumnCache, start: &str, end: &str, at: u64, columns: Vec<CachedColumn>) {
         let span = Span::new(start.into(), end.into());

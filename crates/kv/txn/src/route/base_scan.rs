@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use keyspace::branch::storage_of;
-use keyspace::{Key, Timestamp};
+use keyspace::{Key, PackedWrite, Timestamp};
 use rpc::branch::{Layer, LayerRow};
 use rpc::leader::Backoff;
 use rpc::range::{RangeBody, ReadOp, ReadReply, ReadRequest, ReadResult, ScanOp};
@@ -25,7 +25,15 @@ const UPPER_ROWS_MAX: u64 = 256;
 impl Router {
     #[inline]
     pub fn may_scan_at_base(&self, scan: &ScanOp) -> bool {
-        self.may_inherit(&scan.span.start) && !self.overwritten.touch(scan)
+        self.may_inherit(&scan.span.start) && !self.begins_in_overwritten_span(scan)
+    }
+
+    /// A short scan that begins at the end of such a span is probably that of a queue, and will extend it.
+    fn begins_in_overwritten_span(&self, scan: &ScanOp) -> bool {
+        match (1..=UPPER_ROWS_MAX).contains(&scan.rows_max) {
+            true => self.overwritten.touch(scan),
+            false => self.overwritten.end_of_first_part(scan, Timestamp::MAX).is_some(),
+        }
     }
 
     /// `read` has one scan and no lock. `None` leaves it to the general path.
@@ -63,6 +71,8 @@ impl Router {
         let own = reply.results.swap_remove(0);
         let boundary = reached(&writes, &own).clone();
         end_at(&mut writes, boundary);
+        let own_span = writes.span.clone();
+        let own_rows = own.rows.iter().filter(|row| PackedWrite::decode(&row.value).value.is_some()).count() as u64;
         let mut above: BTreeMap<Key, Bytes> = own.rows.into_iter().map(|row| (row.key, row.value)).collect();
         for depth in 0..oldest {
             let Some(result) = self.scan_base(&links, depth, &mut writes, None).await? else { return Ok(None) };
@@ -72,10 +82,17 @@ impl Router {
         }
 
         let mut scan = ScanOp { span: writes.span, ..wanted.clone() };
-        let Some(result) = self.scan_base(&links, oldest, &mut scan, Some(&above)).await? else { return Ok(None) };
-        if own.resume.is_some() && result.rows.is_empty() && result.filtered == 0 {
-            // The page had only deletions. The general path remembers such spans, and jumps over them.
+        let Some(mut result) = self.scan_base(&links, oldest, &mut scan, Some(&above)).await? else { return Ok(None) };
+        // The general path remembers the spans that inherit nothing, and then leaves their bases out.
+        let visited = result.rows.len() as u64 + result.filtered;
+        if own.resume.is_some() && visited == 0 {
             return Ok(None);
+        }
+        if own_rows >= UPPER_ROWS_MAX && visited == own_rows && scan.span == own_span {
+            let again = RangeBody::Read(ReadRequest { reads: vec![ReadOp::Scan(scan.clone())], layer: None, ..*read });
+            let merged = self.send_merged(route, &mut Backoff::new(), again).await?;
+            let Some(mut merged) = read_reply(merged)? else { return Ok(None) };
+            result = merged.results.swap_remove(0);
         }
         reply.results.push(ReadResult { resume: rest_after(wanted, reached(&scan, &result).clone()), ..result });
         Ok(Some(reply))

@@ -266,7 +266,7 @@ impl<'m> Merge<'m> {
         let inherited_rows = layer.below.len();
         let request = body(ReadRequest { reads: sent.clone(), layer: Some(layer), ..*read });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
-        self.note_overwritten(reply.as_ref(), &sent, inherited_rows);
+        self.note_overwritten(reply.as_ref(), &sent, inherited_rows, read.at);
         extend_resume_spans(&mut reply, &read.reads, &sent);
         Ok(reply)
     }
@@ -283,12 +283,21 @@ impl<'m> Merge<'m> {
         Ok(with_layer(self.links, self.router.inherit(self.links, ops.to_vec()).await?))
     }
 
-    fn note_overwritten(self, reply: Option<&RangeReply>, sent: &[ReadOp], inherited_rows: usize) {
-        let env = &self.router.env;
-        if let (Some(RangeReply::Read(reply)), [ReadOp::Scan(scan)]) = (reply, sent)
-            && let Some(since) = reply.overwritten_at
+    fn note_overwritten(self, reply: Option<&RangeReply>, sent: &[ReadOp], inherited_rows: usize, at: Timestamp) {
+        let (Some(RangeReply::Read(reply)), [ReadOp::Scan(scan)]) = (reply, sent) else { return };
+        let (env, start) = (&self.router.env, &scan.span.start);
+        let (since, rows) = match reply.results.first() {
+            // The branch has added all these rows.
+            Some(own) if inherited_rows == 0 => {
+                let has_base = self.links.of(start).is_some_and(|known| !known.link.bases_of(start).is_empty());
+                let is_news = has_base && self.router.overwritten.end_of_first_part(scan, at).is_none();
+                (is_news.then_some(at), own.rows.len() + own.filtered as usize)
+            }
+            _ => (reply.overwritten_at, inherited_rows),
+        };
+        if let Some(since) = since
             && env.knobs().caches.has(Caching::EmptySpans)
-            && (inherited_rows >= OVERWRITTEN_ROWS_MIN || buggify!(env, "few_keys_are_many", 0.5))
+            && (rows >= OVERWRITTEN_ROWS_MIN || buggify!(env, "few_keys_are_many", 0.5))
         {
             // The keys may be slices of a large response.
             let span = Span::new(Key::from(&scan.span.start[..]), Key::from(&scan.span.end[..]));
@@ -315,7 +324,7 @@ impl<'m> Merge<'m> {
         };
         let request = RangeBody::SkipLocked(SkipLockedRequest { candidates, layer: Some(layer), ..*wanted });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
-        self.note_overwritten(reply.as_ref(), &sent, inherited_rows);
+        self.note_overwritten(reply.as_ref(), &sent, inherited_rows, wanted.at);
         extend_resume_spans(&mut reply, &ops, &sent);
         Ok(reply)
     }

@@ -26,7 +26,7 @@ impl OverwrittenSpans {
         }
     }
 
-    /// True if the scan could skip or extend a span.
+    /// True if the scan begins in a span or at its edge.
     pub fn touch(&self, scan: &ScanOp) -> bool {
         let key = if scan.reverse { &scan.span.end } else { &scan.span.start };
         self.0.read().iter().any(|(span, _)| span.start <= *key && *key <= span.end)

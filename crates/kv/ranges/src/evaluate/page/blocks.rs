@@ -4,8 +4,8 @@
 //! the lower of the two. (A transaction may commit at the timestamp at which it has read.) The reader looks these keys up at R
 //! and patches a copy, whichever timestamp is the later one.
 //!
-//! The base of a branch never changes, so it has blocks of its own that are never patched. The branch's own rows have none while it
-//! is attached, because inherited rows are copied in below their timestamp.
+//! The base of a branch never changes, so it has blocks of its own that are never patched. An attached branch has separate blocks
+//! too, because inherited rows are copied in below their timestamp. Only a reader that brings those rows along may miss the copies.
 //!
 //! ## Invariant
 //! When a block is cached at a timestamp, every version of its span below that has been applied, and so is among the range's
@@ -24,7 +24,7 @@ use rpc::{KvError, KvResult};
 use super::decode::{ReadOptions, decode_keys, malformed};
 use super::{Page, ROW_OVERHEAD, VISITED_BYTES_MAX};
 use crate::evaluate::engine_error;
-use crate::reader::column_cache::{CachedColumn, Lookup, Partition, SpanBlock};
+use crate::reader::column_cache::{CachedColumn, Lookup, Partition, PartitionKind, SpanBlock};
 use crate::replica::changed_keys::ChangedKeys;
 
 /// A lookup costs as much as a scan of this many rows.
@@ -52,10 +52,15 @@ pub(super) struct BlockReader<'r> {
 impl<'r> BlockReader<'r> {
     pub fn new(page: &'r Page<'r>, span: &Span, is_reverse: bool, fragment: &Fragment) -> BlockReader<'r> {
         let (shared, is_one_off) = (page.request.shared, fragment.is_one_off);
-        let layer = page.read.layer.as_deref();
-        let uses_cache = !is_reverse && shared.reader.columns.is_on() && layer.is_none_or(|layer| layer.is_base);
-        let base = layer.map(|layer| (page.read.at, layer.types.first().map_or(0, |ty| ty.wanted)));
-        let partition = Partition { range: page.request.replica.range, base };
+        let uses_cache = !is_reverse && shared.reader.columns.is_on();
+        let kind = match &page.read.layer {
+            Some(layer) if layer.is_base => {
+                PartitionKind::Base { at: page.read.at, wanted_type: layer.types.first().map(|ty| ty.wanted) }
+            }
+            Some(_) => PartitionKind::Branch,
+            None => PartitionKind::Ordinary,
+        };
+        let partition = Partition { range: page.request.replica.range, kind };
         let changes = OnceCell::new();
         let wanted = ColumnSource::all_of(&fragment.program.layout);
         BlockReader {
@@ -151,7 +156,7 @@ impl<'r> BlockReader<'r> {
 
     /// The keys at which the rows of `span` at `other` may differ from the reader's. `None` if they are unknown or too many.
     fn changed_keys(&self, span: &Span, other: Timestamp, count_max: usize) -> Option<Vec<Key>> {
-        if self.partition.base.is_some() {
+        if matches!(self.partition.kind, PartitionKind::Base { .. }) {
             return Some(Vec::new());
         }
         let (after, until) = (other.min(self.page.read.at).before(), other.max(self.page.read.at));
@@ -213,7 +218,8 @@ impl<'r> BlockReader<'r> {
         let options = ReadOptions { fill_cache: false, rows_max, bytes_max: GROWN_BYTES_MAX, ..ReadOptions::new(0) };
         let (new, bytes) = self.page.decode_block(&block.span, &missing, &[], options)?;
         self.bytes_read += bytes;
-        // The rows differ only if the read will fail, because it is below the GC threshold or its leader is deposed.
+        // The rows differ if inherited ones were copied in, or if the read will fail, because it is below the GC threshold
+        // or its leader is deposed.
         let has_same_rows = new.span == block.span && new.keys.rows() == block.keys.rows();
         block.columns.extend(new.columns);
         Ok(has_same_rows)
