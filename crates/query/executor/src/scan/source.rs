@@ -63,6 +63,7 @@ impl Source {
         // Only a scan without locks can filter at the base of a branch. The rows that pass are locked afterwards.
         let filters_at_base = program.is_some()
             && rows_max == 0
+            && node.lock.is_none()
             && spans.first().is_some_and(|span| ctx.txn().may_inherit(&span.start))
             && ctx.is_large(node);
         let lock = request.lock_spec(program.is_some()).filter(|_| !filters_at_base);
