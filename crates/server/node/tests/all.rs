@@ -16,6 +16,7 @@ mod health;
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
 mod incremental_views;
+mod index_advice;
 mod key_formats;
 mod large_values;
 mod local_cluster;

@@ -100,7 +100,7 @@ async function details(context, id) {
 function suggestion({ definition, statement, calls, total_ms, rows_read, rows_needed }) {
   return card(
     ["Suggested index ", badge("warn", `about ${count(rows_read)} rows are read to find ${count(rows_needed)}`)],
-    `${plural(calls, "call")} took ${duration(total_ms)}`,
+    `${plural(calls, "call")} ${total_ms > 0 ? `took ${duration(total_ms)}` : "failed"}`,
     h("p.note", {}, sqlExcerpt(statement)),
     h("pre", {}, sql(definition)),
   );

@@ -21,7 +21,7 @@ pub(super) fn judge(
     (rows_read >= ROWS_READ_MIN.max(GAIN_MIN * rows_needed)).then(|| IndexAdvice {
         columns: candidate.columns().map(|column| column.0).collect(),
         statement: statement.text.clone(),
-        calls: statement.calls,
+        calls: statement.calls + statement.errors,
         total_micros: statement.total_micros,
         rows_read,
         rows_needed,

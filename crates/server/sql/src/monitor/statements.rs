@@ -152,7 +152,7 @@ impl StatementStatistics {
     }
 
     pub(crate) fn record(&self, run: &Run<'_>) {
-        let shard = &self.shards[run.key.query_id.cast_unsigned() as usize % SHARDS];
+        let shard = self.shard_of(run.key);
         if shard.count_known(run) {
             return;
         }
@@ -166,9 +166,23 @@ impl StatementStatistics {
         }
         let entry = entries.entry(run.key).or_insert_with(|| Entry::new(run, &text));
         if let Some(plan) = plan.filter(|_| !entry.knows_plan_of(run)) {
-            entry.add_plan(plan, candidates);
+            entry.add_plan(plan);
+            entry.add_candidates(candidates);
         }
         entry.count(run);
+    }
+
+    /// Looks for missing indexes in the plan of a slow execution. It may have failed, or have other estimates than the first
+    /// plan of its shape.
+    pub(crate) fn examine_slow(&self, key: StatementKey, plan: &planner::plan::Plan) {
+        let candidates = IndexCandidate::of_plan(plan);
+        if let Some(entry) = self.shard_of(key).entries.lock().get_mut(&key) {
+            entry.add_candidates(candidates);
+        }
+    }
+
+    fn shard_of(&self, key: StatementKey) -> &Shard {
+        &self.shards[key.query_id.cast_unsigned() as usize % SHARDS]
     }
 
     pub(crate) fn set_entries_max(&self, count: usize) {
@@ -300,12 +314,16 @@ impl Entry {
         run.plan.as_ref().is_none_or(|plan| self.statement.plans.iter().any(|known| known.id == plan.id))
     }
 
-    fn add_plan(&mut self, plan: Plan, candidates: Vec<IndexCandidate>) {
+    fn add_candidates(&mut self, candidates: Vec<IndexCandidate>) {
         for candidate in candidates {
-            if self.candidates.len() < CANDIDATES_MAX && !self.candidates.contains(&candidate) {
+            self.candidates.retain(|known| !known.is_same_index(&candidate));
+            if self.candidates.len() < CANDIDATES_MAX {
                 self.candidates.push(candidate);
             }
         }
+    }
+
+    fn add_plan(&mut self, plan: Plan) {
         let plans = &mut self.statement.plans;
         plans.sort_by_key(|plan| std::cmp::Reverse(plan.last_seen));
         plans.truncate(PLANS_MAX - 1);

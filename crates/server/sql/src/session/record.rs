@@ -145,6 +145,9 @@ fn keep_slow(cx: &StatementContext, run: &Run<'_>, plan: Option<&RunPlan<'_>>, s
     if !server.period.lock().keeps_slow(run.key.query_id, run.micros) {
         return;
     }
+    if let Some(used) = plan {
+        server.statement_statistics.examine_slow(run.key, used.plan);
+    }
     let text = syntax::normalize(run.text);
     let application = cx.state().settings(|settings| settings.show("application_name")).unwrap_or_default();
     let execution = SlowExecution {

@@ -39,7 +39,7 @@ pub async fn list(node: &Node, viewer: &Viewer) -> Value {
             "indexes": table.named_indexes().count(),
             "rows": estimate.as_ref().map(|it| it.rows),
             "size_bytes": size_bytes,
-        "own_bytes": own_bytes,
+            "own_bytes": own_bytes,
             "is_upper_bound": estimate.is_none() && own_bytes < all_bytes,
             "ranges": ranges.len(),
             "leaders": leaders,
