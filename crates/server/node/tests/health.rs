@@ -143,6 +143,7 @@ async fn a_view_cannot_advance() {
     let create = "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS SELECT 1 / n AS part FROM t";
     execute(&client, &[create, "INSERT INTO t VALUES (0)"]).await;
     is_reported(cluster.node(0), Check::View, "The incremental view job 1 is failing with error 22012.").await;
+    assert_eq!(run(&client, "SELECT count(*) FROM cairn.statements WHERE query = 'BEGIN'").await, "0");
     execute(&client, &["DROP MATERIALIZED VIEW v"]).await;
     is_mended(cluster.node(0), Check::View).await;
 }

@@ -39,8 +39,10 @@ pub fn statement_end(
         None => (&**request.prepared, request.literals.map_or_else(|| request.prepared.text(), |it| it.text())),
     };
     let after = After::of(cx, result);
+    // The BEGIN and COMMIT of each round of a job would pass for the traffic of an application.
+    let is_counted = !cx.state().is_job || prepared.is_planned();
     let count = |totals: &mut Totals| {
-        if is_call {
+        if is_call && is_counted {
             totals.count_statement(StatementKind::of(prepared.statement.as_ref()), micros);
         }
         if let Some(has_committed) = after.has_committed {
@@ -49,8 +51,8 @@ pub fn statement_end(
         totals.retries += after.retries;
     };
     let tracking = cx.state().end_statement(after.phase, after.block_start, now, count);
-    let is_tracked =
-        tracking.statements && (prepared.is_planned() || tracking.utility && !manages_statements(prepared));
+    let is_tracked = tracking.statements
+        && (prepared.is_planned() || is_counted && tracking.utility && !manages_statements(prepared));
     let is_slow = micros >= tracking.slow_micros;
     if !is_tracked && !is_slow {
         return;
