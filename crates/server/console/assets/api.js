@@ -64,7 +64,7 @@
  */
 /**
  * @typedef {{columns: {name: string, type: string, not_null: boolean, default: string | null}[],
- *   parts: {name: string, definition: string | null}[], advice: Advice[]}} Definition
+ *   partition: string | null, parts: {name: string, definition: string | null}[], advice: Advice[]}} Definition
  */
 /**
  * @typedef {{name: string, parent: string | null, owner: string, as_of: number, state: string,

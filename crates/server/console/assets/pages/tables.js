@@ -107,7 +107,7 @@ function suggestion({ definition, statement, calls, total_ms, rows_read, rows_ne
 }
 
 /** @param {Definition} definition */
-function definitionCard({ columns, parts }) {
+function definitionCard({ columns, partition, parts }) {
   /** @type {Column<(typeof columns)[number]>[]} */
   const ofColumns = [
     { name: "Column", cell: (it) => it.name },
@@ -119,5 +119,10 @@ function definitionCard({ columns, parts }) {
     { name: "Index, constraint or trigger", cell: (it) => it.name },
     { name: "Definition", look: "grow", cell: (it) => sql(it.definition ?? "") },
   ];
-  return card("Definition", null, plainTable(ofColumns, columns), parts.length > 0 && plainTable(ofParts, parts));
+  return card(
+    "Definition",
+    partition && sql(partition),
+    plainTable(ofColumns, columns),
+    parts.length > 0 && plainTable(ofParts, parts),
+  );
 }

@@ -25,7 +25,12 @@ pub async fn read(node: &Node, viewer: &Viewer, oid: u32) -> Result<Value, Denia
     let path = SearchPath::empty(table.database);
     let deparser = Deparser::new(catalog, &path);
     let columns: Vec<Value> = table.visible_columns().map(|it| column(deparser, table, it)).collect();
-    Ok(json!({ "columns": columns, "parts": parts(deparser, table), "advice": suggestions(catalog, table, advice) }))
+    let partition = catalog.partition_bound(table).map(|(parent, bound)| {
+        let parent = catalog.qualified_name(parent.schema, &parent.name);
+        format!("PARTITION OF {parent} {}", deparser.partition_bound(bound))
+    });
+    let advice = suggestions(catalog, table, advice);
+    Ok(json!({ "columns": columns, "partition": partition, "parts": parts(deparser, table), "advice": advice }))
 }
 
 fn column(deparser: Deparser<'_>, table: &TableDescriptor, column: &ColumnDescriptor) -> Value {
@@ -35,7 +40,8 @@ fn column(deparser: Deparser<'_>, table: &TableDescriptor, column: &ColumnDescri
         (None, Some(expr)) => Some(format!("GENERATED ALWAYS AS ({})", deparser.expression(expr, table))),
         (None, None) => column.default.as_ref().map(|expr| deparser.default_expression(expr)),
     };
-    let ty = deparser.type_name(column.declared_type());
+    let collate = column.collation.and_then(|oid| deparser.collation_name(oid)).map(|name| format!(" COLLATE {name}"));
+    let ty = format!("{}{}", deparser.type_name(column.declared_type()), collate.unwrap_or_default());
     json!({ "name": column.name, "type": ty, "not_null": column.not_null, "default": default })
 }
 
