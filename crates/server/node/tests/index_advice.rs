@@ -5,13 +5,12 @@ use types::Oid;
 use crate::cluster::{options, start_in_virtual_time};
 use crate::sql_client::{connect, run};
 
-const SETUP: [&str; 6] = [
+const SETUP: [&str; 5] = [
     "CREATE EXTENSION pg_stat_statements",
     "CREATE TABLE customers AS SELECT n AS id, n::text AS name FROM generate_series(0, 499) n",
     "CREATE TABLE orders (id int PRIMARY KEY, customer int, placed int, is_open bool, paid int)",
     "INSERT INTO orders SELECT n, n % 500, n, n < 3, nullif(n, 1) FROM generate_series(1, 1500) n",
     "ANALYZE",
-    "SET log_min_duration_statement = 0",
 ];
 
 /// With the positions of the suggested columns.
@@ -28,7 +27,7 @@ const CASES: [(&str, &[u32]); 13] = [
     ("SELECT paid + 1 FROM orders WHERE customer = 7 ORDER BY placed LIMIT 1", &[2, 3]),
     ("SELECT * FROM customers c JOIN orders ON customer = c.id WHERE name = '7'", &[2]),
     ("SELECT count(*) FROM customers c JOIN orders ON customer = c.id", &[]),
-    ("SELECT 1 / (id - 7) AS fails FROM orders WHERE customer = 7", &[2]),
+    ("SELECT 1 / length(pg_sleep(0.2)::text) AS fails FROM orders WHERE customer = 7", &[2]),
 ];
 
 #[tokio::test(start_paused = true)]
