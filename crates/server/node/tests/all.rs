@@ -27,6 +27,7 @@ mod on_disk;
 mod online_rewrites;
 mod piped_client;
 mod prepared_transactions;
+mod privileges;
 mod processes;
 mod regions;
 mod resource_groups;

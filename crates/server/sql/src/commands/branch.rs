@@ -12,7 +12,7 @@ use txn::{Transaction, TxnOptions};
 use types::{Datum, SqlType};
 
 use super::online_index::in_transaction;
-use super::prepare;
+use super::{branch_privileges, prepare};
 use crate::statement::{Command, Execution, StatementContext, history, snapshot, transaction};
 
 const DETACH_TAG: &str = "CALL cairn.detach_branch";
@@ -31,9 +31,9 @@ pub async fn copy_database(
         && server.is_version_active(V8).await
         && txn.cluster_version() >= V8;
     let branches = server.views().jobs.get().filter(|_| may_branch).map(|service| &*service.backup);
+    let present = Template { reader: txn, catalog, database: copy.template };
     let Some(at) = history::timestamp_of(cx, copy.system_time).await? else {
-        let template = Template { reader: txn, catalog, database: copy.template };
-        return backup::copy_database(client, txn, catalog, template, copy.name, branches).await;
+        return backup::copy_database(client, txn, catalog, present, copy.name, branches).await;
     };
     let reader = client.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() }).await?;
     let then = server.catalogs.at(reader.timestamp(), None).await?;
@@ -42,6 +42,7 @@ pub async fn copy_database(
         return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
     };
     let template = Template { reader: &reader, catalog: &then, database };
+    branch_privileges::check(cx.state().role().oid, template, present).await?;
     backup::copy_database(client, txn, catalog, template, copy.name, branches).await
 }
 

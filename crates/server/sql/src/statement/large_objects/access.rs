@@ -7,7 +7,7 @@ use executor::large_objects::{LargeObjects, LockedObject, SIZE_MAX, no_such_obje
 use functions::FunctionEntry;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, LockSpec, LockWait};
+use txn::{LockMode, LockSpec, LockWait, TxnOptions};
 use types::{Datum, Oid};
 
 use crate::services::open_objects::OpenObjects;
@@ -57,13 +57,29 @@ impl<'a> Access<'a> {
     pub async fn find(&self, oid: Oid, privileges: Privileges) -> SqlResult<LargeObject> {
         let metadata = self.store.find(oid).await?.ok_or_else(|| no_such_object(oid))?;
         let principal = self.principal();
-        if principal.is_superuser()
-            || principal.granted_by(&metadata.items()).0.contains(privileges)
-            || self.is_unchecked()
-        {
+        if principal.is_superuser() {
+            return Ok(metadata);
+        }
+        let mut is_granted = principal.granted_by(&metadata.items()).0.contains(privileges);
+        // As for a table, a read of the past also needs today's grant, and only the owner can read what has been removed.
+        if is_granted && self.ctx.txn().is_historic() {
+            is_granted = match Box::pin(self.find_latest(oid)).await? {
+                Some(latest) => principal.granted_by(&latest.items()).0.contains(privileges),
+                None => principal.has_privileges_of(metadata.owner),
+            };
+        }
+        if is_granted || self.is_unchecked() {
             return Ok(metadata);
         }
         Err(SqlError::permission_denied(format!("permission denied for large object {}", oid.0)))
+    }
+
+    async fn find_latest(&self, oid: Oid) -> SqlResult<Option<LargeObject>> {
+        let txn = self.cx.server().config.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        let store = LargeObjects::of(&self.ctx.shared.catalog, self.cx.state().database.oid, &txn, txn.snapshot())?;
+        let found = store.find(oid).await?;
+        txn.commit().await?;
+        Ok(found)
     }
 
     /// For OID 0 it chooses one at random. That spreads new objects over the ranges, and leaves the catalog's OIDs alone.
