@@ -62,3 +62,15 @@ async fn the_past_of_a_large_object_needs_a_grant_today() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_default_role_applies_to_no_job_and_lifts_no_restriction() {
+    let (cluster, root, ann) = start().await;
+    let script = "ALTER DATABASE cairn SET role = ann;
+        CREATE MATERIALIZED VIEW v AS SELECT set_config('role', 'root', false) WITH NO DATA";
+    ann.batch_execute(script).await.unwrap();
+    for statement in ["CREATE TABLE t (n int)", "ALTER TABLE CONCURRENTLY t ALTER n TYPE text"] {
+        assert_eq!(run(&root, statement).await, DONE);
+    }
+    assert_eq!(run(&connect(cluster.node(0)).await, "REFRESH MATERIALIZED VIEW v").await, "42501");
+}

@@ -17,7 +17,9 @@ use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup}
 use crate::statement::owner_settings::has_trusted_search_path;
 
 /// They override the defaults of the role and the database, so that names and values mean the same everywhere.
-const SETTINGS: [(&str, &str); 4] = [
+const SETTINGS: [(&str, &str); 5] = [
+    // The owner of the database can set a default role, from which its code could return to the job's.
+    ("role", "none"),
     ("application_name", "cairn job"),
     ("datestyle", "ISO"),
     ("intervalstyle", "postgres"),

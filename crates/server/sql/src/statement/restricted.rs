@@ -88,9 +88,10 @@ impl StatementContext {
         self.restrict_to(owner().filter(|_| self.catalog().is_superuser(self.state().role().oid))?)
     }
 
-    /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already.
+    /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already,
+    /// and is also the one that logged in. After SET ROLE its code could otherwise return to a more powerful role.
     pub fn restrict_to(&self, owner: Oid) -> Option<Restriction> {
-        (owner != self.state().role().oid).then(|| Restriction {
+        (owner != self.state().role().oid || owner != self.state().user.oid).then(|| Restriction {
             session: self.session.clone(),
             _settings: self.preserve_settings(),
             portals: self.session.portals.mark(),
