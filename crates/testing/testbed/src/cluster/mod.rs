@@ -144,7 +144,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if self.lifetime == Lifetime::Attached
+        if self.lifetime != Lifetime::Detached
             && let Err(error) = self.shut_down().and_then(|()| self.discard_disks())
         {
             eprintln!("testbed: cannot clean up {}: {error}", self.dir.display());

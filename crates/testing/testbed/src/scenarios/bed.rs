@@ -108,8 +108,12 @@ impl Bed {
 
     /// Starts no node yet.
     pub fn create(&self, shape: Shape) -> Result<Cluster> {
+        self.create_with(shape, Lifetime::Attached)
+    }
+
+    pub fn create_with(&self, shape: Shape, lifetime: Lifetime) -> Result<Cluster> {
         let number = self.clusters.get() + 1;
-        let cluster = Cluster::create(self.dir().join(format!("cluster{number}")), shape, Lifetime::Attached)?;
+        let cluster = Cluster::create(self.dir().join(format!("cluster{number}")), shape, lifetime)?;
         self.clusters.set(number);
         Ok(cluster)
     }

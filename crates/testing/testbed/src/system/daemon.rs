@@ -17,6 +17,9 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(30);
 pub enum Lifetime {
     /// It ends with this process, however that ends.
     Attached,
+    /// It also stays in the session of this process. With automatic grouping, Linux compares the priorities of threads only
+    /// within a session.
+    InSession,
     Detached,
 }
 
@@ -37,11 +40,16 @@ impl Daemon {
     }
 
     pub fn spawn(&self, command: &mut Command, lifetime: Lifetime) -> Result<()> {
-        if lifetime == Lifetime::Attached {
+        if lifetime != Lifetime::Detached {
             job::end_with_parent(command);
         }
-        // SAFETY: between fork and exec it makes one system call and allocates nothing.
-        unsafe { command.stdin(Stdio::null()).pre_exec(|| checked(libc::setsid()).map(drop)) };
+        command.stdin(Stdio::null());
+        if lifetime == Lifetime::InSession {
+            command.process_group(0);
+        } else {
+            // SAFETY: between fork and exec it makes one system call and allocates nothing.
+            unsafe { command.pre_exec(|| checked(libc::setsid()).map(drop)) };
+        }
         let program = command.get_program().display().to_string();
         let pid = command.spawn().context(format_args!("cannot run {program}"))?.id().cast_signed();
         let stat = Stat::read(pid).ok_or_else(|| Error::Failed(format!("/proc does not list {program}")))?;

@@ -10,8 +10,12 @@ use super::tpch;
 use crate::error::{Result, ensure};
 use crate::load::psql;
 use crate::scenarios::bed::Bed;
+use crate::system::daemon::Lifetime;
 use crate::system::job::Job;
 use crate::system::wait;
+
+/// The start of a client takes a core for many reads, so it should not happen during a measurement.
+const ROUNDS: usize = 20;
 
 /// Measure point reads on an idle cluster, and beside eight TPC-H clients of each priority
 #[derive(clap::Args)]
@@ -26,12 +30,17 @@ pub struct Arguments {
     /// The number of nodes
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(1..=5))]
     nodes: u8,
+    /// Start each node in a session of its own, where Linux may let its reports delay the measuring client
+    #[arg(long)]
+    own_session: bool,
 }
 
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let data = bed.dir().join("tpch");
     tpch::generate(&arguments.scale.to_string(), &data)?;
-    let cluster = bed.start_nodes(arguments.nodes)?;
+    let lifetime = if arguments.own_session { Lifetime::Attached } else { Lifetime::InSession };
+    let cluster = bed.create_with(bed.shape(arguments.nodes), lifetime)?;
+    cluster.up()?;
     let server = Server::of_cairn(&cluster)?;
     tpch::statements("create ").try_for_each(|statement| server.run(statement).map(drop))?;
     tpch::load(&server, &data)?;
@@ -60,7 +69,7 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// A client that runs all queries once. Each client begins with another one.
+/// A client that runs all queries [`ROUNDS`] times. Each client begins with another one.
 struct Report {
     job: Job,
     group: &'static str,
@@ -72,7 +81,10 @@ impl Report {
         queries.rotate_left(2 * client);
         let mut command = psql(&server.url());
         command.env("PGOPTIONS", format!("-c cairn.resource_group={group}"));
-        Ok(Report { job: Job::start(command.args(queries.into_iter().flat_map(|query| ["-c", query])))?, group })
+        Ok(Report {
+            job: Job::start(command.args(queries.repeat(ROUNDS).into_iter().flat_map(|query| ["-c", query])))?,
+            group,
+        })
     }
 }
 
