@@ -286,3 +286,11 @@ async fn a_scan_leaves_out_the_base_where_nothing_is_inherited() {
         tokio::time::sleep(Duration::from_secs(6)).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_first_plan_of_a_branch_has_the_statistics_of_its_parent() {
+    let (cluster, root) = with_ten_rows().await;
+    execute(&root, &["ANALYZE t", "CREATE DATABASE b TEMPLATE cairn"]).await;
+    let explain = "EXPLAIN SELECT * FROM t WHERE n = 1";
+    assert_eq!(run(&connect_to(cluster.node(0), "b").await, explain).await, run(&root, explain).await);
+}

@@ -114,9 +114,11 @@ impl PlanStatistics {
         self.entries.iter().filter(|(entry, _)| entry.note_use()).count() > 0
     }
 
-    /// The tables whose stored statistics are worth waiting for, because a join depends on them.
+    /// The tables whose stored statistics are worth waiting for: those of a join, and those of a branch, which are large as
+    /// soon as they exist.
     pub fn missing(&self) -> impl Iterator<Item = &Arc<StatisticsEntry>> {
-        self.entries.iter().map(|(entry, _)| entry).filter(|entry| self.has_join && !entry.is_loaded())
+        let entries = self.entries.iter().map(|(entry, _)| entry);
+        entries.filter(|entry| (self.has_join || entry.storage.may_have_base()) && !entry.is_loaded())
     }
 
     /// Whether statistics have to be loaded, and the statement planned again, before it runs.
