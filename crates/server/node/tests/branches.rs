@@ -294,3 +294,15 @@ async fn the_first_plan_of_a_branch_has_the_statistics_of_its_parent() {
     let explain = "EXPLAIN SELECT * FROM t WHERE n = 1";
     assert_eq!(run(&connect_to(cluster.node(0), "b").await, explain).await, run(&root, explain).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_from_the_past_follows_a_renamed_role() {
+    let (cluster, root) = with_ten_rows().await;
+    execute(&root, &["CREATE ROLE clerk; ALTER TABLE t OWNER TO clerk"]).await;
+    let at = cluster.node(0).txn().timestamp().await.unwrap().at.0;
+    for (name, change) in [("renamed", "ALTER ROLE clerk RENAME TO manager"), ("replaced", "CREATE ROLE clerk")] {
+        execute(&root, &[change, &format!("CREATE DATABASE {name} TEMPLATE cairn AS OF SYSTEM TIME {at}")]).await;
+        let branch = connect_to(cluster.node(0), name).await;
+        assert_eq!(run(&branch, "SELECT tableowner FROM pg_tables WHERE tablename = 't'").await, "manager");
+    }
+}

@@ -36,6 +36,22 @@ pub(crate) fn select(source: &Catalog, target: &Catalog, scope: &Scope, first_oi
     Ok(restored)
 }
 
+/// Like [`select`] for the template of a new database. `source` is the cluster's own catalog, perhaps an earlier one.
+pub(crate) fn select_template(
+    source: &Catalog,
+    target: &Catalog,
+    scope: &Scope,
+    first_oid: u32,
+) -> SqlResult<Restored> {
+    let source = &without_rewrites(source);
+    let mut oids = Renumbering::new(source, target, first_oid);
+    oids.is_same_cluster = true;
+    let mut copy = database::select(oids, scope.database.as_ref().expect("a template is a database"))?;
+    // Large objects keep their roles.
+    copy.roles.clear();
+    Ok(copy)
+}
+
 /// Jobs are not restored, so a table that is being rewritten is taken as it was before.
 fn without_rewrites(source: &Catalog) -> Catalog {
     let mut catalog = source.clone();

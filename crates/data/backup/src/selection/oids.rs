@@ -39,6 +39,8 @@ pub(crate) fn highest_oid(descriptors: &[Descriptor]) -> u32 {
 pub(super) struct Renumbering<'c> {
     pub source: &'c Catalog,
     pub target: &'c Catalog,
+    /// Both catalogs are of one cluster, so an OID means the same role in both.
+    pub is_same_cluster: bool,
     objects: BTreeMap<u32, u32>,
     /// The keys of `objects` that were used as types.
     types: BTreeSet<u32>,
@@ -49,7 +51,7 @@ pub(super) struct Renumbering<'c> {
 impl<'c> Renumbering<'c> {
     pub fn new(source: &'c Catalog, target: &'c Catalog, first_oid: u32) -> Renumbering<'c> {
         let (objects, types, restored) = Default::default();
-        Renumbering { source, target, objects, types, first_oid, restored }
+        Renumbering { source, target, is_same_cluster: false, objects, types, first_oid, restored }
     }
 
     /// True unless the OID is built in or already mapped.
@@ -97,10 +99,12 @@ impl<'c> Renumbering<'c> {
         self.restored.referenced.insert(existing);
     }
 
-    /// Maps a role to the one of the same name. Returns false if `oid` is not a role.
+    /// Maps a role to itself if it still exists, or else to the one of the same name. Returns false if `oid` is not a role.
     pub fn identify_role(&mut self, oid: Oid) -> SqlResult<bool> {
         let Some(role) = self.source.role_by_oid(oid) else { return Ok(false) };
-        let existing = self.target.role(&role.name).ok_or_else(|| {
+        let target = self.target;
+        let itself = target.role_by_oid(oid).filter(|_| self.is_same_cluster);
+        let existing = itself.or_else(|| target.role(&role.name)).ok_or_else(|| {
             SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{}\" does not exist", role.name))
                 .with_detail("It owns restored objects, or has privileges on them.")
                 .with_hint("Create the role first.")

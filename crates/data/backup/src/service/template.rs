@@ -17,7 +17,7 @@ use super::{Service, branch, statistics};
 use crate::protocol::{Position, RestorePlan};
 use crate::relocation::{move_storage, relocate, relocations};
 use crate::selection::scope::Scope;
-use crate::selection::{Restored, select};
+use crate::selection::{Restored, select_template};
 
 /// A database as one transaction sees it.
 #[derive(Clone, Copy)]
@@ -43,9 +43,8 @@ pub fn copy_database<'a>(
         let _untracked = txn.untracked(&[Span::all()]);
         let Template { reader, catalog: source, database: template } = template;
         let scope = Scope::database(&template.name, Some(name))?;
-        let oid_count = select(source, catalog, &scope, FIRST_USER_OID)?.oid_count;
-        let mut copy = select(source, catalog, &scope, allocate_oids(client, oid_count).await?)?;
-        copy.roles.clear();
+        let oid_count = select_template(source, catalog, &scope, FIRST_USER_OID)?.oid_count;
+        let mut copy = select_template(source, catalog, &scope, allocate_oids(client, oid_count).await?)?;
         let storages: Vec<TableId> =
             copy.stored_relations().into_keys().chain([template.large_object_storage()]).collect();
         let links = client.links_of(storages).await?;
