@@ -280,6 +280,18 @@ async fn the_client_of_a_refresh_outlives_a_failed_login_of_the_owner() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn refresh_moves_no_source_that_the_owner_may_not_read() {
+    let (_cluster, client) = start(1, "SELECT count(*) FROM t").await;
+    wait_for(&client, STATE, "running").await;
+    let upper = "CREATE MATERIALIZED VIEW w WITH (refresh = 'incremental') AS TABLE v;
+        CREATE ROLE ann; ALTER MATERIALIZED VIEW w OWNER TO ann";
+    execute(&client, &[upper, &format!("PAUSE JOB {}", run(&client, JOB).await)]).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    execute(&client, &["DELETE FROM t"]).await;
+    assert_eq!([run(&client, "REFRESH MATERIALIZED VIEW w").await, run(&client, "TABLE v").await], ["42501", "2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn check_table_finds_a_view_that_differs_from_its_query() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let liar = "CREATE FUNCTION liar(int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END'";

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use catalog::{Catalog, ObjectId, RelationKind, Table};
 use env::BoxFuture;
+use planner::optimise::incremental::Circuit;
 use sqlstate::{Severity, SqlError, SqlResult};
 use types::Oid;
 
@@ -27,6 +28,10 @@ impl Server {
         Box::pin(async move {
             let mut sources = Vec::new();
             add_sources(catalog, view, &mut BTreeSet::new(), &mut sources);
+            if !sources.is_empty() {
+                // An owner who may no longer read the sources must not move them.
+                Circuit::of(catalog, view, &|| Ok(()))?;
+            }
             for source in sources {
                 catch_up(self, source.oid, lock_timeout).await.map_err(|error| of_source(error, &source))?;
             }
