@@ -38,10 +38,10 @@ impl Distance {
     }
 
     /// A narrow interval that contains the result of the SQL function, computed with SIMD. `None` if the function may fail,
-    /// overflow or return NaN.
+    /// overflow or return NaN. `b_squared` is the inner product of `b` with itself.
     ///
     /// Both add the same terms in different orders. Such sums of n terms differ by at most n ε times the sum of the magnitudes.
-    pub fn bounds(self, a: &[f32], b: &[f32]) -> Option<(f64, f64)> {
+    pub fn bounds(self, a: &[f32], b: &[f32], b_squared: f32) -> Option<(f64, f64)> {
         if a.len() != b.len() {
             return None;
         }
@@ -53,7 +53,7 @@ impl Distance {
                 (-f64::from(simd::dot(a, b)), moderate(simd::sum(a, b, |a, b| (a * b).abs()))?)
             }
             Distance::Cosine => {
-                let norms = (moderate(simd::dot(a, a))? * moderate(simd::dot(b, b))?).sqrt();
+                let norms = (moderate(simd::dot(a, a))? * moderate(b_squared)?).sqrt();
                 (1.0 - (f64::from(simd::dot(a, b)) / norms).clamp(-1.0, 1.0), 2.0)
             }
             Distance::Hamming | Distance::Jaccard => return None,

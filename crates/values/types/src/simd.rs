@@ -49,8 +49,14 @@ fn sum_in_lanes<T: Copy>(a: &[T], b: &[f32], term: impl Fn(T, f32) -> f32) -> f3
             *sum += term(*a, *b);
         }
     }
-    let folded: [f32; 8] = std::array::from_fn(|at| (sums[at] + sums[at + 8]) + (sums[at + 16] + sums[at + 24]));
-    folded.iter().sum::<f32>() + a_rest.iter().zip(b_rest).map(|(a, b)| term(*a, *b)).sum::<f32>()
+    a_rest.iter().zip(b_rest).fold(total(sums), |sum, (a, b)| sum + term(*a, *b))
+}
+
+/// If this is inlined, the compiler fits the caller's loop to these additions, which makes it several times slower.
+#[inline(never)]
+fn total(sums: [f32; LANES]) -> f32 {
+    let eight: [f32; 8] = std::array::from_fn(|at| (sums[at] + sums[at + 8]) + (sums[at + 16] + sums[at + 24]));
+    ((eight[0] + eight[4]) + (eight[2] + eight[6])) + ((eight[1] + eight[5]) + (eight[3] + eight[7]))
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use functions::distance::Distance;
 use functions::{Expr, SortKey};
-use types::Datum;
 use types::modules::vector;
+use types::{Datum, simd};
 
 use crate::{Block, RowIndex};
 
@@ -24,10 +24,10 @@ pub(super) fn contenders(
     };
     let target: &vector::Vector = value.downcast()?;
     let (distance, column) = (Distance::of_function(*function)?, block.columns[*index].encoded()?);
-    let mut elements = Vec::new();
+    let (mut elements, target_squared) = (Vec::new(), simd::dot(&target.0, &target.0));
     let bounds_of = |row: &RowIndex| {
         vector::read_stored(column.get(usize::from(*row)), &mut elements)
-            .and_then(|()| distance.bounds(&elements, &target.0))
+            .and_then(|()| distance.bounds(&elements, &target.0, target_squared))
             .unwrap_or((f64::NEG_INFINITY, f64::INFINITY))
     };
     let (lower, mut upper): (Vec<f64>, Vec<f64>) = rows.iter().map(bounds_of).unzip();

@@ -41,11 +41,10 @@ impl Precision {
         if self == Precision::Half { "halfvec" } else { "vector" }
     }
 
-    /// Appends the elements of the binary form.
+    /// Replaces `out` by the elements of the binary form.
     fn decode(self, bytes: &[u8], out: &mut Vec<f32>) {
-        let start = out.len();
-        out.resize(start + bytes.len() / self.bytes(), 0.0);
-        let out = &mut out[start..];
+        out.resize(bytes.len() / self.bytes(), 0.0);
+        let out = &mut out[..];
         simd::accelerated(
             #[inline(always)]
             || match self {
@@ -80,7 +79,6 @@ fn widen(half: u16) -> f32 {
 pub fn read_stored(value: &[u8], out: &mut Vec<f32>) -> Option<()> {
     let mut input = value.strip_prefix(&[tag::CUSTOM])?;
     let ty = Oid::from_stored(u32::try_from(take_int(&mut input).ok()?).ok()?);
-    out.clear();
     Precision::of(ty.into()).decode(take_body(&mut input).ok()?.get(4..)?, out);
     Some(())
 }
