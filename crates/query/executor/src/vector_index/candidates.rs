@@ -38,8 +38,8 @@ pub struct Candidates {
     leaves: Vec<Node>,
     /// The number of members that came from the tree.
     entries: usize,
-    /// The rank of the bound, the position in `leaves`, and the member's offset.
-    queue: BinaryHeap<Reverse<(u64, u32, u32)>>,
+    /// The rank of the bound, the position in `leaves`, and the member's offset. It is unordered, because few are ever taken.
+    queue: Vec<(u64, u32, u32)>,
     /// The rows without coordinates, which come last. At first it has only those of the log.
     unplaced: Vec<Key>,
     has_read_unplaced: bool,
@@ -81,7 +81,7 @@ impl Candidates {
             leaves_in_tree: counters.leaves,
             leaves: Vec::new(),
             entries: 0,
-            queue: BinaryHeap::new(),
+            queue: Vec::new(),
             unplaced: Vec::new(),
             has_read_unplaced: false,
             held: ctx.reservation(),
@@ -127,11 +127,13 @@ impl Candidates {
         if self.has_read_unplaced {
             return self.unplaced.split_off(self.unplaced.len().saturating_sub(count));
         }
-        let (cutoff, mut keys) = (cutoff.map_or(u64::MAX, |score| rank(score.into())), Vec::new());
-        while keys.len() < count
-            && self.queue.peek().is_some_and(|Reverse((bound, ..))| *bound < cutoff)
-            && let Some(Reverse((_, leaf, offset))) = self.queue.pop()
-        {
+        let cutoff = cutoff.map_or(u64::MAX, |score| rank(score.into()));
+        let count = count.min(self.queue.iter().filter(|(bound, ..)| *bound < cutoff).count());
+        let (kept, mut keys) = (self.queue.len() - count, Vec::with_capacity(count));
+        if count > 0 {
+            self.queue.select_nth_unstable_by_key(kept, |(bound, ..)| Reverse(*bound));
+        }
+        for (_, leaf, offset) in self.queue.drain(kept..) {
             let member = self.leaves[leaf as usize].member_at(offset as usize).expect("the member was scored");
             keys.push(format.row_key(member.name));
         }
@@ -192,7 +194,7 @@ impl Candidates {
         self.held.grow(node.bytes())?;
         let (queue, leaf) = (&mut self.queue, self.leaves.len() as u32);
         node.score(&self.target, is_by_product, |bound, member| {
-            queue.push(Reverse((rank(bound.into()), leaf, member.offset as u32)));
+            queue.push((rank(bound.into()), leaf, member.offset as u32));
         });
         self.leaves.push(node);
         Ok(())

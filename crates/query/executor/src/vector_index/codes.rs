@@ -10,6 +10,9 @@ const HEADER_BYTES: usize = 8;
 /// The standard error of an estimate from signs is about `0.8 |r| |d| / √width`. A bound allows for 2.4 times that.
 const ERROR_MARGIN: f32 = 1.9;
 
+/// Adding this to a small number leaves the nearest integer in the lowest bits. Unlike a cast, that is vectorised.
+const ROUNDING_BIAS: f32 = 12_582_912.0;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Coding {
     /// The integers are +1 and -1, and take one bit each.
@@ -82,14 +85,16 @@ impl Estimator {
         let unscaled = match &self.direction {
             Direction::Exact(direction) => simd::sum(integers, direction, |a: u8, b| f32::from(a as i8) * b),
             Direction::Levels { planes, step, sum } => {
-                let (mut positive, mut levels) = (0_u32, 0_u32);
+                let (mut positive, mut counts) = (0_u32, [0_u64; 4]);
                 for (signs, planes) in integers.as_chunks::<8>().0.iter().zip(planes) {
-                    let signs = u64::from_le_bytes(*signs);
+                    // The barrier keeps this short loop from being vectorised across words, which is slower.
+                    let signs = std::hint::black_box(u64::from_le_bytes(*signs));
                     positive += signs.count_ones();
-                    for (bit, plane) in planes.iter().enumerate() {
-                        levels += (signs & plane).count_ones() << bit;
+                    for (count, plane) in counts.iter_mut().zip(planes) {
+                        *count += u64::from((signs & plane).count_ones());
                     }
                 }
+                let levels = (counts[0] + 2 * counts[1] + 4 * counts[2] + 8 * counts[3]) as u32;
                 step * (2.0 * (levels as f32 - 7.5 * positive as f32) - sum)
             }
         };
@@ -100,7 +105,9 @@ impl Estimator {
 
 fn in_levels(direction: &[f32]) -> Direction {
     let step = magnitude_max(direction) / 7.5;
-    let levels: Vec<u8> = direction.iter().map(|element| ((element / step + 8.0) as u8).min(15)).collect();
+    let scale = step.recip();
+    let level = |element: &f32| (element * scale + 7.5 + ROUNDING_BIAS).to_bits() as u8 & 15;
+    let levels: Vec<u8> = direction.iter().map(level).collect();
     let plane = |group: &[u8], bit: usize| {
         // The multiplication gathers the lowest bits of eight bytes in the highest byte.
         let gather = |eight: u64| ((eight >> bit) & 0x0101_0101_0101_0101).wrapping_mul(0x0102_0408_1020_4080) >> 56;
