@@ -20,9 +20,7 @@ NEIGHBOURS = 10
 BREADTHS = (10, 20, 30, 40, 60, 80, 120, 160, 240, 320)
 EXACT_QUERIES = 30
 REPLACED_TOGETHER = 500
-SEARCH = (
-    f"SELECT id FROM bench_vectors ORDER BY embedding <=> %s::vector LIMIT {NEIGHBOURS}"
-)
+SEARCH = f"SELECT id FROM bench_vectors ORDER BY embedding <=> %s::vector LIMIT {NEIGHBOURS}"
 
 
 def literal(vector: Any) -> str:
@@ -33,9 +31,7 @@ def synthetic(count: int) -> Any:
     """Unit vectors that each mix two of 2,000 topics with noise. As in embeddings, a few directions have most of the variance."""
     generator = np.random.default_rng(0)
     topics = generator.standard_normal((2000, embeddings.DIMENSIONS), dtype=np.float32)
-    vectors = 0.6 * generator.standard_normal(
-        (count, embeddings.DIMENSIONS), dtype=np.float32
-    )
+    vectors = 0.6 * generator.standard_normal((count, embeddings.DIMENSIONS), dtype=np.float32)
     for weight in (1.0, 0.5):
         vectors += weight * generator.choice(topics, count)
     vectors /= np.sqrt(np.arange(embeddings.DIMENSIONS) + 10)
@@ -44,9 +40,7 @@ def synthetic(count: int) -> Any:
 
 def insert(connection: Any, ids: range, vectors: Any) -> None:
     header = struct.pack(">HH", embeddings.DIMENSIONS, 0)
-    with connection.cursor().copy(
-        "COPY bench_vectors FROM STDIN (FORMAT binary)"
-    ) as copy:
+    with connection.cursor().copy("COPY bench_vectors FROM STDIN (FORMAT binary)") as copy:
         copy.set_types(["int4", "bytea"])
         for row in ids:
             copy.write_row((row, header + vectors[row].astype(">f4").tobytes()))
@@ -55,10 +49,7 @@ def insert(connection: Any, ids: range, vectors: Any) -> None:
 def neighbours(queries: Any, vectors: Any, ids: range) -> list[set[int]]:
     """The true result of each query, if the table holds the rows `ids`."""
     similarities = queries @ vectors[ids.start : ids.stop].T
-    return [
-        set(np.argpartition(-row, NEIGHBOURS)[:NEIGHBOURS] + ids.start)
-        for row in similarities
-    ]
+    return [set(np.argpartition(-row, NEIGHBOURS)[:NEIGHBOURS] + ids.start) for row in similarities]
 
 
 def search(connection: Any, queries: Any, expected: list[set[int]]) -> dict[str, float]:
@@ -67,72 +58,41 @@ def search(connection: Any, queries: Any, expected: list[set[int]]) -> dict[str,
     for text in texts:
         connection.execute(SEARCH, [text], prepare=True)
     began = time.perf_counter()
-    results = [
-        connection.execute(SEARCH, [text], prepare=True).fetchall() for text in texts
-    ]
+    results = [connection.execute(SEARCH, [text], prepare=True).fetchall() for text in texts]
     seconds = time.perf_counter() - began
-    hits = sum(
-        row[0] in nearest
-        for rows, nearest in zip(results, expected, strict=True)
-        for row in rows
-    )
-    return {
-        "recall": round(hits / NEIGHBOURS / len(texts), 4),
-        "queries_per_second": round(len(texts) / seconds, 1),
-    }
+    hits = sum(row[0] in nearest for rows, nearest in zip(results, expected, strict=True) for row in rows)
+    return {"recall": round(hits / NEIGHBOURS / len(texts), 4), "queries_per_second": round(len(texts) / seconds, 1)}
 
 
-def sweep(
-    step: str, connection: Any, queries: Any, expected: list[set[int]]
-) -> Iterator[dict[str, object]]:
+def sweep(step: str, connection: Any, queries: Any, expected: list[set[int]]) -> Iterator[dict[str, object]]:
     for breadth in BREADTHS:
         connection.execute(f"SET hnsw.ef_search = {breadth}")
-        yield {
-            "step": step,
-            "ef_search": breadth,
-            **search(connection, queries, expected),
-        }
+        yield {"step": step, "ef_search": breadth, **search(connection, queries, expected)}
 
 
-def measure(
-    connection: Any, queries: Any, vectors: Any, rows: int
-) -> Iterator[dict[str, object]]:
+def measure(connection: Any, queries: Any, vectors: Any, rows: int) -> Iterator[dict[str, object]]:
     expected = neighbours(queries, vectors, range(rows))
     insert(connection, range(rows), vectors)
     connection.execute("VACUUM ANALYZE bench_vectors")
-    yield {
-        "step": "exact",
-        **search(connection, queries[:EXACT_QUERIES], expected[:EXACT_QUERIES]),
-    }
+    yield {"step": "exact", **search(connection, queries[:EXACT_QUERIES], expected[:EXACT_QUERIES])}
 
     # pgvector builds much faster if its graph fits into memory.
     connection.execute("SET maintenance_work_mem = '1GB'; SET enable_seqscan = off")
     began = time.perf_counter()
-    connection.execute(
-        "CREATE INDEX ON bench_vectors USING hnsw (embedding vector_cosine_ops)"
-    )
+    connection.execute("CREATE INDEX ON bench_vectors USING hnsw (embedding vector_cosine_ops)")
     yield {"step": "build", "seconds": round(time.perf_counter() - began, 2)}
     yield from sweep("search", connection, queries, expected)
 
 
-def replace_half(
-    connection: Any, queries: Any, vectors: Any, rows: int
-) -> Iterator[dict[str, object]]:
+def replace_half(connection: Any, queries: Any, vectors: Any, rows: int) -> Iterator[dict[str, object]]:
     began, half = time.perf_counter(), rows // 2
     for start in range(0, half, REPLACED_TOGETHER):
         end = min(start + REPLACED_TOGETHER, half)
-        connection.execute(
-            "DELETE FROM bench_vectors WHERE id >= %s AND id < %s", [start, end]
-        )
+        connection.execute("DELETE FROM bench_vectors WHERE id >= %s AND id < %s", [start, end])
         insert(connection, range(rows + start, rows + end), vectors)
     connection.execute("VACUUM bench_vectors")
     yield {"step": "replace", "seconds": round(time.perf_counter() - began, 2)}
-    yield from sweep(
-        "search after replacing",
-        connection,
-        queries,
-        neighbours(queries, vectors, range(half, rows + half)),
-    )
+    yield from sweep("search after replacing", connection, queries, neighbours(queries, vectors, range(half, rows + half)))
 
 
 def main() -> None:
@@ -141,33 +101,19 @@ def main() -> None:
     parser.add_argument("--postgres", metavar="URL", help="a server that has pgvector")
     parser.add_argument("--rows", type=int, default=100_000)
     parser.add_argument("--queries", type=int, default=500)
-    parser.add_argument(
-        "--cache", type=Path, required=True, help="the folder of the embeddings"
-    )
-    parser.add_argument(
-        "--synthetic",
-        action="store_true",
-        help="use random clusters, which need no model",
-    )
-    parser.add_argument(
-        "--replace-in-postgres",
-        action="store_true",
-        help="also replace rows there, which is slow",
-    )
+    parser.add_argument("--cache", type=Path, required=True, help="the folder of the embeddings")
+    parser.add_argument("--synthetic", action="store_true", help="use random clusters, which need no model")
+    parser.add_argument("--replace-in-postgres", action="store_true", help="also replace rows there, which is slow")
     options = parser.parse_args()
     count = options.queries + options.rows * 3 // 2
-    loaded = (
-        synthetic(count) if options.synthetic else embeddings.load(options.cache, count)
-    )
+    loaded = synthetic(count) if options.synthetic else embeddings.load(options.cache, count)
     queries, vectors = loaded[: options.queries], loaded[options.queries :]
     for server, url in (("cairn", options.cairn), ("pgvector", options.postgres)):
         if url is None:
             continue
         with psycopg.connect(url, autocommit=True) as connection:
             connection.execute("CREATE EXTENSION IF NOT EXISTS vector")
-            connection.execute(
-                f"CREATE TABLE bench_vectors (id int PRIMARY KEY, embedding vector({embeddings.DIMENSIONS}))"
-            )
+            connection.execute(f"CREATE TABLE bench_vectors (id int PRIMARY KEY, embedding vector({embeddings.DIMENSIONS}))")
             try:
                 replaces = server == "cairn" or options.replace_in_postgres
                 for step in [measure, replace_half] if replaces else [measure]:

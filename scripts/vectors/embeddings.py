@@ -22,39 +22,23 @@ TOPIC_WORDS = 40
 @cache
 def vocabulary() -> dict[str, int]:
     """The model's tokens with their ids. Frequent words come first."""
-    return dict(
-        json.loads(Path(hf_hub_download(MODEL, "tokenizer.json")).read_bytes())[
-            "model"
-        ]["vocab"]
-    )
+    return dict(json.loads(Path(hf_hub_download(MODEL, "tokenizer.json")).read_bytes())["model"]["vocab"])
 
 
 @cache
 def model() -> Any:
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
-    return onnxruntime.InferenceSession(
-        hf_hub_download(MODEL, "onnx/model_quantized.onnx"), options
-    )
+    return onnxruntime.InferenceSession(hf_hub_download(MODEL, "onnx/model_quantized.onnx"), options)
 
 
 def embed(texts: list[str]) -> Any:
     """The normalised mean of each text's token vectors. The texts have equally many words, and each word is a token."""
-    encoded = np.array(
-        [
-            [vocabulary()[word] for word in f"[CLS] {text} [SEP]".split()]
-            for text in texts
-        ],
-        dtype=np.int64,
-    )
+    encoded = np.array([[vocabulary()[word] for word in f"[CLS] {text} [SEP]".split()] for text in texts], dtype=np.int64)
     sums = []
     for start in range(0, len(texts), BATCH):
         ids = encoded[start : start + BATCH]
-        inputs = {
-            "input_ids": ids,
-            "attention_mask": np.ones_like(ids),
-            "token_type_ids": np.zeros_like(ids),
-        }
+        inputs = {"input_ids": ids, "attention_mask": np.ones_like(ids), "token_type_ids": np.zeros_like(ids)}
         sums.append(model().run(None, inputs)[0].sum(axis=1))
     vectors = np.concatenate(sums).astype(np.float32)
     return vectors / np.linalg.norm(vectors, axis=1, keepdims=True)
@@ -66,10 +50,7 @@ def topics() -> list[list[str]]:
     words = [word for word in vocabulary() if word.isalpha() and len(word) > 3][:10_000]
     vectors = embed(words)
     centres = random.Random(0).sample(range(len(words)), TOPICS)
-    return [
-        [words[at] for at in np.argsort(-(vectors @ vectors[centre]))[:TOPIC_WORDS]]
-        for centre in centres
-    ]
+    return [[words[at] for at in np.argsort(-(vectors @ vectors[centre]))[:TOPIC_WORDS]] for centre in centres]
 
 
 def phrase(number: int) -> str:
@@ -88,10 +69,7 @@ def load(folder: Path, count: int) -> Any:
         if not path.exists():
             print(f"embedding phrase {start} of {count}", file=sys.stderr)
             partial = path.with_suffix(".partial.npy")
-            np.save(
-                partial,
-                embed([phrase(number) for number in range(start, start + CHUNK)]),
-            )
+            np.save(partial, embed([phrase(number) for number in range(start, start + CHUNK)]))
             partial.rename(path)
         chunks.append(np.load(path))
     return np.concatenate(chunks)[:count]
