@@ -227,3 +227,16 @@ async fn merges_are_a_job_that_can_be_paused_and_canceled() {
         assert_eq!(keys_in(&client, LOG).await.len(), unmerged, "{statement}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_build_needs_less_memory_than_a_page_of_its_points() {
+    const BITS: &str = "
+        CREATE TABLE mask AS SELECT n, n::bit(512) AS bits FROM generate_series(1, 600) n;
+        SET statement_memory = '1MB'";
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; {BITS}")).await;
+    run(&session, "CREATE INDEX ON mask USING hnsw (bits bit_hamming_ops) WITH (m = 8)").await;
+    run(&session, "RESET statement_memory; CHECK TABLE mask").await;
+    assert_eq!(run(&session, "SELECT n FROM mask ORDER BY bits <~> 77::bit(512) LIMIT 1").await, ["77"]);
+}

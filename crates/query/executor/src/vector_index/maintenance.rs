@@ -55,9 +55,11 @@ pub fn build<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFutur
         let (mut pages, mut batch) = (rows.scan(ctx, rows.format.rows_span()), Points::new(ctx));
         while let Some(values) = rows.next_values(ctx, &mut pages).await? {
             ctx.shared.host.count_indexed(table, descriptor, values.len() as u64);
-            batch.add(&rows.format, values)?;
-            if batch.placed.len() + batch.unplaced.len() >= batch_max {
-                tree.insert(std::mem::replace(&mut batch, Points::new(ctx))).await?;
+            for (key, value) in values {
+                batch.add(&rows.format, &key, &value)?;
+                if batch.placed.len() + batch.unplaced.len() >= batch_max {
+                    tree.insert(std::mem::replace(&mut batch, Points::new(ctx))).await?;
+                }
             }
         }
         tree.insert(batch).await?;

@@ -113,7 +113,9 @@ impl IndexedRows {
         let mut points = Points::new(ctx);
         for keys in keys.chunks(BATCH_ROWS) {
             let entries = self.fetch(ctx, keys.to_vec()).await?;
-            points.add(&self.format, self.values(ctx, entries).await?)?;
+            for (key, value) in self.values(ctx, entries).await? {
+                points.add(&self.format, &key, &value)?;
+            }
         }
         Ok(points)
     }
@@ -143,14 +145,12 @@ impl Points {
         Ok(())
     }
 
-    pub fn add(&mut self, format: &VectorFormat, values: Vec<(Key, Datum)>) -> SqlResult<()> {
-        for (key, value) in values {
-            let name = format.name_of(&key).to_vec();
-            self.held.grow(name.len())?;
-            match format.space.coordinates(&value) {
-                Some(at) => self.push(Point { name, at: rotated(at) })?,
-                None => self.unplaced.push(name),
-            }
+    pub fn add(&mut self, format: &VectorFormat, key: &Key, value: &Datum) -> SqlResult<()> {
+        let name = format.name_of(key).to_vec();
+        self.held.grow(name.len())?;
+        match format.space.coordinates(value) {
+            Some(at) => self.push(Point { name, at: rotated(at) })?,
+            None => self.unplaced.push(name),
         }
         Ok(())
     }
