@@ -17,7 +17,7 @@ import numpy as np
 import psycopg
 
 NEIGHBOURS = 10
-BREADTHS = (10, 20, 30, 40, 60, 80, 120, 160, 240, 320)
+BREADTHS = (20, 30, 40, 60, 80, 100, 120, 160, 240, 320)
 EXACT_QUERIES = 30
 REPLACED_TOGETHER = 500
 SEARCH = f"SELECT id FROM bench_vectors ORDER BY embedding <=> %s::vector LIMIT {NEIGHBOURS}"
