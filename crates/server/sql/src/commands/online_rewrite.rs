@@ -144,9 +144,14 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
     for table in &tables {
         let mut rows_max = ROWS_MAX;
         while position.table <= table.oid.0 {
-            let from = position.next_key.take().filter(|_| position.table == table.oid.0).map(Key::from);
+            let from = position.next_key.clone().filter(|_| position.table == table.oid.0).map(Key::from);
             let mut step = CopyStep { table: table.oid, job: job.id, batch: CopyBatch { from, rows_max } };
-            let CopiedBatch { rows, next } = Box::pin(retry(cx, Unit::Transaction, &mut step)).await?;
+            let copied = Box::pin(retry(cx, Unit::Transaction, &mut step)).await;
+            // The next run would otherwise wait for the writers of rows that have their copies.
+            if copied.as_ref().is_err_and(jobs::is_transient) {
+                save(cx, job, &position, fraction(cx, &tables, position.rows).await?).await?;
+            }
+            let CopiedBatch { rows, next } = copied?;
             rows_max = (step.batch.rows_max * 2).min(ROWS_MAX);
             position = RewriteCheckpoint {
                 table: table.oid.0 + u32::from(next.is_none()),
@@ -154,8 +159,7 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
                 rows: position.rows + rows,
             };
             if cx.env().now().since(saved_at) >= CHECKPOINT_INTERVAL {
-                let total = estimated_rows(cx, &tables).await?;
-                save(cx, job, &position, if total > 0.0 { position.rows as f64 / total } else { 0.0 }).await?;
+                save(cx, job, &position, fraction(cx, &tables, position.rows).await?).await?;
                 saved_at = cx.env().now();
             }
         }
@@ -163,12 +167,13 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
     save(cx, job, &position, 1.0).await
 }
 
-async fn estimated_rows(cx: &StatementContext, tables: &[Table]) -> SqlResult<f64> {
+/// The share of `copied` in the rows of the tables, by their statistics.
+async fn fraction(cx: &StatementContext, tables: &[Table], copied: u64) -> SqlResult<f64> {
     let mut rows = 0.0;
     for table in tables {
         rows += cx.server().stored_statistics(table).await?.map_or(0.0, |statistics| statistics.rows);
     }
-    Ok(rows)
+    Ok(if rows > 0.0 { copied as f64 / rows } else { 0.0 })
 }
 
 async fn save(cx: &StatementContext, job: &Job, position: &RewriteCheckpoint, fraction: f64) -> SqlResult<()> {
