@@ -53,8 +53,8 @@ fn a_cluster_is_recovered_from_one_node_of_three() {
     comes_to_say(&["sql", &first.url, "-c", REPLICATED], "2\n(1 row)");
     let fill = "insert into t select generate_series(1, 99)";
     says(&["sql", &first.url, "-c", "create table t (a int primary key)", "-c", fill]);
-    // With this entry the followers store that the previous one is committed.
-    says(&["sql", &first.url, "-c", "insert into t values (100)"]);
+    // With one more entry in each range, its followers store that the previous one is committed.
+    says(&["sql", &first.url, "-c", "insert into t values (100)", "-c", "create role later"]);
     // Until the third to acknowledge has it, too.
     std::thread::sleep(Duration::from_secs(2));
     fails(&["recover", "look", "--data", &two], "in use by another process");
