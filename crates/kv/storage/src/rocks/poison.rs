@@ -49,9 +49,11 @@ impl Poison {
 /// Classifies an error of RocksDB while the store at `path` is being opened.
 pub fn open_failed(path: &Path, error: &rocksdb::Error) -> Error {
     let message = format!("{}: {error}", path.display());
-    match error.kind() {
-        rocksdb::ErrorKind::Corruption => Error::Corrupt(format!("{}. {WHAT_TO_DO}", message.trim_end_matches('.'))),
-        _ => disk_error(&message),
+    // RocksDB takes any failure to open CURRENT for an invalid option, also a damaged encryption header.
+    let has_corrupt_cause = message.contains("incompatible with filesystem: Corruption");
+    match error.kind() == rocksdb::ErrorKind::Corruption || has_corrupt_cause {
+        true => Error::Corrupt(format!("{}. {WHAT_TO_DO}", message.trim_end_matches('.'))),
+        false => disk_error(&message),
     }
 }
 
