@@ -225,12 +225,12 @@ async fn a_queue_does_not_fetch_its_deleted_rows_again() {
     let (branch, old) = (connect_to(cluster.node(GATEWAY), "b").await, connect_to(cluster.node(GATEWAY), "b").await);
     execute(&old, &["BEGIN READ ONLY; SELECT FROM t LIMIT 1"]).await;
     execute(&branch, &["DELETE FROM t WHERE id <> 2500"]).await;
-    for order in ["ASC LIMIT 1", "DESC LIMIT 1", "ASC LIMIT 1 FOR UPDATE SKIP LOCKED"] {
+    for (order, locks) in [("ASC LIMIT 1", 0), ("DESC LIMIT 1", 0), ("ASC LIMIT 1 FOR UPDATE SKIP LOCKED", 1)] {
         let query = format!("SELECT id FROM t ORDER BY id {order}");
         execute(&branch, &["BEGIN", &query]).await;
         let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
-        // Two known spans, and a page of each layer.
-        assert!(sent.iter().filter(|name| **name == "range").count() <= 4, "{query}: {sent:?}");
+        // Two known spans, and a page of each layer. Locking the candidate asks both layers again.
+        assert!(sent.iter().filter(|name| **name == "range").count() <= 4 + 2 * locks, "{query}: {sent:?}");
         assert_eq!(found, "2500");
         execute(&branch, &["COMMIT"]).await;
     }
