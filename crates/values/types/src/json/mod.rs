@@ -18,7 +18,7 @@ pub use extent::Extent;
 pub use members::{Member, Members, Pair};
 pub(crate) use parse::check;
 pub use parse::{Node, NodeKind, parse};
-pub use path::{array_index, node_at, text_of, value_at};
+pub use path::{node_at, text_of, value_at};
 pub(crate) use subscript::{assign, subscript};
 pub use write::{escape_into, write_pretty};
 
@@ -139,6 +139,12 @@ impl Jsonb {
         let extent = self.extent();
         extent.bytes + extent.overhead_bytes
     }
+}
+
+/// The position of `index` among `len` elements, from the end where negative.
+pub fn array_index(index: i64, len: usize) -> Option<usize> {
+    let at = if index < 0 { index.checked_add(i64::try_from(len).ok()?)? } else { index };
+    usize::try_from(at).ok().filter(|at| *at < len)
 }
 
 /// The order of keys within an object.

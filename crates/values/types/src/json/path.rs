@@ -2,14 +2,8 @@
 
 use std::borrow::Cow;
 
-use super::{Jsonb, Node, NodeKind};
+use super::{Jsonb, Node, NodeKind, array_index};
 use crate::Datum;
-
-/// The position of `index` among `len` elements, from the end where negative.
-pub fn array_index(index: i64, len: usize) -> Option<usize> {
-    let at = if index < 0 { index.checked_add(i64::try_from(len).ok()?)? } else { index };
-    usize::try_from(at).ok().filter(|at| *at < len)
-}
 
 /// The result of `->>`. A string is shared with the document.
 pub fn text_of(value: Option<&Jsonb>) -> Datum {
