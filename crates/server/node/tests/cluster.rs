@@ -552,11 +552,16 @@ async fn replicas_and_leaders_are_moved_manually() {
     until("moving the leader", || range(&cluster).leader == Some(to)).await;
     assert_eq!(read(&cluster, 0, "a").await.as_deref(), Some("1"));
 
-    let mut log: Vec<_> = cluster.running().flat_map(|node| node.placement().log()).collect();
-    log.retain(|line| line.range == id && line.why == "an operator moves it");
-    let actions: Vec<&str> = log.iter().map(|line| line.action.as_str()).collect();
-    assert_eq!(actions.first(), Some(&format!("add a learner on {to}").as_str()), "{actions:?}");
-    assert!(actions.contains(&format!("replace {from} with {to}").as_str()), "{actions:?}");
+    let reasons_for = |action: String| -> Vec<String> {
+        let log = cluster.running().flat_map(|node| node.placement().log());
+        log.filter(|line| line.range == id && line.action == action).map(|line| line.why).collect()
+    };
+    // The move uses the balancer's learner, if that came first.
+    until("logging the learner", || !reasons_for(format!("add a learner on {to}")).is_empty()).await;
+    until("logging the change of voters", || {
+        reasons_for(format!("replace {from} with {to}")).iter().any(|why| why == "an operator moves it")
+    })
+    .await;
     cluster.shut_down().await;
 }
 
