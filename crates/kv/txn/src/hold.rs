@@ -45,6 +45,11 @@ impl Transaction {
         Box::pin(async move { self.core().hold(key, mode, wait, keep).await })
     }
 
+    /// Locks `key` [to the end](Keep::ToTheEnd) if that needs no wait. Returns true if it has.
+    pub(crate) async fn try_hold(&self, key: &Key, mode: LockMode) -> bool {
+        self.hold(key, mode, LockWait::NoWait, Keep::ToTheEnd).await.is_ok()
+    }
+
     /// True after [`LockHandle::reveal_id`].
     pub fn is_id_revealed(&self) -> bool {
         self.core().state.lock().is_id_revealed

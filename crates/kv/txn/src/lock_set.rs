@@ -99,6 +99,17 @@ impl Undone {
         }
     }
 
+    pub fn changes(&self, key: &[u8]) -> bool {
+        self.0.get(key).is_some()
+    }
+
+    /// Adds `mode` to what is left of the lock on `key`.
+    pub fn keep_at_least(&mut self, key: &[u8], mode: LockMode) {
+        if let Some(left) = self.0.get(key).copied() {
+            self.0.insert(key, &Some(left.unwrap_or(mode).with(mode)));
+        }
+    }
+
     /// Notes what becomes of a lock without the grants made at or after `from`.
     fn add(&mut self, key: &[u8], grants: &[Grant], from: CommandId) {
         let left = grants.iter().filter(|grant| grant.since < from).map(|grant| grant.mode).reduce(LockMode::with);

@@ -423,9 +423,14 @@ impl Transaction {
     /// Discards the writes and releases the locks since the savepoint, in time proportional to their count. The savepoint
     /// stays valid, and reads stay in the read set (rule 23).
     pub fn rollback_to(&self, savepoint: Savepoint) -> BoxFuture<'_, TxnResult<()>> {
+        self.rollback_keeping(savepoint, Vec::new())
+    }
+
+    /// Like [`Transaction::rollback_to`], but downgrades the locks on the keys in `kept` no further than to the given modes.
+    pub fn rollback_keeping(&self, savepoint: Savepoint, kept: Vec<(Key, LockMode)>) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             self.core.refresh_locked_reads().await?;
-            let (undone, inserts, unanswered, round) = {
+            let (mut undone, inserts, unanswered, round) = {
                 let mut state = self.core.state.lock();
                 state.reread = None;
                 state.boundaries.savepoints.split_off(&savepoint.0);
@@ -439,6 +444,12 @@ impl Transaction {
                 state.charge_locks();
                 (undone, state.take_undone_inserts(), state.locks.take_unanswered(), round)
             };
+            for (key, mode) in kept {
+                // A downgrade needs a lock that includes the mode, and SHARE does not include ROW EXCLUSIVE.
+                if undone.changes(&key) && self.try_hold(&key, mode).await {
+                    undone.keep_at_least(&key, mode);
+                }
+            }
             if let Some((within, known)) = unanswered {
                 release::others(&self.core.client, self.core.id, round, within, known).await?;
             }

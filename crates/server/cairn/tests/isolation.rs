@@ -8,7 +8,7 @@ use crate::isolation_runner;
 use crate::process;
 
 /// Every spec, with the statements that split its tables after its setup.
-const SEVERAL_RANGES: [(&str, &str); 20] = [
+const SEVERAL_RANGES: [(&str, &str); 21] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("partition_keys", ""),
@@ -17,6 +17,7 @@ const SEVERAL_RANGES: [(&str, &str); 20] = [
     ("advisory_locks", ""),
     ("deadlocks", "ALTER TABLE a SPLIT AT VALUES (2)"),
     ("table_locks", "ALTER TABLE account SPLIT AT VALUES (2)"),
+    ("lock_upgrades", ""),
     ("queue_order", "ALTER TABLE stock SPLIT AT VALUES (1)"),
     ("large_inserts", "ALTER TABLE item SPLIT AT VALUES (1000)"),
     ("routine_waits", "ALTER TABLE account SPLIT AT VALUES (2)"),

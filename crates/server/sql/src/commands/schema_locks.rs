@@ -129,7 +129,7 @@ async fn together(cx: &StatementContext, open: &Open, wanted: &[Lock], locking: 
         }
         let Some(refused) = first_refused(cx, open, &asked, queued, turn, &mut has_waited).await? else { break };
         open.used.rollback_modes_to(modes.clone());
-        cx.guard(open.txn.rollback_to(savepoint)).await?;
+        cx.guard(open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used))).await?;
         order[..=refused].rotate_right(1);
         if let Some(turn) = turn.as_mut().filter(|_| refused < queued) {
             sleep(cx, *turn * 4).await?;

@@ -338,17 +338,14 @@ impl Block {
     }
 
     /// Returns to a savepoint. The caller restores the session, and rolls the transaction back if there is one.
-    pub(super) fn rollback_to(
-        &mut self,
-        position: usize,
-    ) -> Option<(SessionMark, Option<(Arc<Transaction>, Savepoint)>)> {
+    pub(super) fn rollback_to(&mut self, position: usize) -> Option<(SessionMark, Option<(Open, Savepoint)>)> {
         self.savepoints.truncate(position + 1);
         let state = self.savepoints.get(position)?;
         self.deferred.rollback_to(state.deferred.clone());
         // A transaction that began after the savepoint continues, because the client has seen what it read.
         let undo = self.open.as_ref().map(|open| {
             open.used.rollback_modes_to(state.tables.clone());
-            (open.txn.clone(), state.savepoint.unwrap_or_else(|| open.txn.beginning()))
+            (open.clone(), state.savepoint.unwrap_or_else(|| open.txn.beginning()))
         });
         let (session, mark, read_only) = (state.session.clone(), state.block, state.read_only);
         self.rewind(mark);

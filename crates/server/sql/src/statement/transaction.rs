@@ -111,8 +111,8 @@ pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult
     session.state.take_notifies();
     session.state.settings(|settings| settings.restore(mark.settings));
     session.set_catalog(mark.catalog);
-    if let Some((txn, savepoint)) = undo {
-        txn.rollback_to(savepoint).await?;
+    if let Some((open, savepoint)) = undo {
+        open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used)).await?;
     }
     session.state.advisory.rollback_to(&session.server, &mark.advisory).await
 }

@@ -19,11 +19,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catalog::cluster_version::V8;
+use catalog_store::UsedTables;
 use catalog_store::rows::{barrier_key, table_lock_key};
 use env::BoxFuture;
 use env::sync::Mutex;
 use futures::future::join_all;
-use keyspace::{NodeId, TxnId};
+use keyspace::{Key, NodeId, TxnId};
 use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, TxnError};
 use types::Oid;
@@ -73,6 +74,19 @@ impl Announcer {
         let own = self.server.enter_users(announcement);
         own.await?;
         self.send_to_others(&PeerRequest::Announce(announcement)).await
+    }
+
+    /// The weak locks that `used` implies on the announced tables. A rollback of a strong lock must leave them, because
+    /// transactions that are already waiting do not look for the table's users again.
+    pub fn weak_locks(&self, used: &UsedTables) -> Vec<(Key, LockMode)> {
+        let announced: BTreeSet<Oid> = self.modes.lock().keys().copied().collect();
+        if announced.is_empty() {
+            return Vec::new();
+        }
+        let mut modes = used.stated_modes();
+        modes.extend(used.uses().iter().flat_map(|(table, how)| modes_of(table, *how)));
+        modes.retain(|(table, _)| announced.contains(table));
+        modes.into_iter().map(|(table, mode)| (table_lock_key(table), mode)).collect()
     }
 
     /// Tells every node that a type or a routine is about to change, so that older transactions look for the new version.
