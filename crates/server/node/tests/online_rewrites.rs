@@ -324,3 +324,23 @@ async fn conversions_see_the_custom_settings_of_the_statement_only() {
     assert_eq!(rewrite.await.unwrap(), "0 rows");
     check(&client, &[("SELECT DISTINCT body, tenant FROM t", "a a")]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_changes_end_after_an_event_trigger_has_written() {
+    let (_cluster, client) = start(1).await;
+    let schema = "
+        CREATE TABLE t (id int PRIMARY KEY, n int);
+        CREATE TABLE whole (a int) PARTITION BY LIST (a);
+        CREATE TABLE part PARTITION OF whole FOR VALUES IN (1);
+        CREATE TABLE log (tag text);
+        CREATE FUNCTION log_tag() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO log VALUES (tg_tag); END';
+        CREATE EVENT TRIGGER log_start ON ddl_command_start EXECUTE FUNCTION log_tag();
+        SET statement_timeout = '60s'";
+    client.batch_execute(schema).await.unwrap();
+    let cases = [
+        ("ALTER TABLE CONCURRENTLY t ALTER n TYPE bigint", "0 rows"),
+        ("ALTER TABLE whole DETACH PARTITION part CONCURRENTLY", "0 rows"),
+        ("SELECT count(*) FROM log", "2"),
+    ];
+    check(&client, &cases).await;
+}

@@ -62,7 +62,14 @@ pub async fn acquire(
         // Even without a wait, a writer may have committed between the snapshot and the lock.
         let stops_writers = missing.iter().any(freezes);
         must_advance = is_ahead;
-        if has_waited || !cx.is_nested() && cx.session().block_is(Block::may_advance) {
+        // After the queries of an event trigger, a wait would restart the transaction, which would have to wait again.
+        let follows_trigger = matches!(locking, Locking::Concurrently | Locking::BetweenTransactions)
+            && cx.is_nested()
+            && open.txn.isolation() == Isolation::Serializable
+            && !cx.session().block_is(Block::may_advance);
+        if follows_trigger && cx.guard(open.txn.try_advance()).await? {
+            reload(cx, snapshot).await?;
+        } else if has_waited || !cx.is_nested() && cx.session().block_is(Block::may_advance) {
             locks::after_wait(cx, snapshot).await?;
         } else if is_ahead {
             continue;
