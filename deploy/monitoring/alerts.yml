@@ -120,6 +120,11 @@ groups:
         for: 15s
         labels: { severity: warning }
         annotations: { summary: "Old row versions cannot be collected." }
+      - alert: CairnPreparedTransactionOld
+        expr: max by (job) (cairn_health_problems{check="prepared"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "A prepared transaction is undecided, and keeps its locks." }
       - alert: CairnClockOffset
         expr: max by (job) (cairn_health_problems{check="clock"}) > 0
         for: 15s

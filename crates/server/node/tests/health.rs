@@ -149,6 +149,16 @@ async fn a_view_cannot_advance() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_prepared_transaction_is_forgotten() {
+    let (cluster, client, _) = site().await;
+    execute(&client, &["BEGIN", "INSERT INTO t VALUES (1)", "PREPARE TRANSACTION 'x'"]).await;
+    is_mended(cluster.node(0), Check::Prepared).await;
+    is_reported(cluster.node(0), Check::Prepared, "A prepared transaction has been undecided for").await;
+    execute(&client, &["COMMIT PREPARED 'x'"]).await;
+    is_mended(cluster.node(0), Check::Prepared).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_transaction_holds_back_garbage_collection_but_a_backup_may() {
     let (cluster, client, _) = site().await;
     execute(&client, &["BACKUP TO 'file:b'", "ALTER SYSTEM SET cairn.history_retention = '5s'", "BEGIN", "TABLE t"])

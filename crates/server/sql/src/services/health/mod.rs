@@ -1,4 +1,5 @@
-//! The health checks of background work: backups, other jobs, and replication slots. `node` adds those of machines.
+//! The health checks of background work: backups, other jobs, replication slots and prepared transactions. `node` adds
+//! those of machines.
 
 mod job_checks;
 mod problem;
@@ -21,7 +22,9 @@ use self::job_checks::{JobChecks, Unclaimed};
 pub use self::problem::{Check, Problem, brief};
 use super::Server;
 
-const VIEW_READ_MAX: Duration = Duration::from_secs(2);
+const USER_RANGE_READ_MAX: Duration = Duration::from_secs(2);
+/// A coordinator that works decides within milliseconds.
+const PREPARED_AGE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Default)]
 pub struct BackgroundHealth {
@@ -72,6 +75,7 @@ impl Server {
                     None => sound_owners.extend([slot.protection()]),
                 }
             }
+            problems.extend(self.forgotten_transaction().await);
             Ok(BackgroundHealth {
                 problems,
                 last_backup_ms: checks.last_backup_ms(None).unwrap_or(0),
@@ -83,12 +87,21 @@ impl Server {
         })
     }
 
+    /// The oldest prepared transaction, if it is overdue. Its record may be in an unavailable range, which must not hide all
+    /// other problems.
+    async fn forgotten_transaction(&self) -> Option<Problem> {
+        let prepared = self.config.env.timeout(USER_RANGE_READ_MAX, self.config.txn.list_prepared()).await?.ok()?;
+        let age = Duration::from_micros(u64::try_from(self.now_micros() - prepared.first()?.prepared_at).ok()?);
+        let text = format!("A prepared transaction has been undecided for {}, and keeps its locks.", brief(age));
+        (age > PREPARED_AGE_MAX).then_some(Problem { check: Check::Prepared, subject: String::new(), text })
+    }
+
     /// The id of a job, and the timestamp as of which its view equals its query. An unavailable view is left out, so that
     /// it does not hide all other problems.
     async fn view_position(&self, job: &Job, now: Timestamp) -> Option<(u64, Timestamp)> {
         let (catalog, oid) = (self.catalogs.newest().unwrap_or_default(), Oid(job.subject.unwrap_or(0) as u32));
         let view = catalog.table(oid).filter(|view| view.is_maintained())?;
-        let read = self.config.env.timeout(VIEW_READ_MAX, Progress::read_at(&self.config.txn, now, view)).await?;
+        let read = self.config.env.timeout(USER_RANGE_READ_MAX, Progress::read_at(&self.config.txn, now, view)).await?;
         Some((job.id, read.ok()??.at))
     }
 }

@@ -15,12 +15,13 @@ pub enum Check {
     View,
     Job,
     History,
+    Prepared,
 }
 
 impl Check {
-    pub const ALL: [Check; 10] = {
+    pub const ALL: [Check; 11] = {
         use Check::*;
-        [Disk, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History]
+        [Disk, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History, Prepared]
     };
 
     pub fn name(self) -> &'static str {
@@ -35,6 +36,7 @@ impl Check {
             Check::View => "view",
             Check::Job => "job",
             Check::History => "history",
+            Check::Prepared => "prepared",
         }
     }
 }
