@@ -62,6 +62,18 @@ async fn another_node_continues_where_the_job_has_stopped() {
     }
 }
 
+/// A job without new checkpoints is paused once five of its nodes have died.
+#[tokio::test(start_paused = true)]
+async fn the_job_of_an_idle_view_stores_checkpoints() {
+    let (cluster, client) = start(1, "SELECT sum(n) FROM t").await;
+    wait_for(&client, STATE, "running").await;
+    let job: u64 = run(&client, JOB).await.parse().unwrap();
+    let before = cluster.node(0).sql().jobs().unwrap().get(job).await.unwrap().checkpoint;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    let after = cluster.node(0).sql().jobs().unwrap().get(job).await.unwrap().checkpoint;
+    assert_ne!(before, after);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_view_stalls_until_the_cause_is_removed() {
     let (_cluster, client) = start(1, "SELECT id, 6 / n AS share FROM t").await;

@@ -111,6 +111,9 @@ impl ViewJobs {
                 .protections
                 .protect_scope(&protection_owner(job.id), progress.at, PROTECTION_TTL, &scope)
                 .await?;
+            // Without a new checkpoint, the runner would blame this job for the failures of its nodes, and pause it.
+            let checkpoint = Bytes::copy_from_slice(&progress.at.0.to_be_bytes());
+            self.service.jobs.update(job.lease(), |update| update.job.checkpoint.clone_from(&checkpoint)).await?;
             *protected = progress.at;
             maintainer.load_statistics().await?;
         }
