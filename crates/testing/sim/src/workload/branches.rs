@@ -31,12 +31,13 @@ const SCHEMA: &str = r"CREATE DATABASE tree0
 
 const AUDIT: &str = "CALL audit(); CHECK TABLE leaf, digest";
 
-/// Only the root is sure to exist.
+/// Only the root is sure to exist. Branches keep the dropped spans that they read, so they go before all must be cleared.
 const FINAL_AUDIT: &str = r"
     \c tree3 CALL audit(); CHECK TABLE leaf
     \c tree2 CALL audit(); CHECK TABLE leaf
     \c tree1 CALL audit(); CHECK TABLE leaf
-    \c tree0 CALL audit(); CHECK TABLE leaf";
+    \c tree0 CALL audit(); CHECK TABLE leaf;
+    DROP DATABASE IF EXISTS tree1, tree2, tree3";
 
 fn next_statement(random: &mut Random) -> String {
     let (database, branch) = (random.below(4), 1 + random.below(3));

@@ -5,9 +5,9 @@ use super::scripted::Script;
 use crate::Random;
 
 pub(super) const VIEWS: Script =
-    Script { name: "views", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
+    Script { name: "views", schema: SCHEMA, next_statement, audit: FINAL_AUDIT, checks_catalog: false };
 
-/// [`SCHEMA`] and [`AUDIT`] have it too.
+/// [`SCHEMA`] and the audits have it too.
 const WALLETS: u64 = 24;
 
 const SCHEMA: &str = "
@@ -22,6 +22,26 @@ const SCHEMA: &str = "
 
 const AUDIT: &str = "
     DO $$ BEGIN
+        ASSERT (SELECT sum(wallets) = 24 AND sum(balance) = 0 FROM by_town), 'a view shows a part of a transaction';
+        ASSERT (SELECT sum(wallets) = 24 FROM town_sizes), 'a view shows a part of a round of its source';
+    END $$;
+    CHECK TABLE by_town, town_sizes";
+
+/// The jobs must move both views, unless the oracle's time stands still because a clock has stepped back.
+const FINAL_AUDIT: &str = r"
+    DO $$ DECLARE
+        latest timestamptz = (SELECT coalesce(max(as_of_time), '-infinity') FROM cairn.incremental_views);
+        first_lag float8 = (SELECT max(lag_seconds) FROM cairn.incremental_views);
+    BEGIN
+        FOR attempt IN 1..60 LOOP
+            IF (SELECT every(as_of_time > latest) FROM cairn.incremental_views) THEN RETURN; END IF;
+            PERFORM pg_sleep(1);
+            COMMIT;
+        END LOOP;
+        ASSERT (SELECT max(lag_seconds) < coalesce(first_lag, 0) + 30 FROM cairn.incremental_views),
+            (SELECT 'a view does not advance: ' || string_agg(v::text, ', ') FROM cairn.incremental_views v);
+    END $$
+    \c cairn DO $$ BEGIN
         ASSERT (SELECT sum(wallets) = 24 AND sum(balance) = 0 FROM by_town), 'a view shows a part of a transaction';
         ASSERT (SELECT sum(wallets) = 24 FROM town_sizes), 'a view shows a part of a round of its source';
     END $$;
