@@ -4,6 +4,14 @@
 //! their commit timestamps, which are unique. Reading forbids later commits at or below that timestamp, so it is then
 //! *resolved*. The stream keeps no state but that position, so it can continue on any node.
 //!
+//! ```text
+//!             position @10             the round reads up to @20
+//!   range 1 ───────┼───── a@12 ────────── b@17 ───┼─── e@23
+//!   range 2 ───────┼─────────── c@15 ──── d@17 ───┼───
+//! ```
+//!
+//! This round yields the transactions `{a}`, `{c}` and `{b, d}`, and resolves `@20`. The next round finds `e`.
+//!
 //! A transaction appears as its net effect on each row, which its change notes refine.
 //! `docs/internals/changes.md` describes the design.
 

@@ -5,6 +5,16 @@
 //! uniqueness for a whole batch and buffers its index entries in the transaction. Foreign keys and AFTER triggers wait in
 //! the [`after`] queue until the statement ends, or in [`deferred`] until the transaction does.
 //! A fast path may skip a part of this if the write needs none of those [`stages`].
+//!
+//! ```text
+//!   each row         partition ──► BEFORE triggers ──► generated columns ──► constraints
+//!   each batch       uniqueness ──► the transaction's buffer
+//!   the statement    foreign keys and AFTER triggers
+//!   the transaction  deferred checks ──► commit
+//! ```
+//!
+//! For example, one INSERT may add an employee before the manager whom the row references. The foreign key is checked only
+//! when both rows are in the buffer.
 
 mod after;
 mod backfill;
