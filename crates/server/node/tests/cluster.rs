@@ -533,6 +533,13 @@ async fn a_zone_that_joins_gets_a_replica_of_each_range() {
 async fn replicas_and_leaders_are_moved_manually() {
     let cluster = limited("starting", Cluster::start(options(4))).await.unwrap();
     write(&cluster, 0, "a", "1").await;
+    until("balancing, which would compete with the move", || {
+        let ranges = cluster_state(&cluster).ranges;
+        let is_used = |node| ranges.iter().flat_map(|range| &range.descriptor.replicas).any(|it| it.node == node);
+        (1..=4).map(NodeId).all(is_used)
+            && ranges.iter().all(|range| range.descriptor.replicas.len() == 3 && range.leader.is_some())
+    })
+    .await;
     let range = |cluster: &Cluster| user_ranges(cluster)[0].clone();
     let before = range(&cluster);
     let id = before.descriptor.id;
@@ -552,16 +559,13 @@ async fn replicas_and_leaders_are_moved_manually() {
     until("moving the leader", || range(&cluster).leader == Some(to)).await;
     assert_eq!(read(&cluster, 0, "a").await.as_deref(), Some("1"));
 
-    let reasons_for = |action: String| -> Vec<String> {
-        let log = cluster.running().flat_map(|node| node.placement().log());
-        log.filter(|line| line.range == id && line.action == action).map(|line| line.why).collect()
-    };
-    // The move uses the balancer's learner, if that came first.
-    until("logging the learner", || !reasons_for(format!("add a learner on {to}")).is_empty()).await;
-    until("logging the change of voters", || {
-        reasons_for(format!("replace {from} with {to}")).iter().any(|why| why == "an operator moves it")
-    })
-    .await;
+    for action in [format!("add a learner on {to}"), format!("replace {from} with {to}")] {
+        until("logging each step", || {
+            let mut log = cluster.running().flat_map(|node| node.placement().log());
+            log.any(|line| line.range == id && line.action == action && line.why == "an operator moves it")
+        })
+        .await;
+    }
     cluster.shut_down().await;
 }
 
