@@ -555,8 +555,15 @@ async fn replicas_and_leaders_are_moved_manually() {
         now.len() == 3 && now.contains(&to) && !now.contains(&from)
     })
     .await;
-    ask(&cluster, ClusterRequest::Move { range: id, wish: Wish::Leader { on: to } }).await.unwrap();
-    until("moving the leader", || range(&cluster).leader == Some(to)).await;
+    // Raft may drop a transfer right after a change of voters, so the operator's command repeats its request too.
+    limited("moving the leader", async {
+        while range(&cluster).leader != Some(to) {
+            let asked = ask(&cluster, ClusterRequest::Move { range: id, wish: Wish::Leader { on: to } }).await;
+            assert!(matches!(asked, Ok(_) | Err(rpc::KvError::Unavailable { .. })), "{asked:?}");
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+    })
+    .await;
     assert_eq!(read(&cluster, 0, "a").await.as_deref(), Some("1"));
 
     for action in [format!("add a learner on {to}"), format!("replace {from} with {to}")] {
