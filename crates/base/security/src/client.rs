@@ -1,7 +1,7 @@
 //! The client side of TLS.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use base64::Engine;
@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsConnector, TlsStream};
 
 use crate::certificate::{chain_of, read_key, root_store};
+use crate::revocation::RevocationList;
 use crate::verifier::ServerVerifier;
 use crate::{Error, NODE_NAME, Peekable, Result, Stream, read_certificates};
 
@@ -26,6 +27,12 @@ pub enum Verification {
     AuthorityAndHost(PathBuf),
 }
 
+/// The file of the CAs that the system trusts, on Debian's and on Red Hat's families.
+pub fn system_authorities() -> Option<PathBuf> {
+    let bundles = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+    bundles.into_iter().map(PathBuf::from).find(|path| path.exists())
+}
+
 /// A client's TLS configuration. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ClientTls(Arc<ClientConfig>);
@@ -33,13 +40,26 @@ pub struct ClientTls(Arc<ClientConfig>);
 impl ClientTls {
     /// `identity` has the paths of a client certificate and of its key.
     pub fn new(verification: &Verification, identity: Option<&(PathBuf, PathBuf)>, alpn: &[u8]) -> Result<ClientTls> {
+        ClientTls::with_revocations(verification, None, identity, alpn)
+    }
+
+    /// Like [`ClientTls::new`], and refuses the servers that a file of revocation lists names.
+    pub fn with_revocations(
+        verification: &Verification,
+        revocations: Option<&Path>,
+        identity: Option<&(PathBuf, PathBuf)>,
+        alpn: &[u8],
+    ) -> Result<ClientTls> {
         let roots = |path: &PathBuf| read_certificates(path).map(|authorities| root_store(&authorities));
-        let builder = match verification {
+        let mut verifier = match verification {
             Verification::None => ServerVerifier::Any,
             Verification::Authority(path) => ServerVerifier::IssuedBy(roots(path)?),
             Verification::AuthorityAndHost(path) => ServerVerifier::IssuedForHostBy(roots(path)?),
+        };
+        if let Some(path) = revocations {
+            verifier = ServerVerifier::Unrevoked(Box::new(verifier), RevocationList::read_file(path)?);
         }
-        .into_builder();
+        let builder = verifier.into_builder();
         let config = match identity {
             Some((certificate, key)) => builder
                 .with_client_auth_cert(chain_of(&read_certificates(certificate)?), read_key(key)?)

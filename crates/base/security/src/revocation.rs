@@ -1,6 +1,7 @@
 //! Certificate revocation lists, and the open connections that a new list ends.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
@@ -12,6 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use crate::{Certificate, CertsDir, Error, Result};
 
 /// The list of one CA.
+#[derive(Debug)]
 pub(crate) struct RevocationList {
     pub der: CertificateRevocationListDer<'static>,
     pub issuer: Vec<u8>,
@@ -24,11 +26,18 @@ impl RevocationList {
     /// The lists in `ca.crl`. A file without any is an error, because it may be a copy in progress.
     pub fn read_all(dir: &CertsDir) -> Result<Vec<RevocationList>> {
         let Some(text) = dir.read_revocation_lists()? else { return Ok(Vec::new()) };
+        RevocationList::parse_all(&text, &dir.revocation_lists())
+    }
+
+    pub fn read_file(path: &Path) -> Result<Vec<RevocationList>> {
+        RevocationList::parse_all(&std::fs::read_to_string(path).map_err(|error| Error::in_file(path, error))?, path)
+    }
+
+    fn parse_all(text: &str, path: &Path) -> Result<Vec<RevocationList>> {
         let lists: Option<Vec<RevocationList>> = CertificateRevocationListDer::pem_slice_iter(text.as_bytes())
             .map(|der| RevocationList::parse(&der.ok()?))
             .collect();
-        let invalid =
-            || Error::in_file(&dir.revocation_lists(), "it does not consist of revocation lists in PEM format");
+        let invalid = || Error::in_file(path, "it does not consist of revocation lists in PEM format");
         lists.filter(|lists| !lists.is_empty()).ok_or_else(invalid)
     }
 

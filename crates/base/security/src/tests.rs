@@ -156,6 +156,13 @@ async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
     enrol(&token(), &issuer, &third).await.unwrap();
     let joined = third.start().unwrap();
     assert!(peers_connect(&joined, &issuer).await && !peers_connect(&leaked, &joined).await);
+    let (trusted, lists) = (Verification::Authority(first.dir.ca_certificates()), first.dir.revocation_lists());
+    let client = ClientTls::with_revocations(&trusted, Some(&lists), None, b"h2").unwrap();
+    for (server, expected) in [(&leaked, Some("the peer's certificate has been revoked")), (&joined, None)] {
+        let (near, far) = pipe();
+        let (connected, _accepted) = tokio::join!(client.connect("db1", near), server.accept_peer(far, None));
+        assert_eq!(connected.err().and_then(|error| certificate_error(&error)).as_deref(), expected);
+    }
     third.dir.store_revocation_lists("").unwrap();
     joined.reload();
     assert!(third.start().is_err() && !peers_connect(&leaked, &joined).await);

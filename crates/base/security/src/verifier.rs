@@ -9,7 +9,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-use crate::certificate::sha256;
+use crate::certificate::{Certificate, sha256};
+use crate::revocation::{RevocationList, is_revoked};
 
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
@@ -22,6 +23,8 @@ pub(crate) enum ServerVerifier {
     IssuedForHostBy(RootCertStore),
     /// Issued by the CA with this SHA-256 fingerprint, which the server must send along.
     IssuedByPinned([u8; 32]),
+    /// It satisfies the other verifier, and the lists have no certificate of its chain.
+    Unrevoked(Box<ServerVerifier>, Vec<RevocationList>),
 }
 
 impl ServerVerifier {
@@ -65,6 +68,15 @@ impl ServerCertVerifier for ServerVerifier {
                 let mut roots = RootCertStore::empty();
                 roots.add(pinned.ok_or(CertificateError::UnknownIssuer)?.clone())?;
                 verify_chain(certificate, intermediates, &roots, now)?;
+            }
+            ServerVerifier::Unrevoked(other, lists) => {
+                other.verify_server_cert(certificate, intermediates, host, &[], now)?;
+                for der in std::iter::once(&certificate[..]).chain(intermediates.iter().map(|der| &der[..])) {
+                    let link = Certificate::parse(der).map_err(|_| CertificateError::BadEncoding)?;
+                    if is_revoked(lists, &[link]) {
+                        return Err(CertificateError::Revoked.into());
+                    }
+                }
             }
         }
         Ok(ServerCertVerified::assertion())

@@ -300,6 +300,7 @@ mod tests {
         assert!(config("sslmode=verify-ca", &[]).err().unwrap().contains("sslrootcert"));
         assert!(config("", &[("PGSSLMODE", "requir")]).is_err());
         assert!(config("", &[("PGSSLCRL", "x")]).is_err(), "a revocation list is not ignored");
+        assert_eq!(config("sslrootcert=ca.crt sslcrl=x", &[]).unwrap().tls.revocations, Some("x".into()));
     }
 
     #[test]

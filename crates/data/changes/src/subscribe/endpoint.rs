@@ -3,7 +3,6 @@
 //! Nothing comes from the node's environment or home directory, and files must be below `--external-dir`.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use external::ExternalDir;
@@ -41,9 +40,6 @@ const UNSUPPORTED: [&str; 12] = [
     "service",
     "target_",
 ];
-
-/// The CAs of `sslrootcert=system`, on Debian's and on Red Hat's families.
-const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
 const DEFAULT_PORT: u16 = 5432;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -120,7 +116,7 @@ impl Conninfo {
         };
         let is_system = self.get("sslrootcert") == Some("system");
         let root = match is_system {
-            true => SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.exists()),
+            true => security::system_authorities(),
             false => file("sslrootcert")?,
         };
         let mode = self.get("sslmode").unwrap_or(if is_system { "verify-full" } else { "prefer" });

@@ -29,10 +29,10 @@ const VARIABLES: [(&str, &str); 22] = [
     ("sslmode", "PGSSLMODE"),
     ("sslnegotiation", "PGSSLNEGOTIATION"),
     ("sslrootcert", "PGSSLROOTCERT"),
+    ("sslcrl", "PGSSLCRL"),
     ("sslcert", "PGSSLCERT"),
     ("sslkey", "PGSSLKEY"),
     // These are not supported. They are read so that they cause an error, because the user relies on them for safety.
-    ("sslcrl", "PGSSLCRL"),
     ("sslcrldir", "PGSSLCRLDIR"),
     ("require_auth", "PGREQUIREAUTH"),
     ("service", "PGSERVICE"),

@@ -1,4 +1,4 @@
-//! Interprets `sslmode`, `sslrootcert`, `sslcert` and `sslkey` as libpq does.
+//! Interprets `sslmode`, `sslrootcert`, `sslcrl`, `sslcert` and `sslkey` as libpq does.
 
 use std::path::{Path, PathBuf};
 
@@ -8,13 +8,12 @@ use tokio_postgres::config::SslMode;
 use super::parameters::Parameters;
 use crate::verb::Failure;
 
-/// The CAs of `sslrootcert=system`, on Debian's and on Red Hat's families.
-const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-
 #[derive(Clone)]
 pub struct TlsSettings {
     pub mode: SslMode,
     pub verification: Verification,
+    /// A file of revocation lists.
+    pub revocations: Option<PathBuf>,
     /// The paths of a client certificate and of its key.
     pub identity: Option<(PathBuf, PathBuf)>,
     certs: Option<CertsDir>,
@@ -27,11 +26,11 @@ impl TlsSettings {
         home: Option<&Path>,
     ) -> Result<TlsSettings, Failure> {
         let in_home = |name: &str| Some(home?.join(".postgresql").join(name));
-        let [mode, root, certificate, key] =
-            ["sslmode", "sslrootcert", "sslcert", "sslkey"].map(|name| parameters.take(name));
+        let [mode, root, revocations, certificate, key] =
+            ["sslmode", "sslrootcert", "sslcrl", "sslcert", "sslkey"].map(|name| parameters.take(name));
         let is_system = root.as_deref() == Some("system");
         let root = match root {
-            Some(_) if is_system => SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.exists()),
+            Some(_) if is_system => security::system_authorities(),
             Some(path) => Some(PathBuf::from(path)),
             None => in_home("root.crt").filter(|path| path.exists()),
         };
@@ -48,6 +47,7 @@ impl TlsSettings {
                 return Ok(TlsSettings {
                     mode: SslMode::Disable,
                     verification: Verification::None,
+                    revocations: None,
                     identity: None,
                     certs: None,
                 });
@@ -55,6 +55,16 @@ impl TlsSettings {
             other => return Err(Failure::new(format!("{other:?} is not a value of sslmode"))),
         };
 
+        let revocations = match revocations {
+            Some(_) if verification == Verification::None => {
+                return Err(Failure::new("sslcrl needs the server's CA; name it with sslrootcert or --certs-dir"));
+            }
+            Some(path) => Some(PathBuf::from(path)),
+            None => {
+                let candidates = [certs.as_ref().map(CertsDir::revocation_lists), in_home("root.crl")];
+                candidates.into_iter().flatten().find(|path| verification != Verification::None && path.exists())
+            }
+        };
         let user = parameters.get("user").unwrap_or_default();
         let key = key.map(PathBuf::from).or_else(|| in_home("postgresql.key")).unwrap_or_default();
         let identity = match certificate {
@@ -65,7 +75,7 @@ impl TlsSettings {
                 candidates.into_iter().flatten().find(|(certificate, _)| certificate.exists())
             }
         };
-        Ok(TlsSettings { mode, verification, identity, certs })
+        Ok(TlsSettings { mode, verification, revocations, identity, certs })
     }
 
     pub(super) fn switch_to(&mut self, user: &str) {
@@ -74,7 +84,7 @@ impl TlsSettings {
 
     /// Reads the files.
     pub fn client(&self, alpn: &[u8]) -> Result<ClientTls, Failure> {
-        Ok(ClientTls::new(&self.verification, self.identity.as_ref(), alpn)?)
+        Ok(ClientTls::with_revocations(&self.verification, self.revocations.as_deref(), self.identity.as_ref(), alpn)?)
     }
 }
 

@@ -31,7 +31,8 @@ pub fn conninfo(config: &Config) -> String {
     let named = [("user", config.user()), ("dbname", config.database()), ("sslmode", mode)];
     let named = named.map(|(name, value)| (name, Some(value.to_owned())));
     let (certificate, key) = tls.identity.as_ref().map(|(certificate, key)| (certificate, key)).unzip();
-    let files = [("sslrootcert", root), ("sslcert", certificate), ("sslkey", key)];
+    let files =
+        [("sslrootcert", root), ("sslcrl", tls.revocations.as_ref()), ("sslcert", certificate), ("sslkey", key)];
     let files = files.map(|(name, path)| (name, path.map(|path| path.display().to_string())));
     let all = endpoints.into_iter().chain(named).chain(files);
     all.filter_map(|(name, value)| Some(parameter(name, &value?))).collect()
