@@ -25,6 +25,9 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
 const RETRIES_MAX: usize = if cfg!(test) { 0 } else { 100 };
 
+/// Percent-encoding may triple it, and the HTTP client panics at 64 KiB.
+const URL_BYTES_MAX: usize = 16 << 10;
+
 /// The parameters of S3's server-side encryption.
 const ENCRYPTION: &str = "server_side_encryption";
 const KMS_KEY: &str = "sse_kms_key_id";
@@ -83,10 +86,13 @@ pub(crate) fn open(url: &str, external_dir: Option<&ExternalDir>) -> SqlResult<S
         Some(("gs", _)) => Provider::Gcs,
         _ => Provider::Azure,
     };
+    if url.len() > URL_BYTES_MAX {
+        return Err(invalid_url(format_args!("it is longer than {URL_BYTES_MAX} bytes")));
+    }
     let url = parse(url)?;
     let bucket = url.host_str().ok_or_else(|| invalid_url("it names no bucket"))?;
     let has_extras = !url.username().is_empty() || url.password().is_some() || url.port().is_some();
-    if has_extras || url.fragment().is_some() || bucket.contains(['&', '=']) || url.path().contains(['&', '=']) {
+    if has_extras || url.fragment().is_some() || !is_plain(bucket, b"%$") || url.path().contains(['&', '=']) {
         return Err(invalid_url("its form must be scheme://bucket/path?name=value&name=value"));
     }
     let prefix = Path::from_url_path(url.path()).map_err(|_| invalid_url("its path is malformed"))?;
@@ -135,12 +141,12 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
             .with_hint(format!("The parameters are auth, {}. Percent-encode their values.", known.join(", "))));
     }
     // The HTTP client panics on what cannot be a URL or a header.
-    let is_http = |endpoint: &str| {
-        let parsed = Url::parse(endpoint).ok().filter(|url| url.username().is_empty() && url.query().is_none());
-        parsed.is_some_and(|url| matches!(url.scheme(), "http" | "https"))
-    };
     let is_malformed = |(name, value): (&String, &String)| match name.as_str() {
-        "service_account_key" | "ca_file" => false,
+        "ca_file" => false,
+        "service_account_key" => {
+            let endpoint = value.split('"').skip_while(|part| *part != "gcs_base_url").nth(2);
+            endpoint.is_some_and(|endpoint| !is_http(endpoint))
+        }
         "region" | "account_name" => !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-'),
         _ => !value.bytes().all(|byte| byte.is_ascii_graphic()) || (name == "endpoint" && !is_http(value)),
     };
@@ -156,6 +162,22 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
     }
     check_encryption(parameters)?;
     Ok(is_implicit)
+}
+
+/// The library uses an endpoint as it is written, so it must not need the repairs that `Url` makes.
+fn is_http(endpoint: &str) -> bool {
+    let Some((scheme, rest)) = endpoint.split_once("://") else { return false };
+    let host = rest.split('/').next().unwrap_or_default();
+    ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known))
+        && is_plain(host, b":[]")
+        && is_plain(rest, b":[]/%+=,@")
+        && Url::parse(endpoint).is_ok()
+}
+
+/// True for a text of only unreserved characters (RFC 3986) and `others`, unless it is empty.
+fn is_plain(text: &str, others: &[u8]) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || others.contains(&byte);
+    !text.is_empty() && text.bytes().all(is_allowed)
 }
 
 /// The library would ignore a key that does not belong to the kind of encryption.
@@ -309,6 +331,9 @@ mod tests {
             "s3://bucket/path?access_key_id=id&secret_access_key=a&SECRET",
             "s3://bucket/path?access_key_id=id%0A&secret_access_key=SECRET",
             "s3://bucket/path?access_key_id=id&secret_access_key=SECRET&endpoint=localhost",
+            "s3://bucket/path?access_key_id=id&secret_access_key=SECRET&endpoint=http:/127.0.0.1:1",
+            "s3://bucket/path?access_key_id=id&secret_access_key=SECRET&endpoint=http://127.0.0.1:1/<path>",
+            "s3://`bucket`/path?access_key_id=id&secret_access_key=SECRET&endpoint=http://127.0.0.1:1",
             "gs://bucket/path?service_account_path=/SECRET",
             "gs://bucket/path?service_account_key=SECRET",
             "az://container/path?account_name=me",
