@@ -97,7 +97,11 @@ impl Layout {
     }
 
     pub fn repeats_header(&self, record: &Record) -> bool {
-        record.cells.iter().map(|cell| &cell.text).eq(&self.names)
+        record
+            .cells
+            .iter()
+            .map(|cell| cell.text.trim_start_matches('\u{feff}'))
+            .eq(self.names.iter().map(String::as_str))
     }
 }
 
@@ -169,8 +173,12 @@ fn commonest_width(records: &[Record]) -> (usize, usize) {
 }
 
 fn positional_names(count: usize, table: Option<&[TableColumn]>) -> Vec<String> {
+    // COPY and MySQL leave out the generated columns, while a query has them.
+    let is_given = |column: &&TableColumn| !column.is_generated || table.is_some_and(|all| count >= all.len());
     let name = |position: usize| match table {
-        Some(table) => table.get(position).map(|column| column.name.clone()).unwrap_or_default(),
+        Some(table) => {
+            table.iter().filter(is_given).nth(position).map(|column| column.name.clone()).unwrap_or_default()
+        }
         None => format!("column{}", position + 1),
     };
     (0..count).map(name).collect()

@@ -101,13 +101,15 @@ impl Plan {
     /// The first pass. A final row of totals and a repeated header say nothing about the types.
     fn profile(&mut self) -> Result<Vec<Profile>, Error> {
         let (mut records, mut profiles, mut doubts) = (self.records()?, Vec::new(), Doubts::default());
-        let mut next = records.next_record()?;
+        let (mut next, mut repeated_header) = (records.next_record()?, None::<u64>);
         while let Some(record) = next {
             next = records.next_record()?;
             let may_be_totals = next.is_none() && self.options.totals != Some(Totals::Load);
             if may_be_totals && self.layout().is_some_and(|layout| layout.looks_like_totals(&record)) {
                 self.totals = Some(record.line);
-            } else if record.problem.is_none() && !self.layout().is_some_and(|it| it.repeats_header(&record)) {
+            } else if self.layout().is_some_and(|layout| layout.repeats_header(&record)) {
+                repeated_header = repeated_header.or(Some(record.line));
+            } else if record.problem.is_none() {
                 profiles.resize_with(profiles.len().max(record.cells.len()), Profile::default);
                 profiles.iter_mut().zip(&record.cells).for_each(|(profile, cell)| profile.note(cell, record.line));
             }
@@ -116,6 +118,7 @@ impl Plan {
             }
         }
         self.notes.extend(records.finish(&mut self.format).into_iter().chain(doubts.into_notes()));
+        self.notes.extend(repeated_header.map(|line| format!("line {line} repeats the header, and counts as a row")));
         self.notes.extend(self.skipped_line().map(|line| format!("skipped the totals on line {line}")));
         profiles.resize_with(self.format.headings().len(), Profile::default);
         Ok(profiles)

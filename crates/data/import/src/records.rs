@@ -112,8 +112,7 @@ impl Records {
             },
         };
         let Some(mut record) = record else { return Ok(None) };
-        let is_null =
-            |it: &&mut Cell| !matches!(it.origin, Origin::Json | Origin::Absent) && self.nulls.contains(&it.text);
+        let is_null = |it: &&mut Cell| it.origin != Origin::Absent && self.nulls.contains(&it.text);
         record.cells.iter_mut().filter(is_null).for_each(|cell| *cell = Cell::default());
         Ok(Some(record))
     }

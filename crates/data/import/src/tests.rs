@@ -293,3 +293,24 @@ fn a_written_header_is_not_taken_for_a_dump() {
         assert!(matches!(with_source(header.as_bytes(), Source::contents), Ok(crate::Contents::Text)), "{header}");
     }
 }
+
+#[test]
+fn a_file_without_a_header_may_lack_the_generated_columns() {
+    let generated = TableColumn { is_generated: true, ..column("g", Kind::Integer) };
+    let table = [generated, column("a", Kind::Integer), column("b", Kind::Integer)];
+    let options = Options { header: Header::Absent, ..Options::default() };
+    for file in ["1,2\n", "0,1,2\n"] {
+        assert_eq!(read_with(file.as_bytes(), &options, Some(&table)), "a bigint|b bigint\n1|2");
+    }
+}
+
+#[test]
+fn the_header_of_an_appended_file_gets_a_note() {
+    assert_eq!(notes("a,b\nx,y\n\u{feff}a,b\nz,w\n", None), "line 3 repeats the header, and counts as a row");
+}
+
+#[test]
+fn a_number_of_json_can_mean_null() {
+    let options = Options { nulls: vec!["-999".to_owned()], ..Options::default() };
+    assert_eq!(read_with(b"{\"a\":-999}\n{\"a\":1}\n", &options, None), "a bigint\nNULL\n1");
+}

@@ -54,3 +54,12 @@ fn rows_that_look_like_clutter_come_back() {
     let export = "cairn export - --spreadsheet --query \"SELECT '=1+1' AS a, -2.5 AS b, ' @x' AS c, '-1+1' AS d\"";
     operator.prints(export, "\u{feff}a,b,c,d\n\"'=1+1\",-2.5,\"' @x\",\"'-1+1\"\n");
 }
+
+#[test]
+fn an_export_keeps_the_permissions_and_links_of_its_file_and_loses_no_column() {
+    let operator = Operator::new();
+    let replace = "touch a.csv; chmod 600 a.csv; ln -s a.csv b.csv; cairn export b.csv --query 'SELECT 1 AS n'";
+    operator.prints(&format!("{replace}; stat -c '%a %s' a.csv"), "600 4");
+    let refusal = operator.shell("cairn export a.jsonl --query 'SELECT 1 AS n, 2 AS n'").unwrap_err();
+    assert!(refusal.contains("two columns are named n"), "{refusal}");
+}

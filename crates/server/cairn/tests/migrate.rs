@@ -86,7 +86,15 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
     psql(&source.url, "CREATE TABLE place AS SELECT 1 AS a, 2 AS b, point(1, 2) AS at, NULL::pg_ndistinct AS unset");
     psql(&source.url, "CREATE STATISTICS pairs ON a, b FROM place; ANALYZE place");
     psql(&source.url, "INSERT INTO trip SELECT ARRAY[stxdndistinct::route] FROM pg_statistic_ext_data");
+    psql(
+        &source.url,
+        "CREATE TYPE mood AS ENUM ('a'); CREATE TABLE spread (m mood) PARTITION BY HASH (m);
+         CREATE TABLE share PARTITION OF spread FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+         CREATE TRIGGER calm BEFORE UPDATE ON place FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+         ALTER TABLE place ENABLE ALWAYS TRIGGER calm",
+    );
     let report = operator.shell(&format!("! cairn migrate --from {} --check 2>&1", source.url)).unwrap();
+    assert!(report.contains("the rows of public.share: an enum") && report.contains("the trigger calm"), "{report}");
     assert!(
         report.contains("the rows of public.trip: column way") && !report.contains("rows of public.place"),
         "{report}"
@@ -201,6 +209,8 @@ fn rows_that_violate_checks_and_the_isolation_levels_arrive() {
          INSERT INTO item VALUES (1, -5, 1, 3), (2, 5, -1, 1); DELETE FROM stock WHERE id = 3;
          ALTER TABLE item ADD CONSTRAINT priced CHECK (price > 0) NOT VALID;
          COMMENT ON CONSTRAINT priced ON item IS 'new'; ALTER DOMAIN amount ADD CHECK (VALUE > 0) NOT VALID;
+         CREATE TABLE thing (a int); CREATE TABLE tool (b int) INHERITS (thing); ALTER TABLE thing ADD c int;
+         INSERT INTO tool VALUES (1, 2, 3);
          CREATE TABLE bare (); INSERT INTO bare SELECT FROM generate_series(1, 3);
          CREATE ROLE ann LOGIN PASSWORD 'secret'; GRANT SELECT ON item TO ann;
          ALTER ROLE ann SET default_transaction_isolation = 'repeatable read'",
@@ -208,7 +218,7 @@ fn rows_that_violate_checks_and_the_isolation_levels_arrive() {
     let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
     let checks = "SELECT conname, convalidated, obj_description(oid, 'pg_constraint') FROM pg_constraint
                   WHERE contype = 'c' AND (conrelid = 'item'::regclass OR contypid = 'amount'::regtype) ORDER BY 1";
-    operator.prints(&migrate, "the checksums are equal: 7 rows");
+    operator.prints(&migrate, "the checksums are equal: 8 rows");
     assert_eq!(psql(url, checks), "priced|f|new\n");
     psql(&source.url, "UPDATE item SET price = 6 WHERE id = 2");
     psql(&source.url, "DELETE FROM bare; INSERT INTO bare SELECT FROM generate_series(1, 40)");

@@ -91,14 +91,27 @@ impl Definition {
         self.after(keyword).map(|(name, _)| name)
     }
 
-    fn after(&self, keyword: &str) -> Option<(String, &[Token])> {
+    /// The qualifier and the name of each object that a DROP statement lists after a keyword.
+    pub fn names_after(&self, keyword: &str) -> Option<Vec<(Option<String>, String)>> {
+        let name = |tokens: &[Token]| match tokens {
+            [qualifier, Token::Period, name, ..] => Some((name_of(qualifier), name_of(name)?)),
+            _ => Some((None, name_of(tokens.first()?)?)),
+        };
+        split_list(self.tokens_after(keyword)?).0.into_iter().map(name).collect()
+    }
+
+    fn tokens_after(&self, keyword: &str) -> Option<&[Token]> {
         let mut rest = &self.tokens[self.tokens.iter().position(|token| is_word(token, &[keyword]))? + 1..];
         while let [first, tail @ ..] = rest
             && is_word(first, &["if", "not", "exists"])
         {
             rest = tail;
         }
-        match rest {
+        Some(rest)
+    }
+
+    fn after(&self, keyword: &str) -> Option<(String, &[Token])> {
+        match self.tokens_after(keyword)? {
             [_, Token::Period, name, tail @ ..] | [name, tail @ ..] => Some((name_of(name)?, tail)),
             [] => None,
         }
@@ -107,6 +120,11 @@ impl Definition {
     pub fn create_table(&self) -> Option<(String, TableDefinition)> {
         let (name, [Token::LParen, rest @ ..]) = self.after("table")? else { return None };
         let (elements, options) = split_list(rest);
+        // MySQL takes the columns or the rows of these forms from another table.
+        let is_derived = self.dialect == Dialect::MySql && is_word(rest.first()?, &["like", "select"]);
+        if is_derived || options.iter().any(|token| is_word(token, &["select", "table"])) {
+            return None;
+        }
         let mut table = TableDefinition::default();
         elements.into_iter().try_for_each(|element| self.add_element(element, &mut table))?;
         table.read_counter(options);

@@ -72,7 +72,7 @@ impl Scope {
         if sql_type == "boolean" { self.condition(expr) } else { self.value(expr) }
     }
 
-    fn is_boolean(&self, expr: &Expr) -> bool {
+    pub fn is_boolean(&self, expr: &Expr) -> bool {
         self.type_of(expr) == Some("boolean")
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use encoding_rs::Encoding;
 
 use super::counter::Counter;
-use super::definition::Definition;
+use super::definition::{Definition, Rule};
 use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statement;
 use super::table::{DumpTable, Step};
@@ -26,14 +26,35 @@ pub struct FirstPass<'a> {
     positions: BTreeMap<(Option<String>, String), usize>,
     /// By the position of the table.
     counters: BTreeMap<usize, Counter>,
+    /// The positions of the tables that have rows, and of those that were dropped.
+    filled: BTreeSet<usize>,
+    dropped: BTreeSet<usize>,
     has_time_zone: bool,
+    has_rows: bool,
+    /// The user or a byte order mark has decided the encoding.
+    is_encoding_given: bool,
+    /// The settings in effect under which rows would be misread, each with its error.
+    unsupported_settings: BTreeMap<&'static str, Error>,
 }
 
 impl FirstPass<'_> {
     pub fn run(dump: &mut Dump) -> Result<(), Error> {
         let mut statements = dump.statements()?;
-        let (unfinished, positions, counters) = Default::default();
-        let mut pass = FirstPass { dump, database: None, unfinished, positions, counters, has_time_zone: false };
+        let (unfinished, positions, counters, unsupported_settings) = Default::default();
+        let is_encoding_given = dump.encoding.is_some();
+        let mut pass = FirstPass {
+            dump,
+            database: None,
+            unfinished,
+            positions,
+            counters,
+            filled: BTreeSet::new(),
+            dropped: BTreeSet::new(),
+            has_time_zone: false,
+            has_rows: false,
+            is_encoding_given,
+            unsupported_settings,
+        };
         while let Some(statement) = statements.next()? {
             pass.add(statement)?;
         }
@@ -45,7 +66,7 @@ impl FirstPass<'_> {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let understood = match words[..] {
             ["USE", ..] => database_of(&statement).map(|name| self.database = Some(name)),
-            ["SET", ..] => self.set(&words[1..]),
+            ["SET", ..] => statement.keywords_of_parts().iter().try_for_each(|words| self.set(&statement, words)),
             _ if is_system_database(self.database.as_deref()) => Some(()),
             ["INSERT" | "REPLACE", ..] => return self.add_rows(Insert::parse(statement, self.dump.dialect)?),
             // These set up a replica of the dumped server.
@@ -57,11 +78,15 @@ impl FirstPass<'_> {
             ["ROLLBACK", ..] => {
                 return Err(Error::Unreadable("it ends with ROLLBACK: its writer has failed".to_owned()));
             }
-            ["PRAGMA" | "LOCK" | "UNLOCK" | "DROP" | "ANALYZE" | "FLUSH", ..]
+            ["PRAGMA" | "LOCK" | "UNLOCK" | "ANALYZE" | "FLUSH", ..]
             | ["CREATE" | "ALTER", "DATABASE" | "SCHEMA", ..]
             | ["DELETE", "FROM", "SQLITE_SEQUENCE"]
             | ["DO" | "SELECT", "SETVAL", ..]
             | ["ALTER", "TABLE", .., "DISABLE" | "ENABLE", "KEYS"] => Some(()),
+            ["DROP", kind @ ("TABLE" | "TABLES" | "INDEX" | "DATABASE" | "SCHEMA"), ..] => {
+                self.drop_objects(&statement, kind)
+            }
+            ["DROP", ..] => Some(()),
             ["CREATE" | "ALTER", ..] => return self.define(&statement, &words),
             _ => None,
         };
@@ -77,19 +102,43 @@ impl FirstPass<'_> {
         Some(())
     }
 
-    fn set(&mut self, words: &[&str]) -> Option<()> {
+    /// A dump changes settings around its triggers and events, so most of them matter only once rows follow.
+    fn set(&mut self, statement: &Statement, words: &[String]) -> Option<()> {
         const RESTORE: &str = "SET SQL_MODE=@OLD_SQL_MODE";
-        match words {
+        let words = words.iter().map(|word| word.trim_start_matches("@@"));
+        let words: Vec<&str> = words.skip_while(|word| ["SET", "SESSION", "LOCAL"].contains(word)).collect();
+        let (setting, is_supported) = match words[..] {
             ["@OLD_SQL_MODE", ..] => return self.track(RESTORE, true),
-            ["SQL_MODE", "@OLD_SQL_MODE", ..] => return self.track(RESTORE, false),
-            ["TIME_ZONE", "00", "00"] | ["TIME_ZONE", "UTC"] => self.has_time_zone = true,
-            ["TIME_ZONE", zone, ..] if !zone.starts_with('@') => return None,
-            ["SQL_MODE", ..] if self.dump.tables.is_empty() && words.contains(&"NO_BACKSLASH_ESCAPES") => return None,
-            ["NAMES", name, ..] if self.dump.encoding.is_none() && !name.starts_with("UTF8") && *name != "BINARY" => {
-                // In the other encodings the second byte of a character may be a quote or a backslash.
-                self.dump.encoding = Some(Encoding::for_label(name.as_bytes()).filter(|it| it.is_single_byte())?);
+            ["SQL_MODE", ..] => {
+                if words.contains(&"@OLD_SQL_MODE") {
+                    self.unfinished.remove(RESTORE);
+                }
+                ("SQL_MODE", !words.contains(&"NO_BACKSLASH_ESCAPES"))
             }
-            _ => {}
+            ["TIME_ZONE", "00" | "0", "00"] | ["TIME_ZONE", "UTC"] => {
+                self.has_time_zone = true;
+                ("TIME_ZONE", true)
+            }
+            ["TIME_ZONE", ..] => ("TIME_ZONE", words.iter().any(|word| word.starts_with('@'))),
+            ["AUTO_INCREMENT_INCREMENT" | "AUTO_INCREMENT_OFFSET", "1"] => return Some(()),
+            ["INSERT_ID" | "AUTO_INCREMENT_INCREMENT" | "AUTO_INCREMENT_OFFSET", ..] => ("AUTO_INCREMENT", false),
+            ["NAMES", name, ..] if !self.is_encoding_given && name != "BINARY" => {
+                // In the other encodings the second byte of a character may be a quote or a backslash.
+                let encoding = match name.starts_with("UTF8") {
+                    true => None,
+                    false => Some(Encoding::for_label(name.as_bytes()).filter(|it| it.is_single_byte())?),
+                };
+                if !self.has_rows {
+                    self.dump.encoding = encoding;
+                }
+                ("NAMES", self.dump.encoding == encoding)
+            }
+            _ => return Some(()),
+        };
+        if is_supported {
+            self.unsupported_settings.remove(setting);
+        } else {
+            self.unsupported_settings.insert(setting, unsupported(statement));
         }
         Some(())
     }
@@ -121,6 +170,38 @@ impl FirstPass<'_> {
         understood.ok_or_else(|| unsupported(statement))
     }
 
+    /// A dump drops each object before it creates it, which needs no action. `None` if the statement would take back rows.
+    fn drop_objects(&mut self, statement: &Statement, kind: &str) -> Option<()> {
+        let text = self.dump.encoding().decode_without_bom_handling(&statement.text).0;
+        let definition = Definition::tokenize(&text, self.dump.dialect).ok()?;
+        for (qualifier, name) in definition.names_after(kind)? {
+            let database = qualifier.filter(|_| self.database.is_some()).or_else(|| self.database.clone());
+            let positions: Vec<usize> = match kind {
+                "INDEX" => return self.drop_index(&name, definition.name_after("on")),
+                "TABLE" | "TABLES" => self.positions.get(&(database, name)).copied().into_iter().collect(),
+                _ => {
+                    self.positions.iter().filter(|(key, _)| key.0.as_ref() == Some(&name)).map(|(_, it)| *it).collect()
+                }
+            };
+            if positions.iter().any(|position| self.filled.contains(position)) {
+                return None;
+            }
+            self.dropped.extend(positions);
+        }
+        Some(())
+    }
+
+    /// MySQL names the table too. The names of its keys are not kept, so they cannot be dropped.
+    fn drop_index(&mut self, index: &str, table: Option<String>) -> Option<()> {
+        if let Some(table) = table {
+            return (!self.positions.contains_key(&(self.database.clone(), table))).then_some(());
+        }
+        for table in self.dump.tables.iter_mut().filter_map(|table| table.definition.as_mut()) {
+            table.rules.retain(|rule| !matches!(rule, Rule::Index { name: Some(name), .. } if name == index));
+        }
+        Some(())
+    }
+
     fn create_table(&mut self, definition: &Definition) -> Option<()> {
         let (name, definition) = definition.create_table()?;
         let position = self.position(&name);
@@ -139,7 +220,7 @@ impl FirstPass<'_> {
         }
         let subject = format!("{kind} {name}");
         if !self.dump.left_out.iter().any(|step| step.subject == subject) {
-            self.dump.left_out.push(Step { subject, sql: None });
+            self.dump.left_out.push(Step { subject, sql: None, is_required: false });
         }
     }
 
@@ -158,13 +239,22 @@ impl FirstPass<'_> {
                 existing: None,
                 counter: None,
                 not_generated: BTreeSet::new(),
+                resolves_conflicts: false,
             });
             tables.len() - 1
         })
     }
 
     fn add_rows(&mut self, mut insert: Insert) -> Result<(), Error> {
+        if let Some((_, error)) = self.unsupported_settings.pop_first() {
+            return Err(error);
+        }
+        self.has_rows = true;
         let position = (!is_system_table(self.dump.dialect, &insert.table)).then(|| self.position(&insert.table));
+        if let Some(position) = position {
+            self.filled.insert(position);
+            self.dump.tables[position].resolves_conflicts |= insert.resolves_conflicts;
+        }
         let (mut columns, mut automatic) = (None::<Vec<Option<usize>>>, None);
         while let Some(InsertedRow { mut values, .. }) = insert.next_row()? {
             let Some(position) = position else {
@@ -210,9 +300,10 @@ impl FirstPass<'_> {
         if let Some(end) = self.unfinished.first() {
             return Err(Error::Unreadable(format!("it is incomplete: its final {end} is missing")));
         }
-        let (kept, dump) = (self.positions.into_values().collect::<BTreeSet<usize>>(), self.dump);
+        let (kept, dump) = (&self.positions.into_values().collect::<BTreeSet<usize>>() - &self.dropped, self.dump);
         let tables = std::mem::take(&mut dump.tables).into_iter().enumerate();
         dump.tables = tables.filter(|(position, _)| kept.contains(position)).map(|(_, table)| table).collect();
+        dump.tables.iter_mut().for_each(DumpTable::anticipate_generated_values);
         if dump.tables.iter().any(|table| table.database != dump.tables[0].database) {
             dump.tables.iter_mut().for_each(|table| table.schema.clone_from(&table.database));
         }

@@ -23,6 +23,8 @@ pub enum Literal {
 pub struct Insert {
     pub table: String,
     pub columns: Option<Vec<String>>,
+    /// It is a REPLACE, or has a clause such as IGNORE, so that one of two rows with the same key is discarded.
+    pub resolves_conflicts: bool,
     scanner: Scanner,
     /// The line at `counted`.
     line: u64,
@@ -40,8 +42,15 @@ pub struct InsertedRow {
 impl Insert {
     pub fn parse(statement: Statement, dialect: Dialect) -> Result<Insert, Error> {
         let (line, mut scanner) = (statement.line, Scanner { text: statement.text, position: 0, dialect });
-        let Some((table, columns)) = scanner.head() else { return Err(scanner.unexpected(line)) };
-        Ok(Insert { table, columns, scanner, line, counted: 0, has_more: true })
+        let mut resolves_conflicts = false;
+        let has_into = (0..5).any(|_| {
+            let word = scanner.word();
+            resolves_conflicts |= word == "replace" || word == "ignore";
+            word == "into"
+        });
+        let head = if has_into { scanner.head() } else { None };
+        let Some((table, columns)) = head else { return Err(scanner.unexpected(line)) };
+        Ok(Insert { table, columns, resolves_conflicts, scanner, line, counted: 0, has_more: true })
     }
 
     pub fn text(&self) -> &[u8] {
@@ -117,7 +126,6 @@ impl Scanner {
 
     /// The table and its columns, up to VALUES.
     fn head(&mut self) -> Option<(String, Option<Vec<String>>)> {
-        (0..5).find(|_| self.word() == "into")?;
         let table = self.name()?;
         self.skip_spaces();
         let columns = if self.rest().starts_with(b"(") { Some(self.list(Scanner::name)?) } else { None };
@@ -160,6 +168,10 @@ impl Scanner {
         self.skip_spaces();
         match *self.rest() {
             [b'\'' | b'"', ..] => return self.string().map(Literal::Text),
+            [b'0', b'x', ..] if self.dialect == Dialect::Sqlite => {
+                let number = u64::from_str_radix(&self.word()[2..], 16).ok()?;
+                return Some(Literal::Number(number.cast_signed().to_string()));
+            }
             [b'0', b'x', ..] => return unhex(&self.word()[2..]).map(Literal::Blob),
             [b'0'..=b'9' | b'-' | b'+' | b'.', ..] => return self.number(),
             _ => {}

@@ -117,11 +117,17 @@ impl<'a> DumpRows<'a> {
         }
         let (mut values, mut defaults) = (Vec::with_capacity(found), Vec::new());
         for (destination, value) in shape.destinations.iter().zip(row.values) {
-            let Some(Destination { name, form, has_sequence }) = destination else { continue };
+            let Some(Destination { name, form, has_sequence, labelled }) = destination else { continue };
             let value = if is_null(&value, &self.dump.nulls) { Literal::Null } else { value };
             defaults
                 .extend((value == Literal::Default || value == Literal::Null && *has_sequence).then_some(values.len()));
-            match form.convert(value, self.dump.dialect, self.dump.encoding()) {
+            let converted = match (labelled, value) {
+                (Some(ty), Literal::Number(number)) => {
+                    ty.labels_of(&number).map(Some).ok_or_else(|| format!("the {} has no value {number}", ty.name))
+                }
+                (_, value) => form.convert(value, self.dump.dialect, self.dump.encoding()),
+            };
+            match converted {
                 Ok(value) => values.push(value),
                 Err(problem) => return Err(BadRow { line, column: Some(name.clone()), problem, raw }),
             }

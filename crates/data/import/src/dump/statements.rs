@@ -23,6 +23,22 @@ impl Statement {
         let words = start.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '_' | '@'));
         words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
     }
+
+    /// The first words of each part between the commas that are outside quotes and parentheses.
+    pub fn keywords_of_parts(&self) -> Vec<Vec<String>> {
+        let (mut quote, mut depth) = (None::<u8>, 0_i64);
+        let separates = |byte: &u8| {
+            match (quote, *byte) {
+                (Some(open), _) => quote = (open != *byte).then_some(open),
+                (None, b'\'' | b'"') => quote = Some(*byte),
+                (None, b'(') => depth += 1,
+                (None, b')') => depth -= 1,
+                (None, _) => {}
+            }
+            *byte == b',' && quote.is_none() && depth == 0
+        };
+        self.text.split(separates).map(|part| Statement { line: self.line, text: part.to_vec() }.keywords()).collect()
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

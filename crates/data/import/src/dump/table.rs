@@ -9,7 +9,7 @@ use super::counter::Counter;
 use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name};
 use super::expression::{Operand, Scope, constant, quote_name, quote_text};
 use super::insert::Literal;
-use super::types::{ColumnType, Contents, Form};
+use super::types::{ColumnType, Contents, DeclaredType, Form};
 use crate::{Dialect, Kind, TableColumn};
 
 /// Bounds the expression of a generated column, which can double with each column that it uses.
@@ -32,14 +32,18 @@ pub struct DumpTable {
     pub(super) counter: Option<Counter>,
     /// The generated columns whose expression the server refuses.
     pub(super) not_generated: BTreeSet<String>,
+    /// A statement relies on the unique keys to discard rows.
+    pub(super) resolves_conflicts: bool,
 }
 
-/// A statement that completes a table. The rows are usable without it.
+/// A statement that completes a table.
 pub struct Step {
     /// For a message.
     pub subject: String,
     /// `None` if there is no translation.
     pub sql: Option<String>,
+    /// If it finds duplicates, the table has rows that the dump would have discarded.
+    pub is_required: bool,
 }
 
 /// A column that values are loaded into.
@@ -49,6 +53,8 @@ pub(super) struct Destination {
     pub form: Form,
     /// NULL stands for the next value of the column's sequence.
     pub has_sequence: bool,
+    /// The declared type, if that is an enum or a set of MySQL.
+    pub labelled: Option<DeclaredType>,
 }
 
 impl DumpTable {
@@ -73,6 +79,23 @@ impl DumpTable {
         self.not_generated.insert(column);
     }
 
+    /// The values decide a column's type, but a dump may have none for a generated column. Its expression then decides whether
+    /// a flag can be above 1, and whether an integer of SQLite can have a fraction.
+    pub(super) fn anticipate_generated_values(&mut self) {
+        let Some(table) = &self.definition else { return };
+        for (position, column) in table.columns.iter().enumerate() {
+            let Some(expr) = column.generated.as_ref().filter(|_| !self.contents[position].is_given) else { continue };
+            let scope = self.scope();
+            let Some(sql) = scope.value(expr).filter(|_| !scope.is_boolean(expr)) else { continue };
+            let is_fractional = |it: &&Operand| it.sql_type == "numeric" || it.sql_type == "double precision";
+            let has_fraction =
+                sql.contains('.') || scope.columns.values().filter(is_fractional).any(|it| sql.contains(&it.sql));
+            if scope.columns.get(&column.name).is_some_and(|it| it.sql_type == "boolean" || it.sql_type == "bigint") {
+                self.contents[position].allow_numbers(has_fraction);
+            }
+        }
+    }
+
     fn qualified(&self, name: &str) -> String {
         self.schema.iter().map(|schema| quote_name(schema) + ".").collect::<String>() + &quote_name(name)
     }
@@ -92,6 +115,8 @@ impl DumpTable {
     pub(super) fn destination(&self, name: &str) -> Result<Option<Destination>, String> {
         let missing = || format!("table {} has no column {name}", self.name);
         let declared = self.columns().find(|(column, ..)| column.name == name);
+        let has_labels = |ty: &&DeclaredType| self.dialect == Dialect::MySql && (ty.name == "enum" || ty.name == "set");
+        let labelled = declared.as_ref().map(|(column, ..)| &column.ty).filter(has_labels).cloned();
         let Some(existing) = &self.existing else {
             let (column, _, ty) = declared.ok_or_else(missing)?;
             let is_generated = column.generated.is_some() && self.generations().contains_key(name);
@@ -99,6 +124,7 @@ impl DumpTable {
                 name: name.to_owned(),
                 form: ty.form,
                 has_sequence: false,
+                labelled,
             }));
         };
         let column = existing.iter().find(|column| column.name.to_lowercase() == name).ok_or_else(missing)?;
@@ -108,12 +134,14 @@ impl DumpTable {
             Some(Form::Bits(_)) => return Err(format!("column {name} of table {} must be of type bit", self.name)),
             // MySQL writes `bit(1)` as a byte, and `tinyint(1)` as a number.
             None if column.kind == Kind::Boolean && self.dialect == Dialect::MySql => Form::Bits(1),
+            _ if column.kind.is_number() => Form::Number,
             _ => Form::Text,
         };
         Ok((!column.is_generated).then(|| Destination {
             name: column.name.clone(),
             form,
             has_sequence: column.sequence.is_some(),
+            labelled,
         }))
     }
 
@@ -238,7 +266,8 @@ impl DumpTable {
                 Rule::Index { name, unique, columns, predicate } => {
                     let keys = columns.iter().map(IndexColumn::to_string).collect::<Vec<_>>().join(", ");
                     let subject = format!("the {}index on ({keys})", if *unique { "unique " } else { "" });
-                    steps.push(self.step(&subject, self.index(name.as_deref(), *unique, columns, predicate.as_ref())));
+                    let step = self.step(&subject, self.index(name.as_deref(), *unique, columns, predicate.as_ref()));
+                    steps.push(Step { is_required: *unique && self.resolves_conflicts, ..step });
                 }
                 Rule::ForeignKey(_) => {}
             }
@@ -253,7 +282,7 @@ impl DumpTable {
     }
 
     fn step(&self, what: &str, sql: Option<String>) -> Step {
-        Step { subject: format!("{what} in table {}", self.name), sql }
+        Step { subject: format!("{what} in table {}", self.name), sql, is_required: false }
     }
 
     fn alter(&self, action: &str) -> String {

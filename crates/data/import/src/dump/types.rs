@@ -9,7 +9,7 @@ use crate::date::{self, Precision};
 use crate::error::shown;
 use crate::{Dialect, hex};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclaredType {
     /// In lower case, such as `double precision`.
     pub name: String,
@@ -40,6 +40,8 @@ pub struct Contents {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Text,
+    /// MySQL reads a hexadecimal or binary literal as an integer here.
+    Number,
     Binary,
     Bits(usize),
 }
@@ -54,7 +56,25 @@ pub struct ColumnType {
     pub is_unknown: bool,
 }
 
+impl DeclaredType {
+    /// MySQL reads a number as the position of an enum's label, or as the bits of a set's labels.
+    pub fn labels_of(&self, number: &str) -> Option<String> {
+        let number: u64 = number.parse().ok()?;
+        if self.name == "enum" {
+            return self.arguments.get(usize::try_from(number.checked_sub(1)?).ok()?).cloned();
+        }
+        let bits = (0..64_usize).filter(|bit| number & (1_u64 << *bit) != 0);
+        let labels: Option<Vec<&str>> = bits.map(|bit| self.arguments.get(bit).map(String::as_str)).collect();
+        Some(labels?.join(","))
+    }
+}
+
 impl Contents {
+    /// For a column without values, whose type must hold more than a flag.
+    pub fn allow_numbers(&mut self, has_fraction: bool) {
+        (self.integers, self.has_fraction) = (Some((0, 2)), has_fraction);
+    }
+
     pub fn note(&mut self, value: &Literal, declared: &DeclaredType, dialect: Dialect) {
         self.is_given |= *value != Literal::Default;
         match value {
@@ -102,6 +122,8 @@ impl ColumnType {
         let form = match sql.as_str() {
             "bytea" => Form::Binary,
             _ if dialect == Dialect::MySql && declared.name == "bit" => Form::Bits(bit_count(declared)),
+            "smallint" | "integer" | "bigint" | "double precision" => Form::Number,
+            name if name.starts_with("numeric") => Form::Number,
             _ => Form::Text,
         };
         ColumnType { sql, form, is_fallback, is_unknown }
@@ -201,6 +223,10 @@ impl Form {
                 (Form::Bits(_), Ok(number)) => number.to_be_bytes().to_vec(),
                 _ => text.into_bytes(),
             },
+            Literal::Blob(bytes) if self == Form::Number && dialect == Dialect::MySql => {
+                let number = u64::from_str_radix(&hex(&bytes), 16);
+                number.map_err(|_| "the literal is no integer of 64 bits".to_owned())?.to_string().into_bytes()
+            }
             Literal::Text(bytes) | Literal::Blob(bytes) => bytes,
         };
         let text = match self {
@@ -208,7 +234,7 @@ impl Form {
             Form::Bits(count) => {
                 format!("{:0count$b}", bytes.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte)))
             }
-            Form::Text => match encoding.decode_without_bom_handling_and_without_replacement(&bytes) {
+            Form::Text | Form::Number => match encoding.decode_without_bom_handling_and_without_replacement(&bytes) {
                 Some(text) if text.contains('\0') => return Err(format!("{} contains a NUL character", shown(&text))),
                 Some(text) => text.into_owned(),
                 None => {

@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::follow::Replication;
 use super::peer::Peer;
@@ -61,9 +62,17 @@ pub async fn compare_snapshots(replication: &Replication<'_>, tables: &[Table]) 
     Ok(())
 }
 
-/// The number of rows, and the sum of 60 bits of the MD5 of each row's text.
+/// The number of rows, and the sum of 60 bits of the MD5 of each row's text. The columns are in the order of their
+/// names, because a dump moves those that a table inherits before its own.
 async fn checksum(peer: &Peer, table: &str) -> Result<(u64, String), Failure> {
-    let hash = "('x' || left(md5(convert_to(ROW(t.*)::text, 'UTF8')), 15))::bit(60)::bigint";
+    let query = format!(
+        "SELECT attname FROM pg_attribute WHERE attrelid = {}::regclass AND attnum > 0 AND NOT attisdropped",
+        escape_literal(table)
+    );
+    let mut columns: Vec<String> = peer.column(&query).await?.iter().map(|name| escape_identifier(name)).collect();
+    columns.sort();
+    let hash =
+        format!("('x' || left(md5(convert_to(ROW({})::text, 'UTF8')), 15))::bit(60)::bigint", columns.join(", "));
     let [count, sum] =
         peer.rows(&format!("SELECT count(*), sum({hash}) FROM ONLY {table} t")).await?.pop().unwrap_or_default();
     Ok((count.parse()?, sum))

@@ -32,6 +32,12 @@ const IDENTITY: &str = "SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.in
 const GENERATED: &str = "SELECT attnum FROM pg_attribute a
     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND atthasdef AND to_jsonb(a)->>'attgenerated' <> ''";
 
+/// The ancestors of the table `c` that are partitioned by the hash of an enum, which PostgreSQL computes from an OID.
+const HASHED_ENUM: &str = "WITH RECURSIVE line (oid) AS (
+        SELECT c.oid UNION SELECT inhparent FROM pg_inherits JOIN line ON inhrelid = line.oid)
+    SELECT FROM line JOIN pg_partitioned_table ON partrelid = line.oid JOIN pg_opclass o ON o.oid = ANY (partclass)
+    WHERE partstrat = 'h' AND opcname = 'enum_ops'";
+
 /// The source ends a transaction that holds locks if this program stalls, or loses its network.
 const IDLE_TIMEOUT: &str = "SET LOCAL idle_in_transaction_session_timeout = '10s'";
 
@@ -125,6 +131,9 @@ impl Source {
         let query = format!(
             "SELECT sql_name, (SELECT nspname FROM pg_namespace WHERE oid = relnamespace) || '.' || relname,
                  CASE WHEN relpersistence = 'u' THEN 'an unlogged table is not replicated'
+                    WHEN relispartition AND EXISTS ({HASHED_ENUM})
+                    THEN 'an enum has another hash in Cairn, so the rows belong to other partitions; copy them with \
+                        pg_dump --data-only --load-via-partition-root'
                  WHEN EXISTS ({IDENTITY} AND (i.indkey::int2[])[0:i.indnkeyatts - 1] && ARRAY({GENERATED}))
                      OR current_setting('server_version_num')::int >= 180000
                          AND NOT EXISTS ({IDENTITY}) AND EXISTS ({GENERATED})
@@ -161,6 +170,12 @@ impl Source {
         for table in self.tables().await?.iter().filter(|it| it.obstacle.is_none() && it.unfit_identity.is_some()) {
             report.notes.push(format!("{} has no key, and gets REPLICA IDENTITY FULL on the source", table.name));
         }
+        let triggers = format!(
+            "SELECT 'the trigger ' || tgname || ' on ' || sql_name || ' also fires for the rows that Cairn copies; \
+                if it writes, the checksums will differ'
+             FROM {RELATIONS} JOIN pg_trigger ON tgrelid = c.oid WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal"
+        );
+        report.notes.extend(self.peer.column(&triggers).await?);
         report.notes.extend(self.database_notes().await?);
         Ok(())
     }

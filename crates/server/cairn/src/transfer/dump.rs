@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use import::{Dump, RowShape, Step};
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 
 use super::load::Loader;
 use super::table::{self, Table};
@@ -52,11 +53,18 @@ pub async fn load(
     Ok((notes, existing))
 }
 
-/// A step that fails costs only a note. Old data often violates constraints that its system did not check.
+/// A step that fails usually costs only a note. Old data often violates constraints that its system did not check.
 async fn run_steps(client: &Client, steps: Vec<Step>, notes: &mut Vec<String>) -> Result<(), Failure> {
-    for Step { subject, sql } in steps {
+    for Step { subject, sql, is_required } in steps {
         let refusal = match sql {
-            Some(sql) => attempt(client, &sql).await?,
+            Some(sql) => match attempt(client, &sql).await? {
+                Some((code, why)) if is_required && code == SqlState::UNIQUE_VIOLATION => {
+                    return Err(Failure(format!(
+                        "the import cannot apply REPLACE or IGNORE to the rows that violate {subject}: {why}"
+                    )));
+                }
+                refusal => refusal.map(|(_, why)| why),
+            },
             None => Some("it has no translation".to_owned()),
         };
         notes.extend(refusal.map(|why| format!("left out {subject}: {why}")));
@@ -65,7 +73,7 @@ async fn run_steps(client: &Client, steps: Vec<Step>, notes: &mut Vec<String>) -
 }
 
 /// Runs statements under the savepoint `step`. Returns why the server has refused them, if it has.
-async fn attempt(client: &Client, sql: &str) -> Result<Option<String>, Failure> {
+async fn attempt(client: &Client, sql: &str) -> Result<Option<(SqlState, String)>, Failure> {
     let Err(error) = client.batch_execute(&format!("SAVEPOINT step; {sql}; RELEASE step")).await else {
         return Ok(None);
     };
@@ -73,5 +81,5 @@ async fn attempt(client: &Client, sql: &str) -> Result<Option<String>, Failure> 
     let refusal = error.as_db_error().filter(|error| is_about_step(error.code().code()));
     let refusal = refusal.ok_or_else(|| connect::describe(&error))?;
     client.batch_execute("ROLLBACK TO step; RELEASE step").await.map_err(|error| connect::describe(&error))?;
-    Ok(Some(super::load::problem_of(refusal)))
+    Ok(Some((refusal.code().clone(), super::load::problem_of(refusal))))
 }

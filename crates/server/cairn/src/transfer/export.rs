@@ -101,11 +101,15 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     })
 }
 
-/// The file appears only when it is complete.
+/// The file appears only when it is complete. It keeps the permissions of the one that it replaces, and the symbolic links to it.
 async fn write_file(client: &Client, query: &str, writer: Writer, path: &Path) -> Result<u64, Failure> {
-    let partial = path.with_added_extension("partial");
+    let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let partial = target.with_added_extension("partial");
     let write = async {
         let mut file = File::create(&partial)?;
+        if let Ok(replaced) = target.metadata() {
+            file.set_permissions(replaced.permissions())?;
+        }
         let Written { rows, null_rows_under } = write_rows(client, query, writer, &file).await?;
         if let (Writer::Delimited(writer), Some(names)) = (writer, null_rows_under) {
             match writer.header_for_null_rows(&names) {
@@ -114,7 +118,7 @@ async fn write_file(client: &Client, query: &str, writer: Writer, path: &Path) -
             }
         }
         file.sync_all()?;
-        std::fs::rename(&partial, path)?;
+        std::fs::rename(&partial, &target)?;
         Ok(rows)
     };
     write.await.map_err(|Failure(why)| {
@@ -128,6 +132,7 @@ fn replace_header(path: &Path, old: &str, new: &str) -> std::io::Result<File> {
     rows.seek(SeekFrom::Start(old.len() as u64))?;
     std::fs::remove_file(path)?;
     let mut file = File::create_new(path)?;
+    file.set_permissions(rows.metadata()?.permissions())?;
     file.write_all(new.as_bytes())?;
     std::io::copy(&mut rows, &mut file).map(|_| file)
 }
@@ -179,6 +184,7 @@ async fn write_delimited(
 async fn write_json_lines(client: &Client, from: &str, mut out: impl Write) -> Result<u64, Failure> {
     let describe = |error| connect::describe(&error);
     let statement = client.prepare(&format!("SELECT * {from}")).await.map_err(describe)?;
+    table::require_distinct_names(statement.columns())?;
     let shapes: Vec<Shape> = statement.columns().iter().map(|column| table::shape_of(column.type_())).collect();
     // The text forms show whether the JSON of a nested value has lost anything.
     let texts = if shapes.iter().any(Shape::is_nested) { ", exported.*" } else { "" };

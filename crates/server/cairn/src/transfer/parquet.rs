@@ -20,13 +20,8 @@ pub async fn write(client: &Client, query: &str, out: impl Write + Send) -> Resu
     // The query may run twice, and must then see the same rows.
     client.batch_execute("SET TIME ZONE 'UTC'; BEGIN ISOLATION LEVEL REPEATABLE READ").await.map_err(describe)?;
     let statement = client.prepare(query).await.map_err(describe)?;
-    let mut columns: Vec<ExportColumn> = Vec::new();
-    for column in statement.columns() {
-        if columns.iter().any(|earlier| earlier.name == column.name()) {
-            return Err(Failure::new(format!("two columns are named {}; rename one with AS", column.name())));
-        }
-        columns.push(export_column(column));
-    }
+    super::table::require_distinct_names(statement.columns())?;
+    let mut columns: Vec<ExportColumn> = statement.columns().iter().map(export_column).collect();
     fit_to_values(client, query, &mut columns, statement.columns()).await?;
     let (mut writer, mut count) = (ParquetWriter::new(out, columns)?, 0);
     let mut messages = std::pin::pin!(client.simple_query_raw(query).await.map_err(describe)?);

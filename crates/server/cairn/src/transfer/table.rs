@@ -5,6 +5,8 @@ use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::types::{self, Type};
 use tokio_postgres::{Client, Error};
 
+use crate::verb::Failure;
+
 /// Resolves the user's name under the user's search path, which it also returns.
 const FIND: &str = "SELECT pg_catalog.to_regclass($1)::pg_catalog.oid, pg_catalog.current_setting('search_path')";
 
@@ -96,6 +98,15 @@ fn kind_of(type_name: &str) -> Kind {
         "json" | "jsonb" => Kind::Json,
         "bytea" => Kind::Binary,
         _ => Kind::Text,
+    }
+}
+
+/// A format that identifies values by name would lose one of two columns with the same name.
+pub fn require_distinct_names(columns: &[tokio_postgres::Column]) -> Result<(), Failure> {
+    let mut names = std::collections::BTreeSet::new();
+    match columns.iter().map(tokio_postgres::Column::name).find(|name| !names.insert(*name)) {
+        Some(name) => Err(Failure::new(format!("two columns are named {name}; rename one with AS"))),
+        None => Ok(()),
     }
 }
 
