@@ -248,6 +248,9 @@ pub struct RestorePlan {
     /// Where an earlier run of the job stopped.
     #[prost(message, required, tag = "3")]
     pub position: Position,
+    /// The new OIDs for [`Relocation::oids`], by defining object. It is a permutation.
+    #[prost(btree_map = "uint32, uint32", tag = "4")]
+    pub objects: std::collections::BTreeMap<u32, u32>,
 }
 
 /// Where the rows of one relation go.
@@ -267,6 +270,39 @@ pub struct Relocation {
     /// it has. Otherwise empty.
     #[prost(btree_map = "uint32, uint32", tag = "5")]
     pub roles: std::collections::BTreeMap<u32, u32>,
+    #[prost(message, optional, tag = "6")]
+    pub oids: Option<OidColumns>,
+}
+
+/// Where the entries of a relation hold values of `regclass` and similar types, which are replaced.
+#[derive(Clone, PartialEq, Message)]
+pub struct OidColumns {
+    #[prost(uint32, repeated, tag = "1")]
+    pub columns: Vec<u32>,
+    #[prost(message, repeated, tag = "2")]
+    pub keys: Vec<OidKey>,
+}
+
+/// The key of an index, up to the last part that is replaced.
+#[derive(Clone, PartialEq, Message)]
+pub struct OidKey {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub parts: Vec<KeyPart>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct KeyPart {
+    /// The OID of a built-in type with the same encoding.
+    #[prost(uint32, tag = "1")]
+    pub ty: u32,
+    #[prost(bool, tag = "2")]
+    pub descending: bool,
+    #[prost(bool, tag = "3")]
+    pub nulls_first: bool,
+    #[prost(bool, tag = "4")]
+    pub is_replaced: bool,
 }
 
 /// Layers are loaded one after another, and each is a stage.

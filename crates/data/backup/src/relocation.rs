@@ -8,10 +8,11 @@ use catalog::{Descriptor, FIRST_USER_OID, LargeObject, RelationKind, Table, Tabl
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, TableId};
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
-use types::stored::remap_row;
+use types::keys::{self, KeyColumn};
+use types::stored::{self, Malformed, remap_row};
+use types::{Datum, Oid, references, rows};
 
-use crate::protocol::{Relocation, RestorePlan};
+use crate::protocol::{KeyPart, Relocation, RestorePlan};
 use crate::selection::{Restored, translate};
 
 /// `None` deletes.
@@ -32,6 +33,7 @@ pub(crate) fn relocations(restored: &Restored, with_large_objects: bool, first_s
             old_storage: table.storage()?.0,
             indexes: stored_indexes(table).into_iter().map(|index| index.0).collect(),
             has_user_types: table.stores_rows() && has_user_types(table),
+            oids: restored.stored_oids.tables.get(&table.storage()?).cloned(),
             ..Relocation::default()
         }),
         Descriptor::Database(database) if with_large_objects => Some(Relocation {
@@ -86,8 +88,12 @@ pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan
     };
     let mut key = Vec::with_capacity(old_key.len() + 1);
     put_uint(&mut key, relocation.new_storage);
+    if let Some(layout) = relocation.oids.iter().flat_map(|oids| &oids.keys).find(|it| it.index == index) {
+        put_uint(&mut key, take_uint(&mut rest).ok_or_else(malformed)?);
+        copy_key_parts(&mut rest, &mut key, &layout.parts, &plan.objects).ok_or_else(malformed)?;
+    }
     key.extend_from_slice(rest);
-    let value = match value {
+    let value: Option<Bytes> = match value {
         // The references in the rows translate the types within large values.
         chunk if index == IndexId::LARGE_VALUES.0 => chunk.cloned(),
         Some(metadata) if !relocation.roles.is_empty() && index == LargeObject::METADATA.0 => {
@@ -98,7 +104,58 @@ pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan
         }
         value => value.cloned(),
     };
+    let value = match (value, &relocation.oids) {
+        (Some(row), Some(oids)) if index != IndexId::LARGE_VALUES.0 && !row.is_empty() => {
+            Some(with_new_oids(&row, &oids.columns, &plan.objects).map_err(|_| malformed())?)
+        }
+        (value, _) => value,
+    };
     Ok(Some((key.into(), value)))
+}
+
+/// The key of a unique index may end before the parts of the primary key.
+fn copy_key_parts(input: &mut &[u8], out: &mut Vec<u8>, parts: &[KeyPart], objects: &BTreeMap<u32, u32>) -> Option<()> {
+    for part in parts {
+        let start = *input;
+        if start.is_empty() {
+            break;
+        }
+        let column = KeyColumn { ty: Oid(part.ty).into(), descending: part.descending, nulls_first: part.nulls_first };
+        let mut value = keys::take(input, &column)?;
+        if part.is_replaced {
+            replace_oids(&mut value, objects);
+            keys::put(out, &value, &column).ok()?;
+        } else {
+            out.extend_from_slice(&start[..start.len() - input.len()]);
+        }
+    }
+    Some(())
+}
+
+/// A value that is stored outside the row stays as it is.
+fn with_new_oids(row: &[u8], columns: &[u32], objects: &BTreeMap<u32, u32>) -> Result<Bytes, Malformed> {
+    let (_, mut rest) = references::split(row)?;
+    let mut out = row[..row.len() - rest.len()].to_vec();
+    while !rest.is_empty() {
+        let (id, mut bytes) = rows::take_column(&mut rest)?;
+        stored::put_uint(&mut out, id);
+        if columns.iter().any(|column| u64::from(*column) == id) {
+            let mut value = stored::take(&mut bytes)?;
+            replace_oids(&mut value, objects);
+            stored::put(&mut out, &value);
+        } else {
+            out.extend_from_slice(bytes);
+        }
+    }
+    Ok(out.into())
+}
+
+fn replace_oids(value: &mut Datum, objects: &BTreeMap<u32, u32>) {
+    match value {
+        Datum::Oid(oid) => *oid = translate(objects, Oid(*oid)).0,
+        Datum::Array(array) => Arc::make_mut(array).elements.iter_mut().for_each(|it| replace_oids(it, objects)),
+        _ => {}
+    }
 }
 
 /// An object whose owner does not exist passes to the bootstrap superuser. That cannot be an error, because a later layer of

@@ -25,6 +25,17 @@ fn the_commands_of_the_manual_work() {
     operator.prints(&commands_of(include_str!("../../../../docs/guide/row-ttl.md")), "ALTER TABLE");
 }
 
+#[test]
+fn a_restore_keeps_the_schemas_of_partitions_and_names_the_columns_with_oids() {
+    let operator = Operator::new();
+    let setup = "CREATE TABLE t (file oid, source regclass) PARTITION BY RANGE (source);
+        CREATE SCHEMA hidden; CREATE TABLE hidden.t_rest PARTITION OF t DEFAULT";
+    process::psql(&operator.node.url, setup);
+    operator.prints("cairn backup create b; cairn restore b --table t --as u", r#"large objects of column "file""#);
+    assert_eq!(process::psql(&operator.node.url, "SELECT to_regclass('hidden.u_rest')"), "hidden.u_rest\n");
+    operator.prints("cairn restore b --database cairn --as copy", r#"new OIDs in column "source""#);
+}
+
 fn data_files(folder: &Path) -> Vec<PathBuf> {
     let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path());
     let files = entries(folder).flat_map(|backup| entries(&backup).collect::<Vec<_>>());

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::Env;
-use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE, Span, Timestamp, encoding};
+use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE, Span, TableId, Timestamp, encoding, table_span};
 use placement::recovery::{Survived, catch_up, known};
 use placement::version::{self, VERSIONS};
 use ranges::format::merging::Merging;
@@ -259,10 +259,17 @@ fn unreadable(error: codec::DecodeError) -> NodeError {
     storage::Error::Corrupt(format!("the system range's registers: {error}")).into()
 }
 
-/// Keys begin with the storage id of their table.
+/// The highest storage id that was allocated for the stored rows. A branch uses its allocated id plus an offset.
 fn highest_table(snapshot: &dyn Snapshot) -> storage::Result<u64> {
-    let mut iter = snapshot.iter(Family::Data, &Key::MIN, &Key::MAX);
-    iter.seek_for_prev(&Key::MAX)?;
+    let offset = TableId(0).for_branch();
+    let of_branches = last_storage_below(snapshot, &Key::MAX)?.saturating_sub(offset.0);
+    Ok(last_storage_below(snapshot, &table_span(offset).start)?.max(of_branches))
+}
+
+/// Keys begin with the storage id of their table.
+fn last_storage_below(snapshot: &dyn Snapshot, end: &Key) -> storage::Result<u64> {
+    let mut iter = snapshot.iter(Family::Data, &Key::MIN, end);
+    iter.seek_for_prev(end)?;
     if !iter.valid() {
         return Ok(0);
     }
@@ -316,4 +323,23 @@ fn replica(snapshot: &dyn Snapshot, remains: &Remains) -> storage::Result<Replic
         may_take_in,
         defect: defect.clone(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use keyspace::{IndexId, TxnId, index_span};
+    use storage::{MemoryDisk, MemoryEngine};
+
+    use super::*;
+
+    #[test]
+    fn a_branch_counts_with_its_allocated_storage_id() {
+        let engine = MemoryEngine::open(&MemoryDisk::new());
+        for (storage, highest) in [(TableId(1000), 1000), (TableId(1064).for_branch(), 1064), (TableId(1128), 1128)] {
+            let (mut batch, key) = (Batch::new(), index_span(storage, IndexId::PRIMARY).start);
+            mvcc::put_version(&mut batch, &key, Timestamp(2), TxnId(2), None, true);
+            engine.write(&batch, Durability::Unlogged).unwrap();
+            assert_eq!(highest_table(&*engine.snapshot()).unwrap(), highest);
+        }
+    }
 }

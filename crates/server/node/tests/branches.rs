@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
+use external::{ExternalDir, MemoryFiles};
 use keyspace::cluster_version::V7;
 use keyspace::{FIRST_USER_TABLE, Key, RangeId, Span, table_span};
 use node::{Cluster, ClusterOptions, Disk};
@@ -304,5 +305,49 @@ async fn a_branch_from_the_past_follows_a_renamed_role() {
         execute(&root, &[change, &format!("CREATE DATABASE {name} TEMPLATE cairn AS OF SYSTEM TIME {at}")]).await;
         let branch = connect_to(cluster.node(0), name).await;
         assert_eq!(run(&branch, "SELECT tableowner FROM pg_tables WHERE tablename = 't'").await, "manager");
+    }
+}
+
+const STORED_OIDS: &str = "
+    CREATE TEXT SEARCH CONFIGURATION own (COPY = english);
+    CREATE TYPE mood AS ENUM ('calm');
+    CREATE TABLE doc (body text, source regclass CHECK (source IN ('t'::regclass, 'pg_class'::regclass)), config regconfig, types regtype[],
+        n numeric UNIQUE, PRIMARY KEY (body, source));
+    CREATE INDEX ON doc USING gin (to_tsvector(config, body));
+    CREATE INDEX ON doc (n DESC, config DESC) INCLUDE (types) WHERE source = 't'::regclass;
+    INSERT INTO doc VALUES ('cats', 't', 'own', '{mood[],NULL}', NULL), ('dogs', 'pg_class', 'simple', NULL, 1);
+    CREATE TABLE log (source regclass) PARTITION BY LIST (source);
+    CREATE TABLE log_t PARTITION OF log FOR VALUES IN ('t');
+    INSERT INTO log VALUES ('t')";
+
+#[tokio::test(start_paused = true)]
+async fn stored_oids_name_the_objects_of_the_new_database() {
+    let (mut cluster, _) = with_ten_rows().await;
+    cluster.set_external_dir(ExternalDir::Memory(Arc::new(MemoryFiles::default())));
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    let root = connect(cluster.node(0)).await;
+    execute(&root, &[STORED_OIDS, "BACKUP TO 'file:b'"]).await;
+    for (name, statement) in [
+        ("branch", "CREATE DATABASE branch TEMPLATE cairn"),
+        ("copied", "CREATE DATABASE copied TEMPLATE branch STRATEGY wal_log"),
+        ("restored", "RESTORE DATABASE cairn AS restored FROM 'file:b'"),
+    ] {
+        execute(&root, &[statement]).await;
+        let client = connect_to(cluster.node(0), name).await;
+        let read = "SELECT config, types FROM doc WHERE body = 'cats' AND source = 't'::regclass";
+        assert_eq!(run(&client, read).await, "own {mood[],NULL}", "{name}");
+        assert_eq!(run(&client, "SELECT count(*) FROM log WHERE source = 't'::regclass").await, "1", "{name}");
+        execute(&client, &["CHECK TABLE doc", "CHECK TABLE log_t", "BEGIN; DELETE FROM doc; ROLLBACK"]).await;
+    }
+    for obstacle in [
+        "(d doc)",
+        "(r regclass) PARTITION BY HASH (r)",
+        "(r regclass[] UNIQUE)",
+        "(r regclass, n oid GENERATED ALWAYS AS (r::oid) STORED)",
+        "AS SELECT array_fill('t'::regclass, '{9000}')",
+    ] {
+        execute(&root, &[&format!("DROP TABLE IF EXISTS u; CREATE TABLE u {obstacle}")]).await;
+        assert_eq!(run(&root, "CREATE DATABASE refused TEMPLATE cairn").await, "0A000", "{obstacle}");
     }
 }

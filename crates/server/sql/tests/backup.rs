@@ -248,6 +248,51 @@ fn a_table_is_not_restored_under_a_domain_with_another_condition() {
 }
 
 #[test]
+fn a_table_is_not_restored_under_objects_that_would_misread_its_keys_or_values() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        let tables = "CREATE FUNCTION f(n int) RETURNS int IMMUTABLE RETURN n + 1;
+            CREATE TABLE indexed (n int); CREATE INDEX ON indexed (f(n));
+            CREATE TYPE words AS RANGE (subtype = text); CREATE TABLE sorted (w words PRIMARY KEY);
+            CREATE TYPE pair AS (a int, b int); CREATE TABLE swapped (p pair);
+            CREATE TYPE single AS (a int, b int); CREATE TABLE shortened (s single); ALTER TYPE single DROP ATTRIBUTE b";
+        source.run(tables).await;
+        source.run("BACKUP TO 'file:a'").await;
+        let namesakes = r#"CREATE FUNCTION f(n int) RETURNS int IMMUTABLE RETURN n + 2;
+            CREATE TYPE words AS RANGE (subtype = text, collation = "und-x-icu");
+            CREATE TYPE pair AS (b int, a int); CREATE TYPE single AS (a int, c text)"#;
+        target.run(namesakes).await;
+        for table in ["indexed", "sorted", "swapped", "shortened"] {
+            let restore = format!("RESTORE TABLE {table} AS {table}_then FROM 'file:a'");
+            assert!(target.fails(&restore).await.starts_with("42804"), "{table}");
+            source.run(&restore).await;
+        }
+    });
+}
+
+#[test]
+fn the_functions_of_a_restored_table_are_compared_at_any_depth() {
+    support::block_on(async {
+        let (mut source, _) = two_clusters().await;
+        let step = "CREATE OR REPLACE FUNCTION step(n int) RETURNS int IMMUTABLE RETURN n + 1";
+        let tables = "CREATE FUNCTION f(n int) RETURNS int IMMUTABLE RETURN step(n);
+            CREATE FUNCTION g(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT public.F(n)';
+            CREATE TABLE indexed (n int); CREATE INDEX ON indexed (g(n)); CREATE TABLE checked (n int CHECK (g(n) > 0))";
+        source.run(&format!("{step}; {tables}")).await;
+        source.run("BACKUP TO 'file:a'").await;
+        let restore = "RESTORE TABLE indexed AS indexed_then FROM 'file:a'";
+        for changed in [step.replace("IMMUTABLE", "IMMUTABLE STRICT"), step.replace('1', "2")] {
+            source.run(&changed).await;
+            assert!(source.fails(restore).await.starts_with("42804"), "{changed}");
+        }
+        let result = source.run("RESTORE TABLE checked AS checked_then FROM 'file:a'").await;
+        assert!(result.contains("the changed routine \"step\""), "{result}");
+        source.run(step).await;
+        source.run(restore).await;
+    });
+}
+
+#[test]
 fn every_moment_between_backups_can_be_restored() {
     support::block_on(async {
         let (mut cluster, _) = two_clusters().await;

@@ -100,8 +100,10 @@ impl Driver<'_> {
         at: u64,
     ) -> SqlResult<()> {
         let block = self.archive.read_block(backup, file).await?;
-        let plan =
-            RestorePlan { relocations: relocations_in(file, plan).to_vec(), types: plan.types.clone(), position };
+        let relocations = relocations_in(file, plan).to_vec();
+        let has_oids = relocations.iter().any(|relocation| relocation.oids.is_some());
+        let objects = if has_oids { plan.objects.clone() } else { Default::default() };
+        let plan = RestorePlan { relocations, types: plan.types.clone(), position, objects };
         self.call(Call::Load(Load { block, at, plan })).await
     }
 }

@@ -1,5 +1,6 @@
 //! Restoring one database. Nothing in it refers to an object outside, except to roles.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::Descriptor;
@@ -10,6 +11,7 @@ use super::Restored;
 use super::lookup::source_database;
 use super::oids::{Renumbering, mentions};
 use super::scope::DatabaseScope;
+use super::stored_oids::StoredOids;
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlResult<Restored> {
     let database = source_database(oids.source, &scope.source)?.oid;
@@ -50,6 +52,9 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
     let omissions = vec!["any change feeds and replication slots".to_owned()];
     let namesakes =
         oids.source.roles().into_iter().filter_map(|it| Some((it.oid.0, oids.target.role(&it.name)?.oid.0)));
-    let roles = namesakes.chain([(ROOT.0, ROOT.0)]).collect();
-    Ok(Restored { omissions, roles, ..oids.finish(&members) })
+    let roles: BTreeMap<u32, u32> = namesakes.chain([(ROOT.0, ROOT.0)]).collect();
+    let mut objects = if oids.is_same_cluster { BTreeMap::new() } else { roles.clone() };
+    objects.extend(oids.objects());
+    let stored_oids = StoredOids::find(oids.source, &members, objects);
+    Ok(Restored { omissions, roles, stored_oids, ..oids.finish(&members) })
 }

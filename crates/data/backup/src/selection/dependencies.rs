@@ -13,7 +13,7 @@ use types::{Oid, SqlType};
 use super::lookup::describe;
 use super::oids::{Renumbering, defining_object, mentions, translate};
 
-const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";
+pub(super) const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";
 
 /// Maps an object of the backup to its counterpart in `database`.
 pub(super) fn identify(oids: &mut Renumbering<'_>, oid: Oid, database: Oid) -> SqlResult<()> {
@@ -57,7 +57,7 @@ pub(super) fn require_extensions(oids: &mut Renumbering<'_>, member: &Descriptor
 }
 
 /// The types, collations and dictionaries that must be mapped before the object can be compared. They form no cycle.
-fn signature(descriptor: &Descriptor) -> Vec<Oid> {
+pub(super) fn signature(descriptor: &Descriptor) -> Vec<Oid> {
     match descriptor {
         Descriptor::Relation(table) => {
             table.visible_columns().flat_map(|column| [column.ty.oid, column.ty.collation.oid()]).collect()
@@ -65,7 +65,7 @@ fn signature(descriptor: &Descriptor) -> Vec<Oid> {
         Descriptor::Type(ty) => match &ty.kind {
             TypeDefinition::Enum(_) | TypeDefinition::Shell => Vec::new(),
             TypeDefinition::Domain(domain) => vec![domain.base.oid],
-            TypeDefinition::Range(range) => vec![range.subtype],
+            TypeDefinition::Range(range) => [range.subtype].into_iter().chain(range.collation).collect(),
         },
         Descriptor::TextSearch(object) => {
             object.definition.mappings().iter().flat_map(|(_, dictionaries)| dictionaries).copied().collect()
@@ -81,7 +81,7 @@ fn routine_types(routine: &RoutineDescriptor) -> Vec<Oid> {
 }
 
 /// The objects of `database` with the same kind, schema name and name.
-fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid) -> Vec<Descriptor> {
+pub(super) fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid) -> Vec<Descriptor> {
     let parent = match old.schema() {
         Some(schema) => oids.target.schema(database, oids.source.schema_name(schema)).map(|schema| schema.oid),
         None => Some(database),
@@ -93,14 +93,16 @@ fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid) -> Vec<Des
 }
 
 /// True if values and expressions that were made for `wanted` are valid under `existing`.
-fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
+pub(super) fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
     match (wanted, existing) {
         (Descriptor::Type(old), Descriptor::Type(new)) => {
             let held_then = conditions(wanted);
             type_fits(&old.kind, &new.kind) && conditions(existing).iter().all(|it| held_then.contains(it))
         }
         (Descriptor::Relation(wanted), Descriptor::Relation(existing)) => {
-            wanted.kind_name() == existing.kind_name() && columns(existing).starts_with(&columns(wanted))
+            wanted.kind_name() == existing.kind_name()
+                && columns(existing).starts_with(&columns(wanted))
+                && keeps_fields(wanted, existing)
         }
         (Descriptor::Collation(wanted), Descriptor::Collation(existing)) => {
             (wanted.is_icu, &wanted.locale, wanted.deterministic)
@@ -111,19 +113,32 @@ fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
     }
 }
 
-/// The conditions of a domain. All user-defined objects in them get the same OID, because theirs differ between databases.
-fn conditions(descriptor: &Descriptor) -> Vec<StoredExpr> {
+/// A copy in which all user-defined objects have the same OID, because theirs differ between databases.
+pub(super) fn without_oids(descriptor: &Descriptor) -> Descriptor {
     let objects =
         mentions(descriptor).into_iter().filter(|oid| !oid.is_extension_type()).map(|oid| defining_object(oid).0);
     let blanks: BTreeMap<u32, u32> =
         objects.filter(|oid| *oid >= FIRST_USER_OID).map(|oid| (oid, FIRST_USER_OID)).collect();
-    let Descriptor::Type(ty) = descriptor.remapped(&mut |oid| translate(&blanks, oid)) else { return Vec::new() };
+    descriptor.remapped(&mut |oid| translate(&blanks, oid))
+}
+
+/// The conditions of a domain.
+fn conditions(descriptor: &Descriptor) -> Vec<StoredExpr> {
+    let Descriptor::Type(ty) = without_oids(descriptor) else { return Vec::new() };
     let TypeDefinition::Domain(domain) = &ty.kind else { return Vec::new() };
     domain.checks.iter().map(|check| check.condition.clone()).collect()
 }
 
 fn columns(table: &TableDescriptor) -> Vec<(u32, SqlType)> {
     table.visible_columns().map(|column| (column.id.0, column.ty)).collect()
+}
+
+/// A stored composite value has its fields by position, the dropped ones too. A field may have a new name, but not another's.
+fn keeps_fields(wanted: &TableDescriptor, existing: &TableDescriptor) -> bool {
+    wanted.columns.iter().filter(|field| !field.hidden).all(|field| match field.dropped {
+        true => existing.columns.iter().any(|it| it.id == field.id && it.dropped),
+        false => existing.visible_columns().all(|it| it.name != field.name || it.id == field.id),
+    })
 }
 
 fn type_fits(wanted: &TypeDefinition, existing: &TypeDefinition) -> bool {
@@ -136,7 +151,9 @@ fn type_fits(wanted: &TypeDefinition, existing: &TypeDefinition) -> bool {
         (TypeDefinition::Domain(wanted), TypeDefinition::Domain(existing)) => {
             wanted.base == existing.base && wanted.not_null >= existing.not_null
         }
-        (TypeDefinition::Range(wanted), TypeDefinition::Range(existing)) => wanted.subtype == existing.subtype,
+        (TypeDefinition::Range(wanted), TypeDefinition::Range(existing)) => {
+            (wanted.subtype, wanted.collation) == (existing.subtype, existing.collation)
+        }
         _ => false,
     }
 }

@@ -4,6 +4,7 @@
 //! A whole cluster keeps its OIDs. A database or a table gets new ones, because the original may still exist.
 
 mod cluster;
+mod computations;
 mod database;
 mod dependencies;
 mod lookup;
@@ -11,6 +12,7 @@ mod oids;
 mod omissions;
 mod restored;
 pub(crate) mod scope;
+mod stored_oids;
 mod table;
 
 use std::sync::Arc;

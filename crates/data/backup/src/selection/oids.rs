@@ -113,8 +113,16 @@ impl<'c> Renumbering<'c> {
         Ok(true)
     }
 
+    pub fn objects(&self) -> &BTreeMap<u32, u32> {
+        &self.objects
+    }
+
+    pub fn new_oid(&self, old: Oid) -> Oid {
+        translate(&self.objects, old)
+    }
+
     pub fn apply(&self, descriptor: &Descriptor) -> Descriptor {
-        descriptor.remapped(&mut |oid| translate(&self.objects, oid))
+        descriptor.remapped(&mut |oid| self.new_oid(oid))
     }
 
     /// `members` are the backup's descriptors. Their comments are added.

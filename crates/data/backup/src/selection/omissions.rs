@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use catalog::{Catalog, Deparser, ObjectId, SchemaDescriptor, SearchPath, TableDescriptor};
-use types::Oid;
+use types::{Oid, SqlType};
 
 /// `own` are the relations that are restored with `root`, into `schema` of `target`.
 pub(super) fn links_to(
@@ -32,6 +32,12 @@ pub(super) fn links_to(
         }
     }
     links
+}
+
+/// Large objects belong to the database, and a table has only their OIDs.
+pub(super) fn large_objects(table: &TableDescriptor) -> Vec<String> {
+    let columns = table.visible_columns().filter(|it| it.ty.element().unwrap_or(it.ty).oid == SqlType::OID.oid);
+    columns.map(|column| format!("any large objects of column \"{}\"", column.name)).collect()
 }
 
 /// The other objects that DROP … CASCADE would remove with the relations, except entries of publications.

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use catalog::{Descriptor, DescriptorId, Table};
 use keyspace::TableId;
 
+use super::stored_oids::StoredOids;
+
 #[derive(Default)]
 pub(crate) struct Restored {
     /// Relations still have the storage ids of the backup.
@@ -17,6 +19,8 @@ pub(crate) struct Restored {
     pub types: BTreeMap<u32, u32>,
     /// See [`Relocation::roles`](crate::protocol::Relocation::roles).
     pub roles: BTreeMap<u32, u32>,
+    /// Empty unless one database is restored.
+    pub stored_oids: StoredOids,
     /// How many new OIDs it uses.
     pub oid_count: u32,
     /// What was left out, for the job's result.

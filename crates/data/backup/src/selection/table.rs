@@ -13,30 +13,42 @@ use types::Oid;
 use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
 use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
-use super::{Restored, dependencies, omissions};
+use super::{Restored, computations, dependencies, omissions};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
     let schema = target_schema(oids.target, &scope.target)?;
-    let mut tables = members(oids.source, source_table(oids.source, &scope.source)?);
+    let root = source_table(oids.source, &scope.source)?;
+    let mut tables = members(oids.source, root);
     let objects = statistics_objects(&oids, &tables, scope, schema.oid);
     let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).chain(objects.iter().map(Descriptor::oid)).collect();
-    let links = omissions::links_to(oids.source, &tables[0], &own, oids.target, schema);
+    let mut links = omissions::links_to(oids.source, &tables[0], &own, oids.target, schema);
+    links.extend(omissions::large_objects(&tables[0]));
+    links.extend(computations::compare(&oids, root, schema.database)?);
+    let homes: Vec<Oid> =
+        tables.iter().map(|table| kept_schema(&oids, table, scope, schema.database).unwrap_or(schema.oid)).collect();
+    let schemas: BTreeSet<Oid> = homes.iter().copied().collect();
     let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).chain(links).collect();
-    rename(&mut tables, scope, &|name| is_taken(oids.target, schema.oid, name));
+    rename(&mut tables, scope, &|name| schemas.iter().any(|schema| is_taken(oids.target, *schema, name)));
     let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).chain(objects).collect();
     renumber(&mut oids, &members, &own, schema.database)?;
-    oids.depend_on((DescriptorKind::Schema, schema.oid));
+    schemas.iter().for_each(|schema| oids.depend_on((DescriptorKind::Schema, *schema)));
     let mut restored = oids.finish(&members);
-    for descriptor in &mut restored.descriptors {
+    for (position, descriptor) in restored.descriptors.iter_mut().enumerate() {
         if let Descriptor::Relation(table) = descriptor {
             let table = Arc::make_mut(table);
-            (table.database, table.schema) = (schema.database, schema.oid);
+            (table.database, table.schema) = (schema.database, homes[position]);
         } else if let Descriptor::Statistics(object) = descriptor {
             let object = Arc::make_mut(object);
             (object.database, object.schema) = (schema.database, schema.oid);
         }
     }
     Ok(Restored { omissions, ..restored })
+}
+
+/// A partition stays in its own schema, whose privileges may hide it, unless that is gone or the table moves to another.
+fn kept_schema(oids: &Renumbering<'_>, table: &TableDescriptor, scope: &TableScope, database: Oid) -> Option<Oid> {
+    let namesake = oids.target.schema(database, oids.source.schema_name(table.schema))?;
+    (scope.source.schema == scope.target.schema).then_some(namesake.oid)
 }
 
 fn source_table<'c>(source: &'c Catalog, name: &TableName) -> SqlResult<&'c Table> {

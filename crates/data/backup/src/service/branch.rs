@@ -45,8 +45,9 @@ pub(super) fn may_branch(links: &BTreeMap<TableId, Link>, template: &DatabaseDes
 }
 
 impl Service {
-    /// Links each table that has rows at `at`, and changes its new storage id in `plan`. The large objects
-    /// are always linked, which marks the database as a branch. `txn` will commit the descriptors.
+    /// Links each table that has rows at `at`, and changes its new storage id in `plan`. A table whose OIDs are replaced is
+    /// copied instead. The large objects are always linked, which marks the database as a branch.
+    /// `txn` will commit the descriptors.
     pub(super) async fn link_storage(
         &self,
         txn: &Transaction,
@@ -69,7 +70,9 @@ impl Service {
             for (relocation, has_rows) in group.iter_mut().zip(have_rows) {
                 let (old, new) = (TableId(relocation.old_storage), TableId(relocation.new_storage).for_branch());
                 let older = existing.get(&old);
-                if relations.get(&old).is_some_and(|table| !table.stores_rows() || !has_rows && older.is_none()) {
+                if relocation.oids.is_some()
+                    || relations.get(&old).is_some_and(|table| !table.stores_rows() || !has_rows && older.is_none())
+                {
                     continue;
                 }
                 relocation.new_storage = new.0;

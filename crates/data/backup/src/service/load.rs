@@ -29,8 +29,9 @@ enum Piece {
 impl Service {
     pub(super) async fn load(&self, lease: Lease, load: &Load) -> SqlResult<()> {
         let (owned, stage) = (load.clone(), load.plan.position.stage);
+        let keeps_order = load.plan.relocations.iter().flat_map(|it| &it.oids).all(|oids| oids.keys.is_empty());
         // Only the first stage writes into empty storage.
-        let run_bytes_max = self.txn.run_bytes_max().filter(|_| stage == 0);
+        let run_bytes_max = self.txn.run_bytes_max().filter(|_| stage == 0 && keeps_order);
         for piece in self.env.blocking(move || pieces(&owned, run_bytes_max)).await? {
             self.jobs.retry(|| self.write(lease, stage, &piece)).await?;
         }
@@ -66,7 +67,7 @@ impl Service {
     }
 }
 
-/// Relocation keeps the order of the keys, which a run needs.
+/// A run needs its keys in order. Relocation keeps that, unless it replaces OIDs in them.
 fn pieces(load: &Load, run_bytes_max: Option<usize>) -> SqlResult<Vec<Piece>> {
     let (mut pieces, mut rows, mut bytes) = (Vec::new(), Vec::new(), 0);
     let limit = run_bytes_max.unwrap_or(BATCH_BYTES);

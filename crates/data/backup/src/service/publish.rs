@@ -36,6 +36,10 @@ pub(super) struct Checkpoint {
     types: u32,
     #[prost(message, required, tag = "5")]
     pub position: Position,
+    /// A checksum of the OIDs that replace those in `regclass` and similar columns. `None` if the restore began before
+    /// cluster version 8, when not every node could replace them.
+    #[prost(fixed32, optional, tag = "6")]
+    objects: Option<u32>,
 }
 
 impl Checkpoint {
@@ -45,11 +49,17 @@ impl Checkpoint {
 
     /// What the restore creates, under the ids that it has allocated.
     fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Restored> {
-        let restored = select(source, target, &selection.scope, self.first_oid)?;
-        if types_checksum(&restored) != self.types
+        let mut restored = select(source, target, &selection.scope, self.first_oid)?;
+        if checksum(&restored.types) != self.types
             || relocations_for(&restored, selection, 0).len() != self.storage_count as usize
         {
             let message = "a type that the restored table uses was replaced during the restore";
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        if self.objects.is_none() {
+            restored.stored_oids.keep_values();
+        } else if self.objects != Some(checksum(&restored.stored_oids.objects)) {
+            let message = "a role or a collation that the restored rows may name has changed during the restore";
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
         Ok(restored)
@@ -70,8 +80,8 @@ pub(super) async fn allocate_oids(client: &TxnClient, count: u32) -> SqlResult<u
     Ok(first as u32)
 }
 
-fn types_checksum(restored: &Restored) -> u32 {
-    let oids = restored.types.iter().flat_map(|(old, new)| [old, new]);
+fn checksum(new_oids: &BTreeMap<u32, u32>) -> u32 {
+    let oids = new_oids.iter().flat_map(|(old, new)| [old, new]);
     crc32fast::hash(&oids.flat_map(|oid| oid.to_be_bytes()).collect::<Vec<u8>>())
 }
 
@@ -88,7 +98,8 @@ impl Service {
             let restored = checkpoint.select(source, &target, selection)?;
             update.commit().await?;
             let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
-            Ok(RestorePlan { relocations, types: restored.types, position: checkpoint.position })
+            let (types, objects) = (restored.types, restored.stored_oids.objects);
+            Ok(RestorePlan { relocations, types, objects, position: checkpoint.position })
         };
         self.jobs.retry(plan).await
     }
@@ -98,8 +109,10 @@ impl Service {
         let storage_count = relocations_for(&trial, selection, 0).len() as u32;
         let first_storage = self.txn.oracle().allocate_ids(IdKind::Storage, storage_count).await?;
         let first_oid = allocate_oids(&self.txn, trial.oid_count).await?;
-        let types = types_checksum(&select(source, target, &selection.scope, first_oid)?);
-        Ok(Checkpoint { first_storage, storage_count, first_oid, types, position: Position::default() })
+        let restored = select(source, target, &selection.scope, first_oid)?;
+        let types = checksum(&restored.types);
+        let objects = (self.peers.cluster_version() >= V8).then(|| checksum(&restored.stored_oids.objects));
+        Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position: Position::default() })
     }
 
     pub(super) async fn publish(&self, lease: Lease, selection: &Selection) -> SqlResult<Job> {
@@ -117,6 +130,7 @@ impl Service {
         let checkpoint = Checkpoint::of(&update.job)?;
         let mut restored = checkpoint.select(&source.catalog, &target, selection)?;
         let mut omissions = std::mem::take(&mut restored.omissions);
+        omissions.extend(restored.stored_oids.omissions());
         let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
         omissions.extend(statistics::restore(&update.txn, source, &restored, &relocations)?);
         move_storage(&mut restored.descriptors, &relocations);

@@ -8,13 +8,14 @@ use env::{BoxFuture, FastPath};
 use keyspace::cluster_version::V3;
 use keyspace::{IndexId, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use txn::{IdKind, ScanSpec, Transaction, TxnClient};
+use types::references;
 
 use super::catalog_history::Source;
 use super::publish::allocate_oids;
 use super::{Service, branch, statistics};
-use crate::protocol::{Position, RestorePlan};
+use crate::protocol::{OidColumns, Position, RestorePlan};
 use crate::relocation::{move_storage, relocate, relocations};
 use crate::selection::scope::Scope;
 use crate::selection::{Restored, select_template};
@@ -45,6 +46,9 @@ pub fn copy_database<'a>(
         let scope = Scope::database(&template.name, Some(name))?;
         let oid_count = select_template(source, catalog, &scope, FIRST_USER_OID)?.oid_count;
         let mut copy = select_template(source, catalog, &scope, allocate_oids(client, oid_count).await?)?;
+        if let Some(obstacle) = &copy.stored_oids.obstacle {
+            return Err(keeps_old_oids(obstacle));
+        }
         let storages: Vec<TableId> =
             copy.stored_relations().into_keys().chain([template.large_object_storage()]).collect();
         let links = client.links_of(storages).await?;
@@ -57,7 +61,8 @@ pub fn copy_database<'a>(
             count => client.oracle().allocate_ids(IdKind::Storage, count as u32).await?,
         };
         let relocations = relocations(&copy, has_large_objects, first_storage);
-        let mut plan = RestorePlan { relocations, types: copy.types.clone(), position: Position::default() };
+        let (types, objects) = (copy.types.clone(), copy.stored_oids.objects.clone());
+        let mut plan = RestorePlan { relocations, types, objects, position: Position::default() };
         if let Some(service) = branches {
             service.link_storage(txn, reader.timestamp().at, &links, template.oid, &copy, &mut plan).await?;
             txn.fast_paths().count(FastPath::Branch);
@@ -67,6 +72,12 @@ pub fn copy_database<'a>(
         move_storage(&mut copy.descriptors, &plan.relocations);
         Ok(copy.descriptors)
     })
+}
+
+fn keeps_old_oids(obstacle: &str) -> SqlError {
+    SqlError::not_supported(format!("copying the OIDs in {obstacle}"))
+        .with_detail("The objects of a new database get new OIDs, and these values cannot be replaced.")
+        .with_hint("Copy the database with pg_dump.")
 }
 
 async fn copy_storage(
@@ -93,9 +104,10 @@ async fn copy_storage(
         }
         txn.own(table_span(new), Some(ahead_rows(new, None)));
         for index in &relocation.indexes {
+            let oids = relocation.oids.as_ref().filter(|_| *index == IndexId::PRIMARY.0);
+            let has_rows = copy_span(txn, reader, index_span(old, IndexId(*index)), plan, oids).await?;
             // No other index has entries if the first has none.
-            if !copy_span(txn, reader, index_span(old, IndexId(*index)), plan).await? && *index == relocation.indexes[0]
-            {
+            if !has_rows && *index == relocation.indexes[0] {
                 break;
             }
         }
@@ -103,11 +115,23 @@ async fn copy_storage(
     Ok(())
 }
 
-/// Returns whether the span has rows.
-async fn copy_span(txn: &Transaction, reader: &Transaction, span: Span, plan: &RestorePlan) -> SqlResult<bool> {
+/// Returns whether the span has rows. Fails if one of `oids` is stored outside its row.
+async fn copy_span(
+    txn: &Transaction,
+    reader: &Transaction,
+    span: Span,
+    plan: &RestorePlan,
+    oids: Option<&OidColumns>,
+) -> SqlResult<bool> {
     let (mut scan, mut has_rows) = (reader.scan(ScanSpec::new(reader.snapshot(), span)), false);
     while !scan.has_ended() {
         for row in scan.next_page().await? {
+            if let Some(oids) = oids
+                && let Ok((outside, _)) = references::split(&row.value)
+                && outside.iter().any(|value| oids.columns.contains(&value.column))
+            {
+                return Err(keeps_old_oids("a large array of regclass or a similar type"));
+            }
             let (key, value) = relocate(&row.key, Some(&row.value), plan)?.expect("the span is part of the plan");
             txn.put(key, value, false)?;
             has_rows = true;
