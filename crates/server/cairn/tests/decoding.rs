@@ -189,6 +189,57 @@ fn a_rewrite_sends_only_what_has_changed() {
     source.check("TRUNCATE t", "T t");
     source.check("ALTER TABLE t ADD id int PRIMARY KEY; INSERT INTO t VALUES (1, 1)", "I t [1, 1]");
     source.check("ALTER TABLE t ALTER id TYPE bigint USING -id, ALTER n TYPE int USING -n", "U t [1, 1] [-1, -1]");
+    let new_key =
+        "ALTER TABLE t ADD k int; UPDATE t SET k = 7; ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (k)";
+    source.check(new_key, "U t [-1, -1, null] [-1, -1, 7]");
+}
+
+#[test]
+fn writes_to_the_columns_that_are_added_around_a_rewrite_are_sent() {
+    let source = Source::new(
+        "CREATE TABLE t (n int); ALTER TABLE t REPLICA IDENTITY FULL; CREATE TABLE u (k int PRIMARY KEY, n int);
+         INSERT INTO t VALUES (1), (2); INSERT INTO u VALUES (1, 1)",
+    );
+    source
+        .check("ALTER TABLE t ADD a int, ALTER n TYPE bigint; UPDATE t SET a = 7 WHERE n = 1", "U t [1, null] [1, 7]");
+    source.check(
+        "ALTER TABLE t DROP a, ADD b int DEFAULT 5, ALTER n TYPE int; UPDATE t SET n = 3, b = 6 WHERE n = 2",
+        "U t [2, 5] [3, 6]",
+    );
+    source.check(
+        "ALTER TABLE t ADD id serial PRIMARY KEY, ADD c int; UPDATE t SET c = 8 WHERE n = 1",
+        "U t [1, 5, 1, null] [1, 5, 1, 8]",
+    );
+    source.check(
+        "ALTER TABLE u ADD b int DEFAULT 5; UPDATE u SET b = NULL; ALTER TABLE u ALTER n TYPE bigint",
+        "U u [1] [1, 1, null]",
+    );
+    source.check("DELETE FROM u; ALTER TABLE u SET UNLOGGED", "D u [1]");
+    source.check("INSERT INTO u VALUES (2)", "");
+}
+
+#[test]
+fn rows_that_are_cleaned_up_for_a_new_type_are_sent() {
+    let source = Source::new("CREATE TABLE t ()");
+    let (keyless, indexed) =
+        (("v text, n int", "FULL"), ("v text NOT NULL UNIQUE, n int PRIMARY KEY", "USING INDEX t_v_key"));
+    let [by_v, by_n] = ["v text PRIMARY KEY, n int", "v text, n int PRIMARY KEY"].map(|columns| (columns, "DEFAULT"));
+    let (delete, clear) = ("DELETE FROM t WHERE v <> '2'", "UPDATE t SET v = NULL WHERE v <> '2'");
+    for ((columns, identity), row, clean_up, expected) in [
+        (keyless, "'-', 2", delete, r#"D t ["-", 2]"#),
+        (keyless, "'-', 2", clear, r#"U t ["-", 2] [null, 2]"#),
+        (by_v, "'-', 2", delete, r#"D t ["-"]"#),
+        (by_v, "'01', 2", delete, r#"D t ["01"]"#),
+        (by_n, "'-', 1", clear, "U t [1] [null, 1]"),
+        (indexed, "'-', 1", delete, r#"D t ["-"]"#),
+    ] {
+        source.run(&format!(
+            "DROP TABLE t; CREATE TABLE t ({columns}); ALTER TABLE t REPLICA IDENTITY {identity};
+             INSERT INTO t VALUES ({row}), ('2', 2)"
+        ));
+        source.run("SELECT pg_replication_slot_advance('wal2json', pg_current_wal_lsn())");
+        source.check(&format!("{clean_up}; ALTER TABLE t ALTER v TYPE int USING v::int"), expected);
+    }
 }
 
 #[test]

@@ -53,7 +53,10 @@ fn a_compacted_topic_with_a_low_limit_gets_each_message_once() {
     let (url, address) = (&operator.node.url, broker.lock().address);
     let count = |op: &str| broker.lock().partitions.concat().iter().filter(|value| value["op"] == op).count();
     psql(url, "CREATE TABLE t (id int PRIMARY KEY, body text); INSERT INTO t SELECT generate_series(1, 200)");
+    broker.lock().hides_topic = true;
     let job = psql(url, &format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{address}' WITH (resolved = '1s')"));
+    wait_for_job(url, &job, "error", "lists no partitions");
+    broker.lock().hides_topic = false;
     wait_until(|| count("r") >= 200);
 
     broker.lock().partitions.push(Vec::new());

@@ -29,6 +29,8 @@ pub struct Broker {
     pub partitions: Vec<Vec<Value>>,
     /// The last SASL message.
     pub login: String,
+    /// The list of all topics lacks the topic, as just after it was created.
+    pub hides_topic: bool,
     batch_bytes_max: usize,
 }
 
@@ -36,7 +38,13 @@ impl Broker {
     pub fn start(partitions: usize, batch_bytes_max: usize) -> Arc<Mutex<Broker>> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (address, partitions) = (listener.local_addr().unwrap(), vec![Vec::new(); partitions]);
-        let broker = Arc::new(Mutex::new(Broker { address, partitions, login: String::new(), batch_bytes_max }));
+        let broker = Arc::new(Mutex::new(Broker {
+            address,
+            partitions,
+            login: String::new(),
+            hides_topic: false,
+            batch_bytes_max,
+        }));
         let shared = broker.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
@@ -67,19 +75,19 @@ impl Broker {
                 self.login = String::from_utf8_lossy(&request).into_owned();
                 out.extend([0; 8]);
             }
-            METADATA => self.describe(&mut out),
+            METADATA => self.describe(request.get_i32() < 0, &mut out),
             PRODUCE => self.produce(request, &mut out),
             _ => panic!("request {kind}"),
         }
         out
     }
 
-    fn describe(&self, out: &mut Vec<u8>) {
+    fn describe(&self, lists_all: bool, out: &mut Vec<u8>) {
         put_ints(out, &[0, 1, 1]); // no throttling, and one broker with the id 1
         put_string(out, "127.0.0.1");
         put_ints(out, &[self.address.port().into(), -1, 1, 1]); // no rack and cluster id, the controller, one topic
         out.put_i16(0);
-        put_string(out, TOPIC);
+        put_string(out, if lists_all && self.hides_topic { "other" } else { TOPIC });
         out.put_u8(0);
         out.put_i32(self.partitions.len() as i32);
         for partition in 0..self.partitions.len() as i32 {

@@ -23,6 +23,8 @@ const TABLES: &str = "
         twice int GENERATED ALWAYS AS (id * 2) STORED);
     CREATE TABLE keyless (n numeric, document json);
     CREATE TABLE filtered (id int PRIMARY KEY, secret text);
+    CREATE EXTENSION ltree; CREATE TABLE paths (path ltree PRIMARY KEY, tags text[]);
+    CREATE TABLE alike (f float8, padded bpchar);
     CREATE TABLE emptied (n int)";
 
 const PUBLISH: &str = "
@@ -31,7 +33,10 @@ const PUBLISH: &str = "
     INSERT INTO keyless VALUES (1.0, '{}'), (1.0, '{}'), (1.00, '{}'), (NULL, NULL);
     INSERT INTO filtered VALUES (1, 'a'), (2, 'b');
     INSERT INTO emptied VALUES (1);
-    CREATE PUBLICATION p FOR TABLE keyed, keyless, emptied, filtered (id) WHERE (id % 2 = 0)";
+    INSERT INTO paths VALUES ('a.b');
+    ALTER TABLE alike REPLICA IDENTITY FULL;
+    INSERT INTO alike VALUES (0.3, 'a'), (0.30000000000000004, 'a'), (0, 'b'), (0, 'b ');
+    CREATE PUBLICATION p FOR TABLE paths, alike, keyed, keyless, emptied, filtered (id) WHERE (id % 2 = 0)";
 
 const CHANGES: &str = r"
     INSERT INTO keyed (id, note) SELECT n, E'a\t\\N\n' || n FROM generate_series(2, 40) n;
@@ -42,17 +47,20 @@ const CHANGES: &str = r"
     UPDATE keyless SET n = 2 WHERE ctid = (SELECT ctid FROM keyless WHERE n::text = '1.0' LIMIT 1);
     DELETE FROM keyless WHERE n IS NULL OR n::text = '1.00';
     UPDATE filtered SET id = id + 3;
+    UPDATE paths SET tags = '{NULL}';
+    DELETE FROM alike WHERE f > 0.3 OR octet_length(padded) = 2;
     TRUNCATE emptied;
     INSERT INTO emptied VALUES (2)";
 
 const CONTENTS: &str = "SELECT id, serial, note, md5(large), twice FROM keyed ORDER BY id;
-    SELECT * FROM keyless ORDER BY n::text; TABLE emptied";
+    SELECT * FROM keyless ORDER BY n::text; TABLE emptied; TABLE paths; SELECT f > 0.3, padded FROM alike ORDER BY f";
 
 fn copies_and_follows(publisher: &str, subscriber: &str) {
     psql(publisher, &format!("{TABLES}; {PUBLISH}"));
     psql(subscriber, TABLES);
+    psql(subscriber, "ALTER DATABASE cairn SET extra_float_digits = 0; ALTER DATABASE cairn SET array_nulls = off");
     psql(subscriber, &format!("CREATE SUBSCRIPTION s CONNECTION '{publisher}' PUBLICATION p"));
-    wait_for(subscriber, "SELECT string_agg(srsubstate::text, '') FROM pg_subscription_rel", "rrrr\n");
+    wait_for(subscriber, "SELECT string_agg(srsubstate::text, '') FROM pg_subscription_rel", "rrrrrr\n");
     assert_eq!(psql(subscriber, "TABLE filtered"), "2|\n");
     psql(publisher, CHANGES);
     wait_for(subscriber, CONTENTS, &psql(publisher, CONTENTS));
@@ -135,12 +143,32 @@ fn the_code_of_a_table_runs_as_its_owner() {
     psql(from, "CREATE TABLE t (n int); INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t");
     let objects = "CREATE FUNCTION caller() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END';
         CREATE FUNCTION sign_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.b := current_user; RETURN NEW; END';
-        CREATE TABLE t (n int, a text DEFAULT caller(), b text);
+        CREATE TABLE t (n int, a text DEFAULT caller(), b text,
+            c tsquery DEFAULT ts_rewrite('x', $$SELECT 'x'::tsquery, current_user::text::tsquery$$));
         CREATE TRIGGER sign_row BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION sign_row();
         ALTER TABLE t ENABLE ALWAYS TRIGGER sign_row; CREATE ROLE ann; ALTER TABLE t OWNER TO ann";
     psql(to, objects);
     psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p"));
-    wait_for(to, "TABLE t", "1|ann|ann\n");
+    wait_for(to, "TABLE t", "1|ann|ann|'ann'\n");
     psql(from, "INSERT INTO t VALUES (2)");
-    wait_for(to, "SELECT * FROM t WHERE n = 2", "2|ann|ann\n");
+    wait_for(to, "SELECT * FROM t WHERE n = 2", "2|ann|ann|'ann'\n");
+    psql(to, "ALTER TABLE t ALTER a SET DEFAULT set_config('role', 'ann', false)");
+    psql(from, "INSERT INTO t VALUES (3)");
+    wait_for(to, "SELECT count(*) FROM cairn.jobs WHERE error LIKE '%cannot change the settings%'", "1\n");
+    psql(to, "CREATE SEQUENCE closed; ALTER TABLE t ALTER a SET DEFAULT nextval('closed')");
+    wait_for(to, "SELECT count(*) FROM cairn.jobs WHERE error LIKE '%denied for sequence closed%'", "1\n");
+}
+
+#[test]
+fn the_owners_of_partitions_lend_each_other_no_privileges() {
+    let (publisher, subscriber) = (Operator::new(), Operator::new());
+    let (from, to) = (&publisher.node.url, &subscriber.node.url);
+    psql(from, "CREATE TABLE t (n int); INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t");
+    let objects = "CREATE FUNCTION caller() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END';
+        CREATE TABLE t (n int, id serial) PARTITION BY LIST (n);
+        CREATE TABLE part PARTITION OF t (CHECK (caller() NOT IN ('ann', 'root'))) DEFAULT;
+        CREATE ROLE ann; CREATE ROLE bea; ALTER TABLE t OWNER TO ann; ALTER TABLE part OWNER TO bea";
+    psql(to, objects);
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p"));
+    wait_for(to, "SELECT n FROM t", "1\n");
 }

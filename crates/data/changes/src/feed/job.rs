@@ -76,7 +76,7 @@ impl Feed {
         self.projections(&service.catalog_at(Timestamp(self.start)).await?)?;
         let description = self.describe(service)?;
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
-        let new = NewJob { kind: JOB_KIND, description, user, details, is_client_driven: false, subject: None };
+        let new = NewJob { kind: JOB_KIND, description, user, details, role: Some(self.owner), ..NewJob::default() };
         let id = service.jobs.create(&new).await?.id;
         self.protect(service, id, Timestamp(self.start)).await.map(|()| id)
     }
@@ -99,7 +99,10 @@ impl JobKind for FeedJobs {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
         let (service, lease) = (&self.0, job.lease());
         let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
-        let checkpoint = Checkpoint::decode(service.jobs.update(lease, |_| ()).await?.checkpoint).map_err(corrupt)?;
+        // A node of an older release may have written the record without the role.
+        let role = Some(feed.owner);
+        let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
+        let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
         let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
         feed.protect(service, job.id, position).await?;
         let now = service.now().await?;

@@ -175,7 +175,7 @@ impl Projection {
 
     fn included(&self, row: &Row, ctx: &EvalContext<'_>) -> SqlResult<Option<String>> {
         match &self.filter {
-            Some(filter) if filter.eval_bool(row, ctx)? != Some(true) => Ok(None),
+            Some(filter) if !filter.holds(row, ctx)? => Ok(None),
             _ => self.value.print(row, ctx).map(Some),
         }
     }

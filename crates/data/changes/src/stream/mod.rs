@@ -15,6 +15,7 @@
 //! A transaction appears as its net effect on each row, which its change notes refine.
 //! `docs/internals/changes.md` describes the design.
 
+mod additions;
 mod constraints;
 mod event;
 mod exclusions;

@@ -6,6 +6,9 @@
 //!
 //! If the old rows have the new primary key, they are converted to the new columns. Otherwise a consumer can identify them only
 //! as they were, so updates and deletes keep the old columns, unless a new value does not fit them.
+//!
+//! A migration often deletes or mends the rows that do not fit a new type, and then changes the type. Those writes went to the
+//! old storage, so reading that at the commit timestamp tells such rows from the ones that USING has converted.
 
 use bytes::Bytes;
 use keyspace::Timestamp;
@@ -15,6 +18,7 @@ use tokio::task::coop::consume_budget;
 use txn::TxnClient;
 use types::{Datum, Row, SqlType};
 
+use super::additions::Additions;
 use super::sorter::{Entry, Record, Sorted, Sorter};
 use super::source::{TableScan, TableSource};
 
@@ -31,6 +35,7 @@ pub(super) struct Rewrite<'a> {
 type Column = [usize; 2];
 
 /// The old and the new rows that have no match yet, each as the `new` entry of a record, and the changes found so far.
+/// An old row whose conversion has lost something also has its original, as the `old` entry.
 struct Matching {
     rows: [Sorter; 2],
     changes: Sorter,
@@ -49,15 +54,15 @@ impl Rewrite<'_> {
         };
         for (side, rows) in rows.into_iter().enumerate() {
             let mut rows = rows.finish()?;
-            while let Some(Record { new: row, .. }) = rows.pop()? {
-                changes.push(if side == OLD { Record::row(row, None) } else { Record::row(None, row) })?;
+            while let Some(Record { old: original, new: row, .. }) = rows.pop()? {
+                changes.push(if side == OLD { Record::row(original.or(row), None) } else { Record::row(None, row) })?;
                 consume_budget().await;
             }
         }
         changes.finish()
     }
 
-    /// `None` if the new primary key does not identify the old rows.
+    /// `None` if the new primary key or replica identity does not identify the old rows.
     async fn match_by_new_key(&self) -> SqlResult<Option<Matching>> {
         // The row ids of an incremental view follow from its rows, and later changes refer to them.
         if self.new.table.row_id().is_some() && self.new.table.query().is_none() {
@@ -65,16 +70,25 @@ impl Rewrite<'_> {
         }
         let (columns, mut has_keys) = (self.common_columns(), true);
         let (primary, width) = (self.new.format()?.primary(), self.new.table.row_columns().count());
-        let convert = |entry: Entry| {
+        let convert = |entry: Entry| -> SqlResult<Option<Record>> {
             let (old, mut row) = (self.old.decode(&entry.key, &entry.value)?, vec![Datum::Null; width]);
             if self.new.table.query().is_some() {
-                return self.new.encode(&old);
+                return self.new.encode(&old).map(unmatched).map(Some);
             }
-            columns.iter().for_each(|it| row[it[NEW]] = self.convert(OLD, *it, &old).unwrap_or_default());
+            let mut is_exact = true;
+            for column in &columns {
+                let value = self.convert(OLD, *column, &old);
+                is_exact &= value.as_ref().is_some_and(|value| self.keeps_identity(*column, &old, value));
+                has_keys &= value.is_some() || self.new.table.has_full_identity() || !self.identifies(*column);
+                row[column[NEW]] = value.unwrap_or_default();
+            }
             has_keys &= !primary.has_distinct_null(&row);
-            if has_keys { self.new.encode(&row) } else { Ok(Entry::default()) }
+            if !has_keys {
+                return Ok(None);
+            }
+            Ok(Some(Record { old: (!is_exact).then_some(entry), ..unmatched(self.new.encode(&row)?) }))
         };
-        let olds = self.scan(OLD, convert).await?;
+        let olds = self.scan(OLD, self.at.before(), convert).await?;
         if !has_keys {
             return Ok(None);
         }
@@ -95,22 +109,36 @@ impl Rewrite<'_> {
     /// Matches equal rows, and the others by the old primary key. Without one they are matched in storage order, which a
     /// rewrite keeps.
     async fn match_by_old_columns(&self) -> SqlResult<Matching> {
-        let mut columns = self.common_columns();
-        let drop_unconvertible = |entry: Entry| {
+        let (common, mut columns, mut deletes) = (self.common_columns(), self.common_columns(), self.sorter());
+        let has_new_columns = self.new.table.visible_columns().count() > common.len();
+        let mut rewritten = self.rows_at_commit(OLD).await?.finish()?;
+        let drop_unconvertible = |entry: Entry| -> SqlResult<Option<Record>> {
+            while rewritten.pop_if(|next| next.row_key() < &entry.key[..])?.is_some() {}
+            let Some(last) = rewritten.pop_if(|next| next.row_key() == &entry.key[..])?.and_then(|it| it.new) else {
+                return deletes.push(Record::row(Some(entry), None)).map(|()| None);
+            };
             let row = self.old.decode(&entry.key, &entry.value)?;
-            columns.retain(|column| self.convert(OLD, *column, &row).is_some());
-            Ok(entry)
+            // The transaction may have written the row under a definition between the two.
+            let is_mended = |column: Column| {
+                self.old.decode(&last.key, &last.value).is_ok_and(|row| self.convert(OLD, column, &row).is_some())
+            };
+            columns.retain(|column| self.convert(OLD, *column, &row).is_some() || is_mended(*column));
+            let is_filled = has_new_columns && last != entry && self.has_other_columns(&last);
+            Ok(Some(Record { filled: is_filled.then(|| Box::new(last)), ..unmatched(entry) }))
         };
-        let olds = self.scan(OLD, drop_unconvertible).await?;
-        let (matching, format) = (self.begin(olds).await?, self.old.format()?);
+        let olds = self.scan(OLD, self.at.before(), drop_unconvertible).await?;
+        let (mut matching, format) = (self.begin(olds).await?, self.old.format()?);
+        matching.changes = deletes;
         let key: Option<Vec<Column>> = self.old.table.primary().and_then(|index| {
             let find = |id| columns.iter().copied().find(|it| Some(it[OLD]) == format.position(id));
             index.columns.iter().map(|part| find(part.column)).collect()
         });
         let key = key.unwrap_or_default();
-        let matching = self
-            .join(matching, |side, entry| self.values(side, entry, &columns), |old: Entry, _| Ok([old.clone(), old]))
-            .await?;
+        let unchanged = |old: Entry, _: Entry| Ok([old.clone(), old]);
+        matching = self.join(matching, |side, entry| self.values(side, entry, &common), unchanged).await?;
+        if columns != common {
+            matching = self.join(matching, |side, entry| self.values(side, entry, &columns), unchanged).await?;
+        }
         self.join(matching, |side, entry| self.values(side, entry, &key), |old, new| self.update(old, new, &columns))
             .await
     }
@@ -137,7 +165,7 @@ impl Rewrite<'_> {
     }
 
     async fn begin(&self, olds: Sorter) -> SqlResult<Matching> {
-        Ok(Matching { rows: [olds, self.scan(NEW, Ok).await?], changes: self.sorter(), has_duplicates: false })
+        Ok(Matching { rows: [olds, self.rows_at_commit(NEW).await?], changes: self.sorter(), has_duplicates: false })
     }
 
     /// Pairs old and new rows with equal keys, one to one. `update` returns the two rows that are sent for a pair.
@@ -150,6 +178,7 @@ impl Rewrite<'_> {
         let mut olds = self.sort(olds, |entry| key(OLD, entry)).await?;
         let mut news = self.sort(news, |entry| key(NEW, entry)).await?;
         let mut rest = Matching { rows: [self.sorter(), self.sorter()], changes, has_duplicates: false };
+        let additions = Additions::between(self.old, self.new);
         loop {
             consume_budget().await;
             if let Some(new) = news.pop_if(|new| olds.peek().is_none_or(|old| new.key < old.key))? {
@@ -162,31 +191,81 @@ impl Rewrite<'_> {
                 rest.rows[OLD].push(old)?;
                 continue;
             };
-            let [old, new] = update(old.new.unwrap_or_default(), new.new.unwrap_or_default())?;
-            if old != new {
-                rest.changes.push(Record::row(Some(old), Some(new)))?;
+            let new = new.new.unwrap_or_default();
+            let is_filled = old.filled.is_some()
+                || !additions.is_empty() && additions.are_written(&self.new.decode(&new.key, &new.value)?);
+            let filled = is_filled.then(|| new.clone());
+            let [old, new] = match (old.old, update(old.new.unwrap_or_default(), new)?) {
+                (Some(original), [old, new]) if old == new => self.update(original, new, &self.common_columns())?,
+                (_, pair) => pair,
+            };
+            match filled {
+                Some(filled) => self.add_filled([old, new], filled, &additions, &mut rest.changes)?,
+                None if old != new => rest.changes.push(Record::row(Some(old), Some(new)))?,
+                None => {}
             }
         }
     }
 
+    /// Adds the change of a pair whose added columns were written. `filled` is its row in the new storage.
+    fn add_filled(
+        &self,
+        [mut old, new]: [Entry; 2],
+        filled: Entry,
+        additions: &Additions<'_>,
+        changes: &mut Sorter,
+    ) -> SqlResult<()> {
+        // The pair is in the new columns already.
+        if new == filled {
+            if old == new {
+                let mut row = self.new.decode(&old.key, &old.value)?;
+                additions.reset(&mut row);
+                old.value = self.new.format()?.primary().value_of(&row);
+            }
+            return changes.push(Record::row(Some(old), Some(new)));
+        }
+        if self.follows_keys {
+            return changes.push(Record { filled: Some(Box::new(filled)), ..Record::row(Some(old), Some(new)) });
+        }
+        changes.push(Record::row(Some(old), None))?;
+        changes.push(Record::row(None, Some(filled)))
+    }
+
     async fn sort(&self, rows: Sorter, key: impl Fn(&Entry) -> SqlResult<Bytes> + Send) -> SqlResult<Sorted> {
         let (mut rows, mut sorted) = (rows.finish()?, self.sorter());
-        while let Some(entry) = rows.pop()?.and_then(|record| record.new) {
-            sorted.push(Record { key: key(&entry)?, new: Some(entry), ..Record::default() })?;
+        while let Some(Record { old, new: Some(entry), filled, .. }) = rows.pop()? {
+            sorted.push(Record { key: key(&entry)?, old, filled, ..unmatched(entry) })?;
             consume_budget().await;
         }
         sorted.finish()
     }
 
-    async fn scan(&self, side: usize, mut map: impl FnMut(Entry) -> SqlResult<Entry> + Send) -> SqlResult<Sorter> {
-        let mut scan = TableScan::new(self.source(side).span(), [self.at.before(), self.at][side]);
+    async fn rows_at_commit(&self, side: usize) -> SqlResult<Sorter> {
+        self.scan(side, self.at, |entry| Ok(Some(unmatched(entry)))).await
+    }
+
+    async fn scan(
+        &self,
+        side: usize,
+        at: Timestamp,
+        mut map: impl FnMut(Entry) -> SqlResult<Option<Record>> + Send,
+    ) -> SqlResult<Sorter> {
+        let mut scan = TableScan::new(self.source(side).span(), at);
         let mut rows = self.sorter();
         while let Some(page) = scan.next_page(self.txn).await? {
             for (key, value) in page {
-                rows.push(Record { new: Some(map(Entry::new(&key, value))?), ..Record::default() })?;
+                if let Some(record) = map(Entry::new(&key, value))? {
+                    rows.push(record)?;
+                }
             }
         }
         Ok(rows)
+    }
+
+    /// True if a row in the old storage has a value of a column that was added later.
+    fn has_other_columns(&self, entry: &Entry) -> bool {
+        let known = self.old.decode(&entry.key, &entry.value).and_then(|row| self.old.encode(&row));
+        known.is_ok_and(|known| known.value.len() < entry.value.len())
     }
 
     fn common_columns(&self) -> Vec<Column> {
@@ -212,11 +291,25 @@ impl Rewrite<'_> {
         self.type_of(OLD, column) == self.type_of(NEW, column)
     }
 
-    /// Some values of a row, in a form that is the same for both sides.
+    /// True if the consumer finds rows by this column.
+    fn identifies(&self, column: Column) -> bool {
+        let table = &self.new.table;
+        self.follows_keys && table.row_columns().nth(column[NEW]).is_some_and(|it| table.identifies_by(it.id))
+    }
+
+    /// False if the consumer may not find the old row by its converted value, as for the text `01` and the integer 1.
+    fn keeps_identity(&self, column: Column, old: &Row, converted: &Datum) -> bool {
+        self.keeps_type(column)
+            || !self.identifies(column)
+            || self.old.text_of(column[OLD], &old[column[OLD]]) == self.new.text_of(column[NEW], converted)
+    }
+
+    /// Some values of a row, in a form that is the same for both sides. One that cannot be converted equals no new one.
     fn values(&self, side: usize, entry: &Entry, columns: &[Column]) -> SqlResult<Bytes> {
         let (row, mut bytes) = (self.source(side).decode(&entry.key, &entry.value)?, Vec::new());
         for column in columns {
             let value = if side == OLD { self.convert(OLD, *column, &row) } else { Some(row[column[NEW]].clone()) };
+            bytes.push(u8::from(value.is_some()));
             let text = value.and_then(|value| self.new.text_of(column[NEW], &value));
             bytes.push(u8::from(text.is_some()));
             put_bytes(&mut bytes, text.unwrap_or_default().as_bytes());
@@ -231,4 +324,8 @@ impl Rewrite<'_> {
     fn sorter(&self) -> Sorter {
         Sorter::new(self.txn.scratch())
     }
+}
+
+fn unmatched(row: Entry) -> Record {
+    Record { new: Some(row), ..Record::default() }
 }

@@ -103,7 +103,19 @@ impl Versions {
 
     /// True if the key belongs to a followed table that the transaction has not created, truncated or rewritten.
     pub fn keeps_storage(&self, key: &[u8]) -> bool {
-        self.after.source_of(key).is_some_and(|source| self.before.has_storage(source))
+        match self.after.source_of(key) {
+            Some(source) => self.before.has_storage(source),
+            None => self.before.source_of(key).is_some_and(|source| self.becomes_unlogged(source)),
+        }
+    }
+
+    /// Such a table is followed to the end of the transaction, provided that its old definition can read the new rows.
+    fn becomes_unlogged(&self, source: &TableSource) -> bool {
+        let later = self.after.catalog.table(source.table.oid);
+        self.after.has_storage(source)
+            && later.is_some_and(|it| {
+                it.persistence != source.table.persistence && it.columns.starts_with(&source.table.columns)
+            })
     }
 
     /// True if the table lacks a replica identity in this version, but may have had one when the transaction wrote the key.

@@ -34,6 +34,9 @@ pub(super) struct Record {
     /// A version that the row had between the two.
     #[prost(message, optional, boxed, tag = "8")]
     pub interim: Option<Box<Entry>>,
+    /// The new row after a rewrite, if the transaction has filled columns that `old` and `new` lack.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub filled: Option<Box<Entry>>,
 }
 
 /// A row as its primary index stores it.
@@ -95,6 +98,7 @@ impl Record {
             .iter()
             .chain(&self.new)
             .chain(self.interim.as_deref())
+            .chain(self.filled.as_deref())
             .map(|entry| entry.key.len() + entry.value.len());
         size_of::<Record>() + self.group.len() + self.key.len() + entries.sum::<usize>()
     }

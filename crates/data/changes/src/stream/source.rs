@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, ReplicaIdentity, Table, TableDescriptor};
+use catalog::{Catalog, ColumnDescriptor, ReplicaIdentity, Table, TableDescriptor};
 use executor::TableFormat;
 use executor::large_values::{inline_at, rows_in_group};
+use functions::Volatility;
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{ExportRequest, TxnClient};
@@ -20,6 +21,7 @@ pub(crate) struct TableSource {
     /// Most tables do not change under a given version, so it is built on first use.
     format: OnceLock<TableFormat>,
     with_full_identity: OnceLock<Table>,
+    defaults: OnceLock<Vec<Option<Datum>>>,
 }
 
 impl TableSource {
@@ -31,6 +33,7 @@ impl TableSource {
             catalog: catalog.clone(),
             format: OnceLock::new(),
             with_full_identity: OnceLock::new(),
+            defaults: OnceLock::new(),
         })
     }
 
@@ -77,6 +80,16 @@ impl TableSource {
     pub(super) fn text_of(&self, position: usize, value: &Datum) -> Option<String> {
         let column = self.table.row_columns().nth(position).filter(|_| !value.is_null())?;
         self.with_context(|ctx| value.text_form(column.ty, ctx)).ok()
+    }
+
+    /// The default of the visible column at `position`. `None` unless it is a constant.
+    pub(super) fn default_of(&self, position: usize) -> Option<&Datum> {
+        let evaluate = |column: &ColumnDescriptor| {
+            let Some(default) = &column.default else { return Some(Datum::Null) };
+            let expr = default.over_row(&self.table).ok().filter(|it| it.volatility() == Volatility::Immutable)?;
+            self.with_context(|ctx| expr.eval(&[], ctx)).ok()
+        };
+        self.defaults.get_or_init(|| self.table.visible_columns().map(evaluate).collect())[position].as_ref()
     }
 
     /// Runs `work` under the default settings and this version's types.

@@ -16,7 +16,9 @@ use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::task::coop::consume_budget;
 use txn::Scratch;
+use types::Datum;
 
+use super::additions::Additions;
 use super::constraints::{Effect, Effects};
 use super::exclusions::Exclusions;
 use super::lineage::Lineage;
@@ -85,6 +87,7 @@ impl Transaction {
                 }
                 Change::Truncate(tables)
             }
+            Some(Record { old: Some(old), filled: Some(new), .. }) => self.filling_update(&old, &new)?,
             Some(record) => {
                 let (version, source) = self.versions.find(record.row_key())?;
                 let [old, new] = source.rows_of(&record)?;
@@ -98,6 +101,26 @@ impl Transaction {
             }
         };
         Ok(Event { at: self.at, catalog: schema.catalog.clone(), change })
+    }
+
+    /// An update of the columns that were added around a rewrite. The new key does not identify the old row, so all columns do.
+    fn filling_update(&self, old: &Entry, new: &Entry) -> SqlResult<Change> {
+        let (before, after) = (self.versions.find(&old.key)?.1, self.versions.find(&new.key)?.1);
+        let (earlier, new) = (before.decode(&old.key, &old.value)?, after.decode(&new.key, &new.value)?);
+        let mut old = new.clone();
+        Additions::between(before, after).reset(&mut old);
+        for (column, value) in after.table.visible_columns().zip(&mut old) {
+            let kept = before.table.visible_columns().enumerate().find(|(_, it)| it.id == column.id);
+            let Some((position, was)) = kept else { continue };
+            if was.ty == column.ty || earlier[position].is_null() {
+                value.clone_from(&earlier[position]);
+            } else if let Some(text) = before.text_of(position, &earlier[position])
+                && let Ok(converted) = after.with_context(|ctx| Datum::parse(&text, column.ty, ctx))
+            {
+                *value = converted;
+            }
+        }
+        Ok(Change::Row { table: after.with_full_identity().clone(), old: Some(old), new: Some(new), is_split: false })
     }
 }
 
@@ -181,7 +204,8 @@ impl Builder<'_> {
                     let kind = if record.old.is_some() { Kind::Half } else { Kind::Row };
                     let old = record.old.or_else(|| record.new.clone());
                     ordered.push(Record { rank: delete, old, ..Record::of(kind) })?;
-                    ordered.push(Record { rank: insert, new: record.new, ..Record::of(kind) })?;
+                    let new = record.filled.map(|filled| *filled).or(record.new);
+                    ordered.push(Record { rank: insert, new, ..Record::of(kind) })?;
                 }
                 Placement::Parked { from, until } => {
                     let interim = *record.interim.expect("only a row with an interim version is parked");

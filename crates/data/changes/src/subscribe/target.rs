@@ -30,6 +30,8 @@ struct Column {
     name: String,
     ty: Oid,
     type_name: String,
+    /// For the type of an extension, the schema of its operators as SQL. The session's search path is empty.
+    operator_schema: Option<String>,
     /// GENERATED ALWAYS AS IDENTITY, which UPDATE cannot assign.
     is_fixed: bool,
 }
@@ -61,6 +63,10 @@ impl Target {
             name: escape_identifier(&column.name),
             ty: column.ty.oid,
             type_name: Deparser::new(catalog, &path).type_name(column.ty),
+            operator_schema: catalog
+                .type_identity(table.database, column.ty.oid)
+                .filter(|_| column.ty.oid.is_extension_type() && column.ty.element().is_none())
+                .map(|(schema, _)| escape_identifier(catalog.schema_name(schema))),
             is_fixed: column.identity == Some(Identity::Always),
         });
         let own =
@@ -162,12 +168,19 @@ impl Target {
         )
     }
 
-    /// The key's parameters follow the first `offset`. Whole rows are compared as text, as some types have no equality.
+    /// The key's parameters follow the first `offset`. Whole rows are compared by the bytes of their text forms, as some
+    /// types have no equality, and a cast to text or a collation may make different values equal.
     fn row_condition(&self, offset: usize) -> SqlResult<String> {
         let is_unique = matches!(self.key, Ok(Key::Unique(_)));
         let compare = |(position, number): (usize, usize)| match &self.columns[position] {
+            // Without the cast, another user's operator on a domain would be the better match.
+            Column { name, type_name, operator_schema: Some(schema), .. } if is_unique => {
+                format!("{name}::{type_name} OPERATOR({schema}.=) ${number}")
+            }
             Column { name, .. } if is_unique => format!("{name} = ${number}"),
-            Column { name, type_name, .. } => format!("{name}::text IS NOT DISTINCT FROM ${number}::{type_name}::text"),
+            Column { name, type_name, .. } => {
+                format!("format('%L', {name}) COLLATE \"C\" = format('%L', ${number}::{type_name})")
+            }
         };
         let equal = self.key_positions()?.into_iter().zip(offset + 1..).map(compare).collect::<Vec<_>>().join(" AND ");
         let equal = if equal.is_empty() { "true".to_owned() } else { equal };

@@ -32,9 +32,10 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
-/// The defaults of the owner and the database must not stop the worker, or let it find another user's functions.
+/// The defaults of the owner and the database must not stop the worker, change its values, or let it find another user's functions.
 const SETTINGS: &str = "SET session_replication_role = replica; SET search_path = ''; SET row_security = off; \
-    SET client_encoding = 'UTF8'; SET default_transaction_read_only = off; SET statement_timeout = 0; SET lock_timeout = 0";
+    SET client_encoding = 'UTF8'; SET default_transaction_read_only = off; SET statement_timeout = 0; SET lock_timeout = 0; \
+    SET extra_float_digits = 1; SET array_nulls = on";
 
 struct SubscriptionJobs {
     server: Arc<Server>,
@@ -139,7 +140,6 @@ impl SubscriptionJobs {
     async fn run_worker(&self, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<Infallible> {
         let catalog = &*self.catalog().await?;
         let mut session = self.session(catalog, subscription).await?;
-        session.run(SETTINGS).await?;
         session.run_code_as_owners();
         let (env, txn, external_dir) = (self.env(), &self.server.config.txn, self.external_dir.as_ref());
         let outcome = Worker { env, txn, external_dir, catalog, subscription, status }.run(&mut session).await;
@@ -151,7 +151,9 @@ impl SubscriptionJobs {
         let found = catalog.role_by_oid(subscription.owner).zip(catalog.database_by_oid(subscription.database));
         let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, "a subscription has no owner or no database");
         let (owner, database) = found.ok_or_else(missing)?;
-        JobSession::open(&self.server, &owner.name, &database.name).await
+        let mut session = JobSession::open(&self.server, &owner.name, &database.name).await?;
+        session.run(SETTINGS).await?;
+        Ok(session)
     }
 
     async fn finish(&self, job: &Job, subscription: Oid) -> SqlResult<()> {
@@ -190,6 +192,6 @@ fn record_error(status: &mut Status, error: &SqlError) -> bool {
     status.disconnect();
     let mut stored = JobError::from(error);
     // The context has the LSN that ALTER SUBSCRIPTION … SKIP takes.
-    stored.hint = error.0.context.as_ref().map(|context| format!("({context})")).or(stored.hint);
+    stored.hint = error.0.context.as_ref().map(|context| format!("({})", jobs::abridged(context))).or(stored.hint);
     status.error.replace(stored.clone()) != Some(stored)
 }

@@ -12,9 +12,6 @@ use super::message::invalid;
 use crate::feed::definition::Destination;
 use crate::service::Service;
 
-/// The files of trusted CAs on Debian's and on Red Hat's families.
-const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-
 /// Verifies the server's certificate and name, and presents the feed's certificate if it has one.
 pub(super) fn tls(service: &Service, to: &Destination) -> SqlResult<ClientConfig> {
     let file = |option: &str, name: &str| match &service.external_dir {
@@ -24,7 +21,7 @@ pub(super) fn tls(service: &Service, to: &Destination) -> SqlResult<ClientConfig
     let authorities = match &to.ca_file {
         Some(name) => file("ca_file", name)?,
         None => {
-            let found = SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.exists());
+            let found = security::system_authorities();
             found.ok_or_else(|| invalid("the system has no trusted CAs, so it needs ca_file"))?
         }
     };

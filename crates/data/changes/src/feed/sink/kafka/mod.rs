@@ -45,7 +45,7 @@ struct Producer {
     client: Client,
     topics: BTreeMap<String, Vec<Partition>>,
     /// When the partitions were last listed.
-    listed_at: Mono,
+    listed_at: Option<Mono>,
 }
 
 struct Partition {
@@ -96,7 +96,7 @@ impl Kafka {
         if let Some(login) = &self.login {
             builder = builder.sasl_config(login.config().await.map_err(|why| failed(&self.name, why))?);
         }
-        Producer::open(builder, &self.topics, self.env.now()).await.map_err(|error| self.failed(&error))
+        Producer::open(builder, &self.topics).await.map_err(|error| self.failed(&error))
     }
 
     fn failed(&self, error: &Error) -> SqlError {
@@ -125,7 +125,7 @@ impl Sink for Kafka {
             None => self.connect().await?,
         };
         let now = self.env.now();
-        if now >= producer.listed_at + METADATA_AGE_MAX || !batch.iter().all(Message::is_row) {
+        if producer.listed_at.is_none_or(|at| now >= at + METADATA_AGE_MAX) || !batch.iter().all(Message::is_row) {
             producer.add_partitions(now).await.map_err(|error| self.failed(&error))?;
         }
         let errors = producer.produce(first, batch, self.env.wall_ms(), self.compression).await;
@@ -138,27 +138,30 @@ impl Sink for Kafka {
 }
 
 impl Producer {
-    async fn open(builder: ClientBuilder, topics: &[String], now: Mono) -> Result<Producer, Error> {
-        let mut producer = Producer { client: builder.build().await?, topics: BTreeMap::new(), listed_at: now };
+    async fn open(builder: ClientBuilder, topics: &[String]) -> Result<Producer, Error> {
+        let mut producer = Producer { client: builder.build().await?, topics: BTreeMap::new(), listed_at: None };
         for topic in topics {
             // Asking for a topic creates it, if the broker allows that.
             let first = Partition::open(&producer.client, topic, 0).await?;
             producer.topics.insert(topic.clone(), vec![first]);
         }
-        producer.add_partitions(now).await?;
         Ok(producer)
     }
 
     async fn add_partitions(&mut self, now: Mono) -> Result<(), Error> {
-        for topic in self.client.list_topics().await? {
-            let Some(partitions) = self.topics.get_mut(&topic.name) else { continue };
-            for number in topic.partitions.into_iter().skip(partitions.len()) {
+        let listed = self.client.list_topics().await?;
+        for (name, partitions) in &mut self.topics {
+            // A broker may not know a new topic yet, and the library drops a topic's error. All keys would go to one partition.
+            let Some(topic) = listed.iter().find(|topic| topic.name == *name && !topic.partitions.is_empty()) else {
+                return Err(Error::InvalidResponse(format!("the broker lists no partitions of {name}")));
+            };
+            for number in partitions.len() as i32..topic.partitions.len() as i32 {
                 // Keys move, so a partition may now be given an earlier message that it does not have.
                 partitions.iter_mut().for_each(|partition| partition.acknowledged = 0);
                 partitions.push(Partition::open(&self.client, &topic.name, number).await?);
             }
         }
-        self.listed_at = now;
+        self.listed_at = Some(now);
         Ok(())
     }
 
