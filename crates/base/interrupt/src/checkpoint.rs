@@ -117,6 +117,7 @@ pub fn scope<T>(cancellation: &dyn Fn() -> SqlResult<()>, work: impl FnOnce() ->
 }
 
 /// Makes `cancellation` apply to all scopes within `work`, including those that do not know their statement.
+/// An enclosing cancellation still applies, because a statement or a job may run another session within its own task.
 #[inline]
 pub fn cancellable<T>(cancellation: &dyn Fn() -> SqlResult<()>, work: impl FnOnce() -> T) -> T {
     struct Restore(Option<*const Cancellation<'static>>);
@@ -126,7 +127,11 @@ pub fn cancellable<T>(cancellation: &dyn Fn() -> SqlResult<()>, work: impl FnOnc
             THREAD.with(|thread| thread.cancellation.set(self.0));
         }
     }
-    let _restore = Restore(THREAD.with(|thread| thread.cancellation.replace(Some(erased(cancellation)))));
+    let enclosing = THREAD.with(|thread| thread.cancellation.get());
+    // SAFETY: the enclosing call borrows its callback until after this one has returned.
+    let both = || cancellation().and_then(|()| enclosing.map_or(Ok(()), |callback| unsafe { (*callback)() }));
+    let _restore = Restore(enclosing);
+    THREAD.with(|thread| thread.cancellation.set(Some(erased(&both))));
     work()
 }
 

@@ -63,6 +63,7 @@ fn only_the_outermost_scope_of_a_supervised_thread_is_cancelled() {
         assert_eq!(scope(&cancelled, ignores_errors).unwrap_err().state(), "57014");
         assert_eq!(scope(&cancelled, || uninterrupted(|| recurse(1000))), Ok(0));
         assert_eq!(cancellable(&cancelled, ignores_errors), Ok(None));
+        assert_eq!(cancellable(&cancelled, || cancellable(&never_cancelled, ignores_errors)), Ok(None));
         assert_eq!(cancellable(&cancelled, || recurse(1000)), Ok(0));
     });
 }

@@ -5,6 +5,9 @@ use sqlstate::SqlError;
 
 use crate::retry::Retries;
 
+/// Every node polls the records, and a role chooses the text of its statements and errors.
+const TEXT_BYTES_MAX: usize = 8192;
+
 /// Times are Unix milliseconds of the oracle's clock.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Job {
@@ -60,6 +63,9 @@ pub struct Job {
     pub needs_attention: bool,
     #[prost(message, optional, boxed, tag = "31")]
     pub retries: Option<Box<Retries>>,
+    /// See [`NewJob::role`]. Older releases neither set nor keep it.
+    #[prost(uint32, optional, tag = "40")]
+    pub role: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -100,6 +106,8 @@ pub struct NewJob {
     pub kind: &'static str,
     pub description: String,
     pub user: String,
+    /// The OID of `user`, if that role may control the job. Another role can take over a name.
+    pub role: Option<u32>,
     /// The job's arguments. They may hold secrets: no view shows them, and they are deleted when the job ends.
     pub details: Bytes,
     pub is_client_driven: bool,
@@ -173,7 +181,8 @@ impl JobError {
 
 impl From<&SqlError> for JobError {
     fn from(error: &SqlError) -> JobError {
-        let (message, detail, hint) = (error.0.message.clone(), error.0.detail.clone(), error.0.hint.clone());
+        let message = abridged(&error.0.message);
+        let (detail, hint) = (error.0.detail.as_deref().map(abridged), error.0.hint.as_deref().map(abridged));
         JobError { sqlstate: error.state().to_owned(), message, detail, hint }
     }
 }
@@ -187,4 +196,13 @@ impl From<JobError> for SqlError {
         (error.0.detail, error.0.hint) = (stored.detail, stored.hint);
         error
     }
+}
+
+/// The text as a record holds it: a long one loses its middle.
+pub fn abridged(text: &str) -> String {
+    if text.len() <= TEXT_BYTES_MAX {
+        return text.to_owned();
+    }
+    let [head, tail] = [TEXT_BYTES_MAX / 2, text.len() - TEXT_BYTES_MAX / 2].map(|at| text.floor_char_boundary(at));
+    format!("{} ... {}", &text[..head], &text[tail..])
 }

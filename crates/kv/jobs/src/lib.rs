@@ -26,7 +26,7 @@ mod store;
 mod tests;
 
 pub use duration::parse_duration;
-pub use job::{Job, JobError, JobState, Lease, NewJob};
+pub use job::{Job, JobError, JobState, Lease, NewJob, abridged};
 pub use protection::{
     ProtectedTimestamps, Protection, ProtectionScope, describe_protection_owner, is_lasting_protection,
     lasting_protection_owner, protection_owner,

@@ -15,7 +15,7 @@ use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
 use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
 
-use crate::job::{Job, JobState, Lease, NewJob};
+use crate::job::{Job, JobState, Lease, NewJob, abridged};
 use crate::rows::Index;
 
 /// Finished jobs are deleted once this many newer ones have been created.
@@ -188,7 +188,7 @@ impl Jobs {
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("job {id} was altered concurrently")));
             }
             update.txn.put(Index::Details.key(id), Some(new.clone()), true)?;
-            (update.job.description, update.job.error) = (description.to_owned(), None);
+            (update.job.description, update.job.error) = (abridged(description), None);
             // The lease ends but keeps its expiry, so the runner has noticed before another one begins.
             update.job.epoch += 1;
             update.commit().await.map(drop)
@@ -409,8 +409,9 @@ fn first_record(txn: &Transaction, id: u64, new: &NewJob) -> Job {
     Job {
         id,
         kind: new.kind.to_owned(),
-        description: new.description.clone(),
+        description: abridged(&new.description),
         user: new.user.clone(),
+        role: new.role,
         created_ms: txn.timestamp().at.unix_ms(),
         is_client_driven: new.is_client_driven,
         subject: new.subject,

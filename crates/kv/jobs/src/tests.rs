@@ -257,3 +257,14 @@ async fn retries_without_progress_become_persistent() {
         assert!(!retries.is_persistent(retries.last_ms + 30_000));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_record_holds_only_the_ends_of_a_long_text() {
+    let text = format!("<{}>", "é".repeat(100_000));
+    let job = Counter::new().create(NewJob { description: text.clone(), ..NewJob::default() }).await;
+    let error = SqlError::new(sqlstate::INTERNAL_ERROR, text.clone()).with_detail(text.clone()).with_hint(text);
+    let error = crate::JobError::from(&error);
+    for stored in [job.description, error.message, error.detail.unwrap(), error.hint.unwrap()] {
+        assert!(stored.len() < 9000 && stored.starts_with('<') && stored.ends_with('>'));
+    }
+}

@@ -1,6 +1,9 @@
 //! The owner of a database gains no privileges of other roles.
 
+use std::sync::Arc;
+
 use env::Knobs;
+use external::{ExternalDir, MemoryFiles};
 use node::Cluster;
 use tokio_postgres::Client;
 
@@ -66,11 +69,50 @@ async fn the_past_of_a_large_object_needs_a_grant_today() {
 #[tokio::test(start_paused = true)]
 async fn a_default_role_applies_to_no_job_and_lifts_no_restriction() {
     let (cluster, root, ann) = start().await;
-    let script = "ALTER DATABASE cairn SET role = ann;
+    let script = "ALTER DATABASE cairn SET role = ann; ALTER DATABASE cairn SET session_authorization = ann;
         CREATE MATERIALIZED VIEW v AS SELECT set_config('role', 'root', false) WITH NO DATA";
     ann.batch_execute(script).await.unwrap();
     for statement in ["CREATE TABLE t (n int)", "ALTER TABLE CONCURRENTLY t ALTER n TYPE text"] {
         assert_eq!(run(&root, statement).await, DONE);
     }
     assert_eq!(run(&connect(cluster.node(0)).await, "REFRESH MATERIALIZED VIEW v").await, "42501");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_does_not_pass_to_another_role_of_the_same_name() {
+    let (_cluster, root, ann) = start().await;
+    for statement in ["CREATE TABLE t (n int)", "ALTER TABLE CONCURRENTLY t ALTER n TYPE text"] {
+        assert_eq!(run(&ann, statement).await, DONE);
+    }
+    let script = "ALTER ROLE ann RENAME TO bea; CREATE ROLE ann; GRANT pg_monitor TO ann, bea; SET ROLE ann";
+    root.batch_execute(script).await.unwrap();
+    for (client, count) in [(&root, 0), (&ann, 1)] {
+        assert_eq!(client.query("SELECT job_id FROM cairn.jobs", &[]).await.unwrap().len(), count);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_feed_stays_with_its_creator_after_an_older_release_has_written_its_record() {
+    let mut cluster = single_node(Knobs::default()).await;
+    cluster.set_external_dir(ExternalDir::Memory(Arc::new(MemoryFiles::default())));
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    let node = cluster.node(0);
+    let client = connect(node).await;
+    for script in [
+        "CREATE TABLE t (n int PRIMARY KEY); CREATE ROLE ann IN ROLE pg_write_server_files, pg_read_all_data",
+        "SET ROLE ann",
+        "CREATE CHANGEFEED FOR TABLE t INTO 'file:f'",
+        "PAUSE JOB 1",
+        "RESET ROLE; ALTER ROLE ann RENAME TO bea; CREATE ROLE ann",
+    ] {
+        client.batch_execute(script).await.unwrap();
+    }
+    let store = jobs::Jobs::new(node.env().clone(), node.txn().clone());
+    let lease = store.get(1).await.unwrap().lease();
+    store.update(lease, |update| update.job.role = None).await.unwrap();
+    for (role, expected) in [("ann", "42501"), ("bea", DONE)] {
+        client.batch_execute(&format!("SET ROLE {role}")).await.unwrap();
+        assert_eq!(run(&client, "CANCEL JOB 1").await, expected);
+    }
 }

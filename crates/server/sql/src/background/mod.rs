@@ -1,6 +1,7 @@
 //! The kinds of jobs, and the start of their runner.
 
 mod index_upgrade;
+mod own_task;
 mod rewrite;
 mod session;
 mod subscription;
@@ -15,6 +16,7 @@ use jobs::{JobKind, Runner};
 use tokio::sync::watch;
 
 use self::index_upgrade::IndexUpgrades;
+use self::own_task::InOwnTask;
 use self::ttl::TtlJobs;
 use self::vector_merge::VectorJobs;
 use self::views::ViewJobs;
@@ -27,8 +29,7 @@ impl Server {
     pub fn start_jobs(self: &Arc<Self>, config: JobsConfig, stopping: watch::Receiver<bool>) {
         let service = self.views().jobs.get_or_init(|| Arc::new(JobService::new(self, config)));
         let ttl = Arc::new(TtlJobs { server: self.clone(), jobs: service.jobs.clone() });
-        let kinds =
-            backup::job_kinds(&service.backup).into_iter().chain([(ttl::KIND, ttl.clone() as Arc<dyn JobKind>)]);
+        let kinds = std::iter::once((ttl::KIND, ttl.clone() as Arc<dyn JobKind>));
         let kinds = kinds.chain(subscription::start(self, service, stopping.clone()));
         let views = Arc::new(ViewJobs { server: self.clone(), service: service.clone() });
         let kinds = kinds.chain([(jobs::INCREMENTAL_VIEW, views.clone() as Arc<dyn JobKind>)]);
@@ -40,6 +41,11 @@ impl Server {
         let kinds = kinds.chain([(index_upgrade::KIND, upgrades.clone() as Arc<dyn JobKind>)]);
         let vectors = Arc::new(VectorJobs { server: self.clone(), jobs: service.jobs.clone() });
         let kinds = kinds.chain([(jobs::VECTOR_INDEX, vectors.clone() as Arc<dyn JobKind>)]);
+        let env = &self.config.env;
+        let kinds =
+            kinds.map(|(name, kind)| (name, Arc::new(InOwnTask { env: env.clone(), kind }) as Arc<dyn JobKind>));
+        // These evaluate no expressions.
+        let kinds = kinds.chain(backup::job_kinds(&service.backup));
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));

@@ -14,13 +14,13 @@ use txn::Transaction;
 use types::{EvalContext, Oid, Row};
 
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
-use crate::statement::owner_settings::has_trusted_search_path;
 
 /// They override the defaults of the role and the database, so that names and values mean the same everywhere.
-const SETTINGS: [(&str, &str); 5] = [
+const SETTINGS: [(&str, &str); 6] = [
     // The owner of the database can set a default role, from which its code could return to the job's.
     ("role", "none"),
     ("application_name", "cairn job"),
+    ("transaction_timeout", "0"),
     ("datestyle", "ISO"),
     ("intervalstyle", "postgres"),
     ("default_transaction_isolation", "read committed"),
@@ -57,8 +57,14 @@ impl JobSession {
         database: &str,
         further: &[(&str, &str)],
     ) -> SqlResult<JobSession> {
-        let settings =
-            SETTINGS.iter().chain(further).map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+        // The owner of the database can also set a default session user.
+        let identity = [("session_authorization", user)];
+        let settings = identity
+            .iter()
+            .chain(&SETTINGS)
+            .chain(further)
+            .map(|&(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
         let (user, database) = (user.to_owned(), database.to_owned());
         server.connect(Startup { user, database, settings, is_job: true, ..Startup::default() }).await.map(JobSession)
     }
@@ -67,7 +73,7 @@ impl JobSession {
     pub async fn of_owner(server: &Arc<Server>, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<JobSession> {
         let (user, database) = login(catalog, table)?;
         let mut session = JobSession::open(server, &user, &database).await?;
-        if !has_trusted_search_path(catalog, table) {
+        if !catalog.has_trusted_search_path(table) {
             session.run("SET search_path = ''").await?;
         }
         Ok(session)

@@ -9,17 +9,20 @@ use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use types::Oid;
 
-/// The kinds of jobs that the role which has created them may see and control.
-const OWN_JOB_KINDS: &[&str] = &[changes::feed::JOB_KIND, jobs::TABLE_REWRITE, jobs::VECTOR_INDEX, backup::DETACH];
-
 /// Whether a role that is no superuser may see and control the job.
 pub(crate) fn is_own_job(job: &Job, catalog: &Catalog, role: Oid) -> bool {
-    if job.kind == jobs::INCREMENTAL_VIEW {
-        // The job goes with its view, which may have had another owner.
-        let view = job.subject.and_then(|oid| catalog.table(Oid(oid as u32)));
-        return view.is_some_and(|view| catalog.principal(view.database, role).has_privileges_of(view.owner));
+    // A job with a subject goes with that object, which may have had another owner.
+    let subject = Oid(job.subject.unwrap_or_default() as u32);
+    let owns = |database: Oid, owner: Oid| catalog.principal(database, role).has_privileges_of(owner);
+    match job.kind.as_str() {
+        jobs::INCREMENTAL_VIEW => catalog.table(subject).is_some_and(|view| owns(view.database, view.owner)),
+        jobs::VECTOR_INDEX => catalog.index(subject).is_some_and(|(table, _)| owns(table.database, table.owner)),
+        backup::DETACH => catalog.database_by_oid(subject).is_some_and(|branch| owns(branch.oid, branch.owner)),
+        changes::feed::JOB_KIND | jobs::TABLE_REWRITE => {
+            job.role.map(Oid).or_else(|| catalog.role(&job.user).map(|creator| creator.oid)) == Some(role)
+        }
+        _ => false,
     }
-    OWN_JOB_KINDS.contains(&job.kind.as_str()) && catalog.role_by_oid(role).is_some_and(|role| role.name == job.user)
 }
 
 pub struct JobService {
@@ -30,6 +33,19 @@ pub struct JobService {
 }
 
 impl JobService {
+    /// Fills in the role of an unfinished feed from its definition, if an older release has written its record.
+    pub(crate) async fn identify_creator(&self, job: &mut Job) -> SqlResult<()> {
+        if job.kind == changes::feed::JOB_KIND && job.role.is_none() && !job.is_finished() {
+            match changes::feed::Feed::load(&self.changes, job.id).await {
+                Ok((feed, _)) => job.role = Some(feed.owner),
+                // It has just finished.
+                Err(error) if error.state() == sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
     /// All jobs, each with the end of its hold on the GC threshold.
     pub(crate) async fn list(&self) -> SqlResult<Vec<(Job, Option<Timestamp>)>> {
         let jobs = self.jobs.list().await?;

@@ -63,9 +63,10 @@ async fn is_delegated(cx: &StatementContext, statement: &JobStatement) -> bool {
     match (statement, cx.server().views().jobs.get()) {
         (JobStatement::CreateChangefeed(_) | JobStatement::AlterChangefeed(_), _) => true,
         (JobStatement::Control { job, .. }, Some(service)) => {
-            let job = cx.guard(service.jobs.get(job.cast_unsigned())).await;
+            let Ok(mut job) = cx.guard(service.jobs.get(job.cast_unsigned())).await else { return false };
             let Ok(catalog) = cx.latest_catalog().await else { return false };
-            job.is_ok_and(|job| is_own_job(&job, &catalog, cx.state().role().oid))
+            let is_identified = cx.guard(Box::pin(service.identify_creator(&mut job))).await.is_ok();
+            is_identified && is_own_job(&job, &catalog, cx.state().role().oid)
         }
         _ => false,
     }
