@@ -71,20 +71,6 @@ pub fn resolve_intent(
     Ok(true)
 }
 
-/// The keys of `span` that have an intent of `txn`, at most `keys_max` of them.
-pub fn intents_of(snapshot: &dyn Snapshot, span: &Span, txn: TxnId, keys_max: usize) -> Result<Vec<Key>> {
-    let mut keys = Vec::new();
-    let mut intents = Intents::new(snapshot, span)?;
-    while keys.len() < keys_max
-        && let Some((key, intent)) = intents.next()?
-    {
-        if intent.txn == txn {
-            keys.push(key);
-        }
-    }
-    Ok(keys)
-}
-
 /// All intents of a span, in the order of their keys.
 pub struct Intents<'s> {
     iter: Box<dyn Iter + 's>,

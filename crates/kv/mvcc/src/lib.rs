@@ -58,7 +58,7 @@ pub use export::{History, HistoryPage, last_written_keys, read_history, written_
 pub use garbage::{
     Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_versions,
 };
-pub use intent::{Intent, Intents, get_intent, intents_of, put_intent, remove_intent, resolve_intent};
+pub use intent::{Intent, Intents, get_intent, put_intent, remove_intent, resolve_intent};
 pub use pins::Pins;
 pub use read::{changed_in, get, head_at, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};
@@ -67,4 +67,4 @@ pub use scan::{Direction, Limits, Row, Visit, scan, scan_parts};
 pub use size::{Measured, approximate_bytes, highest_timestamp, last_commit, measure, row_at};
 pub use storage::{Error, Result};
 pub use transfer::{Cursor, clear_span, export_chunk, import_chunk};
-pub use version::{Version, VersionHead, put_version, remove_version, written_rows, written_versions};
+pub use version::{Version, VersionHead, put_version, written_rows, written_versions};

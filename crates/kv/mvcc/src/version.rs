@@ -58,11 +58,6 @@ pub fn append_version(stored: &mut Vec<u8>, writer: TxnId, value: Option<&[u8]>,
     stored.extend_from_slice(value.unwrap_or_default());
 }
 
-/// Removes one version, as if it had never been.
-pub fn remove_version(batch: &mut Batch, key: &[u8], at: Timestamp) {
-    batch.delete(Family::Data, data_key(key, at));
-}
-
 /// The keys at which `batch` writes a version that is not a deletion.
 pub fn written_rows(batch: &Batch) -> Vec<Key> {
     let row = |operation: &Operation| match operation {

@@ -296,7 +296,11 @@ impl TxnClient {
             loop {
                 let route = router.route(&at, &mut backoff).await?;
                 if route.span().start == at {
-                    return Ok(());
+                    // The cached range may have been merged since, in which case this corrects the cache.
+                    if self.describe(&at).await?.span.start == at {
+                        return Ok(());
+                    }
+                    continue;
                 }
                 let right = self.shared.oracle.allocate_ids(IdKind::Range, 1).await?;
                 let replicas = route.descriptor.replicas.len() as u32;

@@ -15,6 +15,28 @@
 //! pushed again, the order is reversed: intents are written first and block readers, and the refresh follows
 //! (several.rs).
 //!
+//! ## An example
+//!
+//! T began at 10. It has read C, and its buffer holds writes of A and B, which are in different ranges. A is the anchor. Another
+//! transaction has read B at 15.
+//!
+//! ```text
+//!   gateway                      range of A                          range of B
+//!   1. prewrite at 10       ──►  intent A@10, Staging{10, [A, B]}    Pushed: B was read at 15
+//!   2. fetch 20; refresh C
+//!   3. prewrite at 20       ──►  intent A@20, Staging{20, [A, B]}    intent B@20
+//!   4. respond to the client
+//!   5. commit the record    ──►  Committed at 20
+//!   6. resolve              ──►  version A@20                        version B@20
+//! ```
+//!
+//! B@10 would change what the reader at 15 has seen, so T must move. It may do so only if C has no version in (10, 20], and
+//! otherwise fails with 40001. T is committed at the end of step 3, when the record and all intents that it lists have the same
+//! timestamp. Without the reader that would have been the end of step 1.
+//!
+//! If the gateway dies, the next reader of A finds the intent, waits until the record has expired, and checks B. After step 3 it
+//! finds B@20, and commits the record. Before that it finds nothing, fences B against a delayed prewrite, and aborts the record.
+//!
 //! ## When a failure may be reported
 //!
 //! After the first request is sent, a failure is reported only when it is final (rule 3). A permanently rejected

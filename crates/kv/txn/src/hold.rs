@@ -10,7 +10,7 @@ use std::time::Duration;
 use env::BoxFuture;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
-use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp};
+use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp, ReadReply};
 
 use crate::error::unexpected;
 use crate::route::Sent;
@@ -42,7 +42,18 @@ impl Transaction {
         wait: LockWait,
         keep: Keep,
     ) -> BoxFuture<'a, TxnResult<bool>> {
-        Box::pin(async move { self.core().hold(key, mode, wait, keep).await })
+        Box::pin(async move { Ok(self.core().hold(key, mode, wait, keep).await?.waited) })
+    }
+
+    /// Makes later [validated](Keep::Validated) locks fail unless the lock table that has `key` now grants them. Call it before
+    /// other transactions are enqueued: a new lock table would have forgotten them. `key` must never be locked strongly.
+    pub async fn pin_lock_table(&self, key: &Key) -> TxnResult<()> {
+        if self.core().state.lock().pinned_lock_table.is_none() {
+            let held = self.core().hold(key, LockMode::AccessShare, LockWait::NoWait, Keep::ToTheEnd);
+            let lock_table = Box::pin(held).await?.lock_table;
+            self.core().state.lock().pinned_lock_table = Some(lock_table);
+        }
+        Ok(())
     }
 
     /// Locks `key` [to the end](Keep::ToTheEnd) if that needs no wait. Returns true if it has.
@@ -102,15 +113,23 @@ impl LockHandle {
     }
 
     /// Returns once the transaction holds `key` or has ended. It also returns on a conflict: the transaction then has
-    /// nothing that the lock would protect, and must wait for the lock itself.
+    /// nothing that the lock would protect, and must wait for the lock itself. A historic transaction takes no locks.
     pub async fn hold(&self, key: &Key, mode: LockMode) -> TxnResult<()> {
         loop {
-            let Some(core) = self.0.upgrade() else { return Ok(()) };
+            let Some(core) = self.0.upgrade().filter(|core| !core.historic) else { return Ok(()) };
             let phase = core.state.lock().phase;
+            let is_granted = || core.state.lock().unvalidated_locks.get(key).is_some_and(|held| held.includes(mode));
+            let was_granted = is_granted();
             match phase {
                 Phase::Over => return Ok(()),
                 Phase::Committing => core.client.env.sleep(POLL_INTERVAL).await,
                 Phase::Open => match core.hold(key, mode, LockWait::NoWait, Keep::ToTheEnd).await {
+                    // A new leader has granted an old request, which is about to fail. The caller must not queue behind it alone.
+                    Err(TxnError::LockNotAvailable { .. })
+                        if was_granted && is_granted() && core.state.lock().phase == Phase::Open =>
+                    {
+                        return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
+                    }
                     Ok(_) | Err(TxnError::LockNotAvailable { .. }) => return Ok(()),
                     // The transaction or its session ended meanwhile.
                     Err(TxnError::Serialization { why: Conflict::Aborted, .. }) => {
@@ -126,7 +145,7 @@ impl LockHandle {
 }
 
 impl Core {
-    async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<bool> {
+    async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<ReadReply> {
         let (at, wait) = {
             let mut state = self.state.lock();
             if state.phase != Phase::Open {
@@ -156,11 +175,16 @@ impl Core {
             if keep == Keep::Validated {
                 let mut state = self.state.lock();
                 let since = state.command;
-                if !state.locks.grant(key, mode, at, since, reply.lock_table) {
+                let has_lost_queue = state.pinned_lock_table.take_if(|pinned| *pinned != reply.lock_table).is_some();
+                if !state.locks.grant(key, mode, at, since, reply.lock_table) || has_lost_queue {
                     return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
                 }
+            } else {
+                let mut state = self.state.lock();
+                let granted = state.unvalidated_locks.entry(key.clone()).or_insert(mode);
+                *granted = granted.with(mode);
             }
-            return Ok(reply.waited);
+            return Ok(reply);
         }
     }
 }

@@ -296,9 +296,14 @@ impl LockSet {
         grant.reads_latest.then_some(grant.seen)
     }
 
-    /// Exempts the locks taken at or after `from` from validation. They are still held.
+    /// Exempts the row locks taken at or after `from` from validation. They are still held. Table locks stay validated, because
+    /// the restarted statement does not request them again.
     pub fn restart(&mut self, from: CommandId) {
-        let exempt = |grants: &mut Grants| grants.iter_mut().for_each(|grant| grant.counts &= grant.since < from);
+        let exempt = |grants: &mut Grants| {
+            grants
+                .iter_mut()
+                .for_each(|grant| grant.counts &= grant.since < from || grant.mode >= LockMode::AccessShare)
+        };
         for (_, key) in self.journal.iter().rev().take_while(|(since, _)| *since >= from) {
             self.keys.get_mut(key).into_iter().for_each(exempt);
         }

@@ -103,15 +103,16 @@ impl Core {
         })
     }
 
-    /// Reads at the snapshot, without adding the keys to the read set.
+    /// Reads at `checked_at` or else at the snapshot, without adding the keys to the read set.
     pub fn get_untracked<'a>(
         &'a self,
         snapshot: Snapshot,
         keys: &'a [Key],
+        checked_at: Option<Timestamp>,
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
-            let found = self.read_positions(keys, ask, at, None).await?;
+            let found = self.read_positions(keys, ask, checked_at.unwrap_or(at), None).await?;
             let mut values = vec![None; keys.len()];
             for (position, value) in found.rows.into_iter().map(|(position, value)| (position, Some(value))).chain(own)
             {

@@ -39,12 +39,23 @@ pub struct ScanSpec {
     pub snapshot: Snapshot,
     /// True for a constraint check, which reads like [`Transaction::get_latest`](crate::Transaction::get_latest).
     pub untracked: bool,
+    /// The [timestamp](crate::Transaction::timestamp_for_check) of such a check, if it shares one with other reads.
+    pub checked_at: Option<Timestamp>,
 }
 
 impl ScanSpec {
     /// A forward scan of all rows in `span`, without locks.
     pub fn new(snapshot: Snapshot, span: Span) -> ScanSpec {
-        ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, snapshot, untracked: false }
+        ScanSpec {
+            span,
+            reverse: false,
+            rows_max: 0,
+            program: None,
+            lock: None,
+            snapshot,
+            untracked: false,
+            checked_at: None,
+        }
     }
 
     /// True if the scan returns just the rows that its snapshot sees.
@@ -109,7 +120,7 @@ impl Scan {
             may_be_emptied: has_deleted && spec.returns_every_row(),
             fetched: VecDeque::new(),
             covered: None,
-            check_timestamp: None,
+            check_timestamp: spec.checked_at,
             ahead: ReadAhead::default(),
             program_has_own_writes: false,
             enters_read_set: true,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keyspace::Key;
+use keyspace::{Key, Timestamp};
 use rpc::range::LockSpec;
 
 use crate::state::Core;
@@ -22,7 +22,23 @@ impl Transaction {
 
     /// Reads at the snapshot without adding the keys to the read set, for derived data whose source the caller has added.
     pub async fn get_untracked(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<Bytes>>> {
-        self.core().get_untracked(snapshot, keys).await
+        self.core().get_untracked(snapshot, keys, None).await
+    }
+
+    /// A fresh timestamp for a constraint check whose reads must agree. The transaction commits above it. It is `None` in a
+    /// read-only transaction, which checks at its snapshot.
+    pub async fn timestamp_for_check(&self) -> TxnResult<Option<Timestamp>> {
+        if self.core().read_only { Ok(None) } else { self.core().fresh_timestamp_for_check().await.map(Some) }
+    }
+
+    /// Like [`Transaction::get_latest`] without a lock, at a [`Transaction::timestamp_for_check`].
+    pub async fn get_checked_at(
+        &self,
+        snapshot: Snapshot,
+        keys: &[Key],
+        at: Timestamp,
+    ) -> TxnResult<Vec<Option<Bytes>>> {
+        self.core().get_untracked(snapshot, keys, Some(at)).await
     }
 
     /// A number that this transaction has not returned before, not even in work that was rolled back.
@@ -48,7 +64,7 @@ impl SideReads {
     /// row stands for them in the read set. It may be newer than the snapshot, so absent keys are read again at the latest
     /// timestamp.
     pub async fn get_immutable(&self, keys: &[Key]) -> TxnResult<Vec<Option<Bytes>>> {
-        let values = self.core.get_untracked(self.snapshot, keys).await?;
+        let values = self.core.get_untracked(self.snapshot, keys, None).await?;
         if values.iter().all(Option::is_some) {
             return Ok(values);
         }

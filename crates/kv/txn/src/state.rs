@@ -1,12 +1,13 @@
 //! The state of an open transaction, which its handle, its scans and its commit share.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, Timestamp, TxnId, system_span};
-use rpc::range::{LockMode, ReadReply, Waits};
+use rpc::range::{LockMode, LockTableId, ReadReply, Waits};
 
 use crate::buffer::{Buffer, Write};
 use crate::copies::Copies;
@@ -52,6 +53,10 @@ pub(crate) struct State {
     /// The last result of `Transaction::next_serial`.
     pub serial: u64,
     pub is_id_revealed: bool,
+    /// See `Transaction::pin_lock_table`.
+    pub pinned_lock_table: Option<LockTableId>,
+    /// The locks that were granted with `Keep::ToTheEnd`, and not released since.
+    pub unvalidated_locks: BTreeMap<Key, LockMode>,
     /// The command that new writes and locks are tagged with.
     pub command: CommandId,
     pub boundaries: Boundaries,
@@ -129,6 +134,8 @@ impl State {
             positions: 0,
             serial: 0,
             is_id_revealed: false,
+            pinned_lock_table: None,
+            unvalidated_locks: BTreeMap::new(),
             commit_floor: Timestamp::ZERO,
             commit_deadline: Timestamp::MAX,
             command: CommandId::FIRST,

@@ -328,12 +328,15 @@ impl Transaction {
 
     /// Makes the commit fail, at every isolation level, if another transaction writes to `span` above the top-level
     /// statement's timestamp. For schema changes that read rows, such as an index backfill. A rollback to an earlier
-    /// savepoint removes the pin.
+    /// savepoint removes the pin, except under SERIALIZABLE, where it counts as a read.
     pub fn pin(&self, span: Span) {
         let state = &mut *self.core.state.lock();
         // The only other writers of an owned span are the transactions that write it ahead for this commit.
         if !state.owned.contains_span(&span) {
             state.reads.keep_provisional();
+            if self.core.isolation == Isolation::Serializable {
+                state.reads.add_span(span.clone());
+            }
             state.pins.push((state.command, state.timestamp.at, span));
         }
     }
@@ -441,6 +444,7 @@ impl Transaction {
                 let round = state.next_command().0;
                 let mut undone = state.locks.undo(savepoint.0);
                 state.keep_implicit_locks(&mut undone);
+                state.unvalidated_locks.retain(|key, _| !undone.changes(key));
                 state.charge_locks();
                 (undone, state.take_undone_inserts(), state.locks.take_unanswered(), round)
             };
@@ -481,12 +485,38 @@ impl Transaction {
         self.core.refresh(now.at).await
     }
 
+    /// Under READ COMMITTED, fails with `Serialization` if another transaction has written a key whose lock this one has lost.
+    /// Call it before reporting corruption: the own writes hide that version, but not its index entries or large values.
+    pub async fn check_locked_rows(&self) -> TxnResult<()> {
+        if self.core.isolation != Isolation::ReadCommitted {
+            return Ok(());
+        }
+        let now = self.core.client.fresh().await?;
+        self.core.refresh_locks(now.at).await
+    }
+
     /// Releases one lock early. Only for a transaction that holds locks on behalf of a session and writes nothing.
     pub fn release_lock<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, TxnResult<()>> {
         Box::pin(async move {
             self.core.state.lock().locks.forget(key);
+            self.core.state.lock().unvalidated_locks.remove(key);
             release::keys(&self.core.client, self.core.id, vec![key.clone()]).await
         })
+    }
+
+    /// True if a constraint check may have seen versions that later statements will not see.
+    pub fn has_checked_above_snapshot(&self) -> bool {
+        self.core.isolation != Isolation::ReadCommitted && {
+            let state = self.core.state.lock();
+            state.commit_floor > state.timestamp.at
+        }
+    }
+
+    /// True if a constraint check has locked `key`, which may have a version above the read timestamp. It sends no request.
+    pub fn is_locked_above_snapshot(&self, key: &Key) -> bool {
+        let state = self.core.state.lock();
+        state.locks.table_of(key).is_some_and(|(_, seen)| seen > state.timestamp.at)
+            && state.locks.seen_latest(key).is_none()
     }
 
     /// Those of `keys` that the transaction has not locked.

@@ -26,6 +26,21 @@ fn number(value: &Bytes) -> i64 {
     std::str::from_utf8(value).unwrap().parse().unwrap()
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_pin_holds_although_the_span_was_not_read() {
+    for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
+        let fake = Fake::new(fake::env(), 1, ["m"].map(key));
+        let client = fake.client(NodeId(1));
+        let builder = client.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
+        builder.pin(Span::new(key("a"), key("c")));
+        put(&builder, "x", "1");
+        let writer = client.begin(TxnOptions::default()).await.unwrap();
+        put(&writer, "b", "1");
+        writer.commit().await.unwrap();
+        assert!(matches!(builder.commit().await, Err(TxnError::Serialization { .. })), "{isolation:?}");
+    }
+}
+
 /// Concurrent transfers between accounts in several ranges preserve the total and never hang.
 #[tokio::test(start_paused = true)]
 async fn transfers_keep_the_sum() {

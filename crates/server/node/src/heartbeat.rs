@@ -183,6 +183,7 @@ impl Heartbeat {
             false => report(versions, self.store.statuses()),
         };
         let offered = offer(self.versions, self.contact.version(), self.sql.cluster_version_max());
+        let sent = env.now();
         let mut answer = leader.ask_within(env.knobs().node_expiry, || ask(offered)).await;
         if let Err(KvError::Refused { why }) = &answer
             && let Some(raised) = raised_offer(self.versions, offered, why)
@@ -192,9 +193,8 @@ impl Heartbeat {
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
                 reported.replicas.told(leader.leader(), marks);
-                if self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2) {
-                    self.contact.restored.notify_one();
-                }
+                let was_silent =
+                    self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2);
                 self.contact.note_response(env.now());
                 *self.contact.refusal.lock() = None;
                 let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);
@@ -204,9 +204,15 @@ impl Heartbeat {
                 for (node, before) in sessions_over {
                     if reported.sessions_over.get(&node) != Some(&before) {
                         self.store.end_sessions(node, before);
+                        if node == self.node {
+                            self.sql.end_lost_sessions(before);
+                        }
                         self.contact.sessions_over.lock().insert(node, before);
                         reported.sessions_over.insert(node, before);
                     }
+                }
+                if self.sql.note_heartbeat(sent) || was_silent {
+                    self.contact.restored.notify_one();
                 }
                 self.learn(&nodes).await;
             }

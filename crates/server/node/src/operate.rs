@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::KvError;
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSummary, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, NodeModeStatus, RangeSummary, Wish};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
 use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
@@ -59,6 +59,10 @@ impl ClusterSight {
 
     async fn drain(&self, node: NodeId, force: bool) -> SqlResult<String> {
         let refusal = |why: String| SqlError::new("55000", why).with_hint(UNSAFE_DRAIN);
+        // A drain would replace that mode, and the node would count as a member again.
+        if self.node_modes().await?.iter().any(|it| (it.node, it.mode) == (node, NodeMode::Decommissioning)) {
+            return self.require_empty(node).await.map(|()| format!("{node} is decommissioned, and needs no drain"));
+        }
         self.others_must_serve(node).await?;
         if !force {
             self.quorums.check_stop(node, DRAIN_CHECKS).await.map_err(refusal)?;
@@ -73,6 +77,15 @@ impl ClusterSight {
             return Err(refusal(why));
         }
         Ok(format!("{node} is being drained until its process ends"))
+    }
+
+    async fn require_empty(&self, node: NodeId) -> SqlResult<()> {
+        let ranges = self.cluster_state().await?.ranges;
+        if ranges.iter().flat_map(|range| &range.descriptor.replicas).all(|replica| replica.node != node) {
+            return Ok(());
+        }
+        Err(SqlError::new("55000", format!("{node} is being decommissioned"))
+            .with_hint("Wait until its replicas have moved, or recommission it first."))
     }
 
     async fn split_range(&self, range: RangeId) -> SqlResult<String> {
@@ -153,12 +166,16 @@ impl ClusterSight {
         self.ask(ClusterRequest::SetNodeMode { node, mode }).await.map(drop)
     }
 
+    async fn node_modes(&self) -> SqlResult<Vec<NodeModeStatus>> {
+        match self.ask(ClusterRequest::NodeModes).await? {
+            ClusterReply::NodeModes { modes } => Ok(modes),
+            _ => Err(SqlError::new("XX000", "unexpected kind of response from the system range")),
+        }
+    }
+
     /// The last serving node must keep serving.
     async fn others_must_serve(&self, node: NodeId) -> SqlResult<()> {
-        let cluster_state = self.cluster_state().await?;
-        let ClusterReply::NodeModes { modes } = self.ask(ClusterRequest::NodeModes).await? else {
-            return Err(SqlError::new("XX000", "the leader of the system range gave an answer of another kind"));
-        };
+        let (cluster_state, modes) = (self.cluster_state().await?, self.node_modes().await?);
         let is_in_use = |other: NodeId| !modes.iter().any(|mode| mode.node == other);
         if cluster_state.nodes.iter().any(|info| info.live && info.node != node && is_in_use(info.node)) {
             return Ok(());

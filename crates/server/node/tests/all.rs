@@ -36,6 +36,7 @@ mod round_trips;
 mod shared_requests;
 mod shuffles;
 mod sql_client;
+mod table_locks;
 mod vector_indexes;
 mod version_hold;
 mod view_fuzzer;

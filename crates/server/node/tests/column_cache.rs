@@ -115,3 +115,14 @@ async fn patched_blocks_have_the_rows_of_each_reader() {
     }
     assert!(patched > 20, "{patched}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_columns_of_a_base_do_not_outlive_their_leadership() {
+    let (cluster, clients) = sales(1000, 250, CacheSwitches::default()).await;
+    run(&clients[0], "CREATE DATABASE twig TEMPLATE cairn").await;
+    let branch = crate::sql_client::connect_to(cluster.node(0), "twig").await;
+    assert_eq!(check(&cluster, &branch, REPORT).await, [1000, 0]);
+    assert_eq!(check(&cluster, &branch, REPORT).await, [0, 0]);
+    cluster.node(0).txn().split_at(keyspace::table_span(keyspace::TableId(999_999)).start).await.unwrap();
+    assert_eq!(check(&cluster, &branch, REPORT).await, [1000, 0]);
+}

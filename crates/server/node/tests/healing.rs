@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::cluster::{ask, cluster_state, key, limited, options, read, set_mode, start_in_virtual_time, until, write};
 use crate::host::TestHost;
+use crate::sql_client::{connect, run};
 
 const USER_RANGE: RangeId = RangeId(2);
 
@@ -216,4 +217,25 @@ async fn a_distant_gateway_writes_a_row_that_is_read_constantly() {
         }
     };
     tokio::join!(reading, write(&cluster, 1, "a", "1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_does_not_undo_a_decommission() {
+    let mut cluster = start_in_virtual_time(options(3)).await;
+    let (client, state) = (connect(cluster.node(0)).await, "SELECT state FROM cairn.nodes WHERE node_id = 3");
+    set_mode(&cluster, 3, NodeMode::Decommissioning).await;
+    assert_eq!(run(&client, "CALL cairn.force_drain_node(3)").await, "55000");
+    limited("growing", cluster.grow()).await.unwrap();
+    eventually("leaving", async || run(&client, state).await == "decommissioned").await;
+    client.batch_execute("CALL cairn.drain_node(3)").await.unwrap();
+    assert_eq!(run(&client, state).await, "decommissioned");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_that_has_missed_a_merge_splits_again() {
+    let cluster = start_in_virtual_time(options(3)).await;
+    cluster.node(0).txn().split_at(key("m")).await.unwrap();
+    eventually("merging", async || cluster.node(1).merge(&key("a")).await.is_ok()).await;
+    cluster.node(0).txn().split_at(key("m")).await.unwrap();
+    assert_eq!(cluster.node(1).txn().describe(&key("m")).await.unwrap().span.start, key("m"));
 }

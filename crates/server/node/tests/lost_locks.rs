@@ -6,6 +6,7 @@ use std::time::Duration;
 use env::Knobs;
 use node::{Cluster, ClusterOptions, Disk};
 use tokio::time::sleep;
+use tokio_postgres::Client;
 
 use crate::host::TestHost;
 use crate::sql_client::{connect, run};
@@ -34,8 +35,8 @@ const CASES: [(&str, &str, &str); 8] = [
     ("UPDATE t SET code = 100 WHERE id = @", "", "40001"),
 ];
 
-#[tokio::test(start_paused = true)]
-async fn only_an_undisturbed_serializable_update_outlives_its_lock() {
+/// The first node leads all ranges, and the client is connected to the second.
+async fn led_by_first_node() -> (Cluster, Client) {
     let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
     let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
     cluster.until_replicated().await;
@@ -44,6 +45,31 @@ async fn only_an_undisturbed_serializable_update_outlives_its_lock() {
     for range in run(&other, "SELECT range_id FROM cairn.ranges").await.split(' ') {
         other.batch_execute(&format!("CALL cairn.move_leader({range}, 1)")).await.unwrap();
     }
+    (cluster, other)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_row_that_changes_under_a_lost_lock_is_not_reported_as_corruption() {
+    let (cluster, other) = led_by_first_node().await;
+    let mut holders = Vec::new();
+    for (id, read) in [(1, "CHECK TABLE t"), (2, "SET enable_seqscan = off; SELECT n FROM t WHERE code >= 102")] {
+        let holder = connect(cluster.node(1)).await;
+        let delete = format!("BEGIN ISOLATION LEVEL READ COMMITTED; DELETE FROM t WHERE id = {id}");
+        holder.batch_execute(&delete).await.unwrap();
+        holders.push((holder, read));
+    }
+    cluster.network().isolate(&[cluster.address(0)]);
+    sleep(Duration::from_secs(3)).await;
+    other.batch_execute("UPDATE t SET code = 100 + id WHERE id IN (1, 2)").await.unwrap();
+    for (holder, read) in holders {
+        assert_eq!(run(&holder, read).await, "40001", "{read}");
+    }
+    other.batch_execute("CHECK TABLE t").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_undisturbed_serializable_update_outlives_its_lock() {
+    let (cluster, other) = led_by_first_node().await;
     let of_row = |text: &str, id: usize| text.replace('@', &id.to_string());
     let mut holders = Vec::new();
     for (id, (before, ..)) in (1..).zip(CASES) {
@@ -60,4 +86,63 @@ async fn only_an_undisturbed_serializable_update_outlives_its_lock() {
         assert_eq!(run(holder, &end).await, outcome, "{before}, then {between}");
     }
     assert_eq!(run(&other, "SELECT n FROM t WHERE id > 0 ORDER BY id").await, "1 1 1 0 0 0 0 0 0");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_table_lock_is_not_granted_beside_a_writer_that_the_new_leader_does_not_know() {
+    let (cluster, writer) = led_by_first_node().await;
+    let locker = connect(cluster.node(1)).await;
+    writer.batch_execute("BEGIN; UPDATE t SET n = 1 WHERE id = 1").await.unwrap();
+    locker.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT FROM child").await.unwrap();
+    let lose_leader = async {
+        sleep(Duration::from_millis(300)).await;
+        cluster.network().isolate(&[cluster.address(0)]);
+    };
+    let (outcome, ()) = tokio::join!(run(&locker, "LOCK TABLE t IN SHARE MODE"), lose_leader);
+    assert_eq!(outcome, "40001");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_table_lock_is_validated_although_its_statement_has_restarted() {
+    let (cluster, writer) = led_by_first_node().await;
+    let locker = connect(cluster.node(1)).await;
+    writer.batch_execute("BEGIN; UPDATE t SET n = 1 WHERE id = 1").await.unwrap();
+    locker.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT FROM child").await.unwrap();
+    let commit = async {
+        sleep(Duration::from_millis(300)).await;
+        writer.batch_execute("COMMIT").await
+    };
+    tokio::try_join!(locker.batch_execute("LOCK TABLE t IN SHARE MODE"), commit).unwrap();
+    cluster.network().isolate(&[cluster.address(0)]);
+    sleep(Duration::from_secs(3)).await;
+    writer.batch_execute("UPDATE t SET n = 2 WHERE id = 1").await.unwrap();
+    assert_eq!(run(&locker, "COMMIT").await, "40001");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_counted_as_dead_respects_the_table_locks_that_it_has_missed() {
+    let (cluster, locker) = led_by_first_node().await;
+    let writer = connect(cluster.node(2)).await;
+    writer.batch_execute("SET lock_timeout = '1s'").await.unwrap();
+    cluster.network().isolate(&[cluster.address(2)]);
+    sleep(Duration::from_secs(8)).await;
+    locker.batch_execute("BEGIN; LOCK TABLE t IN SHARE MODE").await.unwrap();
+    cluster.network().heal();
+    let outcome = run(&writer, "BEGIN; INSERT INTO t VALUES (50, 0, 50); COMMIT").await;
+    // The node may still believe that there is no quorum.
+    assert!(["55P03", "57P03"].contains(&outcome.as_str()), "{outcome}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_ends_with_the_advisory_lock_that_it_has_lost() {
+    let (cluster, successor) = led_by_first_node().await;
+    let (holder, bystander) = (connect(cluster.node(2)).await, connect(cluster.node(2)).await);
+    holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
+    cluster.network().isolate(&[cluster.address(2)]);
+    successor.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
+    cluster.network().heal();
+    holder.batch_execute("UPDATE t SET n = 1").await.unwrap_err();
+    sleep(Duration::from_secs(10)).await;
+    assert!(holder.is_closed());
+    assert_eq!(run(&bystander, "SELECT sum(n) FROM t").await, "0");
 }

@@ -107,6 +107,30 @@ async fn schema_changes_and_writers_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_block_waits_for_a_prepared_schema_change_whose_node_has_restarted() {
+    let (mut cluster, client) = start(VERSIONS).await;
+    prepare(&client, "ALTER TABLE t ALTER n SET DEFAULT 7").await;
+    drop(client);
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    sleep(Duration::from_secs(8)).await;
+    let insert = |client: Client, id: u32| async move {
+        let insert = format!("INSERT INTO t VALUES ({id}) RETURNING n");
+        check(
+            &client,
+            &[("BEGIN ISOLATION LEVEL READ COMMITTED", "0 rows"), (insert.as_str(), "7"), ("COMMIT", "0 rows")],
+        )
+        .await;
+    };
+    let (restarted, other) = (connect(cluster.node(0)).await, connect(cluster.node(1)).await);
+    let commit = async {
+        sleep(Duration::from_secs(1)).await;
+        connect(cluster.node(2)).await.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+    };
+    tokio::join!(insert(restarted, 10), insert(other, 11), commit);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_of_version_7_prepares_nothing() {
     let (_cluster, client) = start(Versions { max: V7, ..VERSIONS }).await;
     let cases = [("BEGIN; DELETE FROM t; PREPARE TRANSACTION 'x'", "0A000"), ("SELECT count(*) FROM t", "9")];
@@ -144,6 +168,7 @@ async fn a_write_does_not_weaken_the_lock_on_its_row_or_descriptor() {
 #[tokio::test(start_paused = true)]
 async fn an_exclusive_table_lock_keeps_out_row_locks() {
     let (_cluster, client) = start(VERSIONS).await;
+    client.batch_execute("SET lock_timeout = 50").await.unwrap();
     for (mode, expected) in [("SHARE", "0"), ("EXCLUSIVE", "55P03")] {
         prepare(&client, &format!("LOCK t IN {mode} MODE")).await;
         let lock = "SELECT n FROM t WHERE id = 1 FOR KEY SHARE NOWAIT";
@@ -168,4 +193,26 @@ async fn an_insert_that_locks_no_key_waits_within_lock_timeout() {
         assert_eq!(tokio::join!(run(&other, insert), decide).0, "1 rows");
     }
     check(&client, &[("SELECT count(*) FROM keyless", "2")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_and_abandoned_requests_do_not_go_on_waiting() {
+    let (cluster, client) = start(VERSIONS).await;
+    client.batch_execute("CALL cairn.move_leader(2, 1)").await.unwrap();
+    prepare(&client, "UPDATE t SET n = 1 WHERE id = 1").await;
+    let (other, update) = (connect(cluster.node(1)).await, "UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n");
+    let waits = || cluster.running().map(|node| node.store().wait_edges().len()).sum::<usize>();
+    check(&other, &[("SET statement_timeout = 1000", "0 rows"), (update, "57014"), (update, "57014")]).await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(waits(), 0);
+
+    other.batch_execute("RESET statement_timeout; SET lock_timeout = '1h'").await.unwrap();
+    other.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await.unwrap();
+    let commit = async {
+        sleep(Duration::from_secs(21)).await;
+        assert_eq!(waits(), 1);
+        client.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+    };
+    assert_eq!(tokio::join!(run(&other, update), commit).0, "2");
+    other.batch_execute("COMMIT").await.unwrap();
 }

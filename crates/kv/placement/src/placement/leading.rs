@@ -526,8 +526,9 @@ impl Leading {
             Wish::Replica { from, to } => {
                 must_take_it(to)?;
                 match (votes(from), votes(to)) {
-                    (false, true) => return Ok(None),
-                    (false, false) => return Err(refused(format!("{from} has no replica of {range} that votes"))),
+                    // A repeated request may find the move finished.
+                    (false, true) if state.registry.knows(from) => return Ok(None),
+                    (false, _) => return Err(refused(format!("{from} has no replica of {range} that votes"))),
                     (true, true) => return Err(refused(format!("{to} has a replica of {range} already"))),
                     (true, false) => {}
                 }

@@ -754,10 +754,6 @@ impl Consensus {
         self.raft.raft.raft_log.committed
     }
 
-    pub fn log_term(&self, index: u64) -> Option<u64> {
-        self.raft.store().log().term(index).ok().flatten()
-    }
-
     /// True if this replica is the only voter.
     pub fn is_sole_voter(&self) -> bool {
         let voters = self.raft.raft.prs().conf().voters().ids();

@@ -107,8 +107,9 @@ impl<'l> Locking<'l> {
         }
         let is_granted = self.await_foreign_intent(key).await;
         if !matches!(is_granted, Ok(true)) {
-            // The transaction goes on without the lock, which must not block others.
-            match held_before {
+            // The transaction goes on without the lock, which must not block others. After an error that its sender
+            // retries, another copy of the request may rely on the lock.
+            match held_before.filter(|_| !is_granted.as_ref().is_err_and(KvError::is_retryable)) {
                 Some(Some(mode)) => locks.weaken(self.txn, &[(key.clone(), mode)]),
                 Some(None) => locks.release(self.txn, std::slice::from_ref(key)),
                 None => {}

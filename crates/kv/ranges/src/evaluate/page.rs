@@ -69,6 +69,8 @@ pub struct Page<'p> {
     request: &'p Evaluation<'p>,
     read: &'p ReadRequest,
     snapshot: &'p dyn Snapshot,
+    /// `None` at a closed timestamp. Otherwise the rows are valid only if the ticket is confirmed afterwards.
+    ticket: Option<Ticket>,
     empty: View<'p>,
     intents: KnownIntents,
     /// Of the rows in the response, and of all that its scans have read.
@@ -89,8 +91,17 @@ impl Page<'_> {
         let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
         let empty = if scans { fenced.empty_spans(ticket) } else { View::default() };
         let latest = fenced.latest();
-        Page { request: fenced.request(), read, snapshot: &latest, empty, intents, bytes: 0, visited_bytes: 0 }
-            .fill(reads, programs)
+        Page {
+            request: fenced.request(),
+            read,
+            snapshot: &latest,
+            ticket: Some(*ticket),
+            empty,
+            intents,
+            bytes: 0,
+            visited_bytes: 0,
+        }
+        .fill(reads, programs)
     }
 
     /// Reads at a timestamp that was closed before `snapshot` was taken.
@@ -102,7 +113,7 @@ impl Page<'_> {
         programs: &mut RowFilters,
     ) -> KvResult<Vec<ReadResult>> {
         let (empty, intents) = (View::default(), KnownIntents::default());
-        Page { request, read, snapshot, empty, intents, bytes: 0, visited_bytes: 0 }.fill(reads, programs)
+        Page { request, read, snapshot, ticket: None, empty, intents, bytes: 0, visited_bytes: 0 }.fill(reads, programs)
     }
 
     fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut RowFilters) -> KvResult<Vec<ReadResult>> {

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use env::{hesitate, moment, probe};
+use env::{Mono, hesitate, moment, probe};
 use futures::future::join_all;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::prepared::PreparedTxn;
@@ -32,6 +32,8 @@ const TOGETHER_MAX: usize = 4000;
 /// The first and the longest pause between two looks at a prepared transaction.
 const PREPARED_PAUSE_MIN: Duration = Duration::from_millis(1);
 const PREPARED_PAUSE_MAX: Duration = Duration::from_millis(200);
+/// After this many RPC timeouts, the sender of a request has repeated or abandoned it. The leader is told of neither.
+const ABANDONED_AFTER: u32 = 5;
 
 /// What a request does if the other transaction is prepared, and so may stay undecided for days.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,8 +67,8 @@ impl Evaluation<'_> {
 /// An undecided run is expanded, since it may not have the key.
 ///
 /// # Errors
-/// `GaveWay` if the wait policy forbids waiting, `Deadlock` if the wait is chosen as a victim, or an error from
-/// reaching the record.
+/// `GaveWay` if the wait policy forbids waiting, `Deadlock` if the wait is chosen as a victim, those of
+/// [`check_still_wanted`], or an error from reaching the record.
 pub fn settle<'r>(
     request: &'r Evaluation<'_>,
     key: &'r Key,
@@ -89,7 +91,7 @@ pub fn settle_or<'r>(
     if_prepared: IfPrepared,
 ) -> BoxFuture<'r, KvResult<()>> {
     Box::pin(async move {
-        let mut pause = PREPARED_PAUSE_MIN;
+        let (mut pause, began) = (PREPARED_PAUSE_MIN, request.shared.env.now());
         let gives_way = match wait_policy {
             WaitPolicy::Wait => false,
             // Wait-die: only the older transaction waits, so no cycle can form.
@@ -139,6 +141,9 @@ pub fn settle_or<'r>(
                     if is_late || wait_policy == WaitPolicy::None {
                         return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
                     }
+                    if if_prepared == IfPrepared::Wait {
+                        check_still_wanted(request, waiter, began)?;
+                    }
                     request.shared.env.sleep(pause).await;
                     pause = (pause * 3 / 2).min(PREPARED_PAUSE_MAX);
                 }
@@ -150,6 +155,28 @@ pub fn settle_or<'r>(
             }
         }
     })
+}
+
+/// Ends a wait for a prepared transaction once no sender expects its response. Otherwise every copy of a request would poll the
+/// system range until the decision. A request of this node needs no check, because its sender drops it.
+///
+/// # Errors
+/// `TxnAborted` if the waiter has ended, and `Unavailable` if the request is so old that its sender has timed out.
+fn check_still_wanted(request: &Evaluation<'_>, waiter: Option<TxnId>, began: Mono) -> KvResult<()> {
+    let Evaluation { shared, replica, from, .. } = request;
+    if *from == shared.node {
+        return Ok(());
+    }
+    if waiter.is_some_and(|waiter| replica.locks.is_over(waiter, *from)) {
+        return Err(KvError::TxnAborted);
+    }
+    if shared.env.now().since(began) >= shared.env.knobs().rpc_timeout * ABANDONED_AFTER {
+        return Err(KvError::Unavailable {
+            range: replica.range,
+            why: "a prepared transaction is undecided".to_owned(),
+        });
+    }
+    Ok(())
 }
 
 /// True if the intent's transaction has committed. It does not wait for a decision.

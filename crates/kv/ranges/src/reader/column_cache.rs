@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use columnar::{BlockKeys, Column, ColumnSource};
 use env::sync::Mutex;
-use keyspace::{Key, RangeId, Span, Timestamp};
+use keyspace::{Epoch, Key, RangeId, Span, Timestamp};
 
 /// The memory that keeping a block or a column costs beside its values.
 const OVERHEAD_BYTES: usize = 400;
@@ -65,6 +65,8 @@ pub enum PartitionKind {
     /// The base of a branch. `wanted_type` is one of that branch's type OIDs if the rows are translated.
     Base {
         at: Timestamp,
+        /// The term and the epoch under which a leader has read the rows.
+        leadership: Option<(u64, Epoch)>,
         wanted_type: Option<u32>,
     },
 }

@@ -18,7 +18,7 @@ use keyspace::{Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use crate::evaluate::engine_error;
 use crate::evaluate::sequence::write_back_all;
@@ -284,11 +284,6 @@ impl Store {
     /// The leadership of a range as its local replica sees it. `None` without a local replica.
     pub fn leader_view(&self, range: RangeId) -> Option<LeaderView> {
         Some(self.shared.replica(range)?.leadership.view())
-    }
-
-    /// Subscribes to [`Store::leader_view`].
-    pub fn watch_leadership(&self, range: RangeId) -> Option<watch::Receiver<LeaderView>> {
-        Some(self.shared.replica(range)?.leadership.subscribe())
     }
 
     /// True if this node leads `range` in `term` right now, as its sole voter or under a lease.

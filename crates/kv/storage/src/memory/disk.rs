@@ -48,7 +48,6 @@ struct DiskState {
     /// Raised by each crash and each opening: older handles are dead.
     generation: u64,
     faults: Faults,
-    syncs: u64,
     reads: u64,
     /// The changes of logs that the observer has not seen. `None` if it needs the complete logs.
     unseen: Option<Vec<(u64, LogChange)>>,
@@ -147,11 +146,6 @@ impl MemoryDisk {
         self.state.lock().faults = faults;
     }
 
-    /// How often a sync or flush succeeded: what tests of group commit count.
-    pub fn syncs(&self) -> u64 {
-        self.state.lock().syncs
-    }
-
     /// The count of point reads and iterator steps so far, for tests that bound the work of a request.
     pub fn reads(&self) -> u64 {
         self.state.lock().reads
@@ -195,7 +189,6 @@ impl MemoryDisk {
         if count_down(&mut state.faults.fail_sync) {
             return Err(Error::Disk("a simulated failed fsync".to_owned()));
         }
-        state.syncs += 1;
         Ok(())
     }
 

@@ -12,7 +12,8 @@ use rpc::{KvError, KvResult, NetworkError, Request, Response};
 
 use super::{Route, Router};
 
-/// A request that waits for a lock has a longer timeout, because each copy of it joins the lock's queue.
+/// A request that waits for a lock has a longer timeout, because each copy of it joins the lock's queue. A leader
+/// ends a wait for a prepared transaction one timeout later (`ranges/evaluate/recovery.rs`).
 const LOCK_WAIT_FACTOR: u32 = 4;
 
 /// How often any other request may time out at a responsive leader: a minute of waiting for other transactions.

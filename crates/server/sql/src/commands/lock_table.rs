@@ -32,7 +32,12 @@ pub async fn run(
         while let Some(table) =
             tables_named(cx, name, *only, mode, &snapshot.catalog)?.into_iter().find(|it| locked.insert(it.oid))
         {
-            if locks::lock_table(cx, &snapshot.open, &table, mode, nowait).await? {
+            if snapshot.open.txn.is_historic() {
+                continue;
+            }
+            let has_waited = locks::lock_table(cx, &snapshot.open, &table, mode, nowait).await?;
+            // Even without a wait, a writer may have committed between the snapshot and the lock.
+            if has_waited || !cx.is_nested() && !cx.session().block_is(|block| block.has_queried) {
                 locks::after_wait(cx, &mut snapshot).await?;
             }
         }

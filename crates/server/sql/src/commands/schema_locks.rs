@@ -159,7 +159,7 @@ async fn first_refused(
 ) -> SqlResult<Option<usize>> {
     for (position, (table, mode)) in order.iter().enumerate() {
         let mode = open.used.lock_held(table.oid).map_or(*mode, |held| held.with(*mode));
-        locks::within_lock_timeout(cx, open.announcer.announce(table.oid, mode)).await?;
+        locks::announce(cx, open, table.oid, mode).await?;
         let (wait, mut pauses) = match turn {
             _ if position >= queued => (LockWait::NoWait, PAUSES.iter()),
             Some(_) => (LockWait::Block { timeout: turn }, [].iter()),

@@ -192,6 +192,16 @@ impl Registry {
         matches
     }
 
+    /// Terminates the sessions that have held advisory locks since before `before`.
+    pub fn terminate_advisory_holders(&self, before: Timestamp) {
+        for session in self.all() {
+            if session.advisory.holds_any() && session.advisory.owner().start() < before {
+                tracing::warn!(session = session.id, "terminating a session that has lost its advisory locks");
+                session.cancel.terminate();
+            }
+        }
+    }
+
     pub fn terminate_all(&self) {
         self.all().iter().for_each(|session| session.cancel.terminate());
     }

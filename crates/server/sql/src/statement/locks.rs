@@ -13,7 +13,7 @@ use types::Oid;
 use super::block::{Block, Open};
 use super::snapshot::{self, StatementSnapshot};
 use super::{Planned, StatementContext, latest_schema};
-use crate::services::table_locks::modes_of;
+use crate::services::table_locks::{DEFINITIONS, modes_of};
 
 /// Waits for as long as `lock_timeout` allows.
 pub const BLOCK: LockWait = LockWait::Block { timeout: None };
@@ -50,13 +50,18 @@ pub async fn lock_for_plan(
     }
     let (open, table_locks) = (&snapshot.open, &cx.server().table_locks);
     let wanted = || weak_locks_of(&planned.tables);
-    // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
-    if table_locks.were_announced() && !contested(cx, open, &wanted()).is_empty() {
-        Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
-        return Ok(false);
+    if table_locks.were_announced() {
+        Box::pin(cx.guard(cx.state().advisory.confirm(cx.server()))).await?;
+        cx.state().cancel.check()?;
+        // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
+        if !contested(cx, open, &wanted()).is_empty() {
+            Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
+            return Ok(false);
+        }
     }
     let recorded = open.used.record_all(&snapshot.catalog, &planned.tables);
-    if table_locks.are_announced() && !contested(cx, open, &wanted()).is_empty() {
+    let are_announced = table_locks.are_announced();
+    if are_announced && !contested(cx, open, &wanted()).is_empty() {
         open.used.take_back(recorded);
         return Ok(false);
     }
@@ -82,7 +87,26 @@ pub async fn lock_for_plan(
         latest_schema::check_write(cx, &planned.tables, &snapshot.catalog, &latest);
         latest_schema::check_routines(cx, &planned.routines);
     }
+    if are_announced && !recorded.is_empty() && !Box::pin(are_still_held(cx, open, &wanted())).await? {
+        open.used.take_back(recorded);
+        return Ok(false);
+    }
     cx.session.block(|block| block.has_queried = true);
+    Ok(true)
+}
+
+/// Requests the weak locks again that were granted before their uses were recorded. If the queue was lost in between, an
+/// announcement has found neither.
+async fn are_still_held(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)]) -> SqlResult<bool> {
+    for &(table, mode) in wanted {
+        if open.used.lock_held(table).is_some_and(|held| is_weak(held) && held.includes(mode))
+            && cx.server().table_locks.is_against(table, mode, open.txn.id())
+            && !is_granted(take(cx, open, table, mode, LockWait::NoWait).await)?
+        {
+            open.used.forget_lock(table);
+            return Ok(false);
+        }
+    }
     Ok(true)
 }
 
@@ -180,8 +204,17 @@ pub async fn lock_table(
     if held == Some(mode) {
         return Ok(false);
     }
-    within_lock_timeout(cx, open.announcer.announce(table.oid, mode)).await?;
+    announce(cx, open, table.oid, mode).await?;
     take(cx, open, table.oid, mode, wait).await.map_err(name_table)
+}
+
+/// Enqueues the conflicting users of a table, before a strong lock is [taken](take). That fails if the queue is lost in between.
+pub async fn announce(cx: &StatementContext, open: &Open, table: Oid, mode: LockMode) -> SqlResult<()> {
+    let announced = async {
+        open.txn.pin_lock_table(&table_lock_key(DEFINITIONS)).await?;
+        open.announcer.announce(table, mode).await
+    };
+    within_lock_timeout(cx, announced).await
 }
 
 /// Applies `lock_timeout` to an announcement, which waits for every node.

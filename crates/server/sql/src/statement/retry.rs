@@ -84,6 +84,8 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
         let is_new_duplicate = error.state() == sqlstate::UNIQUE_VIOLATION && duplicate.as_ref() != Some(&error);
         let error = if unit == Unit::Statement && is_new_duplicate {
             Box::pin(as_conflict(cx, duplicate.insert(error))).await
+        } else if [sqlstate::DATA_CORRUPTED, sqlstate::INDEX_CORRUPTED].contains(&error.state()) {
+            Box::pin(unless_lock_was_lost(cx, error)).await
         } else if error.state() == sqlstate::INVALID_BINARY_REPRESENTATION
             && cx.session.open().is_some_and(|open| open.txn.is_writer())
         {
@@ -166,6 +168,13 @@ async fn as_conflict(cx: &StatementContext, violation: &SqlError) -> SqlError {
         Err(conflict @ TxnError::Serialization { .. }) => conflict.into(),
         _ => violation.clone(),
     }
+}
+
+/// A transaction that has lost a row lock may see indexes that disagree with its own writes. Corruption is reported only once
+/// that has been ruled out.
+async fn unless_lock_was_lost(cx: &StatementContext, corruption: SqlError) -> SqlError {
+    let Some(open) = cx.session.open().filter(|open| open.txn.is_writer()) else { return corruption };
+    cx.guard(open.txn.check_locked_rows()).await.err().unwrap_or(corruption)
 }
 
 /// Aborts the transaction, keeps the client's block if it has one, and backs off.

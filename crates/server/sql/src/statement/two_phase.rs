@@ -62,6 +62,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
         .collect();
     let tables = lock_tables(cx, &open, &mut locks).await?;
     let row = PreparedTxn {
+        txn: open.txn.id().0,
         name: name.to_owned(),
         database: session.state.database.oid.0,
         owner: session.state.role().oid.0,
@@ -72,8 +73,13 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     };
     session.portals.close_in_block();
     drop(session.block(|block| block.take_open()));
-    let (txn, _announcer) = open.for_commit(session.catalog().as_deref());
-    let prepared = send(cx, txn?, Preparation { row, locks, count_max }).await;
+    let (txn, announcer) = open.for_commit(session.catalog().as_deref());
+    let prepared = send(cx, txn?, Preparation { row: row.clone(), locks, count_max }).await;
+    if prepared.is_ok()
+        && let Err(error) = announcer.keep_until_decided(&row).await
+    {
+        tracing::warn!(%error, "could not announce the table locks of a prepared transaction");
+    }
     // A change that may be committed later is logged now.
     if prepared.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
         let audit = session.block(|block| std::mem::take(&mut block.audit)).unwrap_or_default();
@@ -136,7 +142,7 @@ async fn check_request(cx: &StatementContext, name: &str, count_max: usize) -> S
 }
 
 /// Turns the uses of tables, which only this node knows of, into real locks. Those become durable like row locks. Statements
-/// learn of a strong lock from announcements, which end with their node, so such a lock also adds its table's rows to `frozen`.
+/// learn of a strong lock from announcements, which a node can miss, so such a lock also adds its table's rows to `frozen`.
 async fn lock_tables(
     cx: &StatementContext,
     open: &Open,
@@ -195,7 +201,9 @@ pub async fn finish(cx: &StatementContext, name: &str, commits: bool) -> SqlResu
         let owner = server.config.txn.timestamp().await?.at.into();
         cx.guard(announcer.insert(Announcer::new(server.clone(), owner)).announce_definitions()).await?;
     }
-    server.config.txn.decide_prepared(&row, commits).await?.map(|_| tag).ok_or_else(missing)
+    let decided = server.config.txn.decide_prepared(&row, commits).await?;
+    server.withdraw_prepared_locks(&row);
+    decided.map(|_| tag).ok_or_else(missing)
 }
 
 /// Waits for the end of the transactions that are prepared now, and whose lock on a table conflicts with its mode.

@@ -18,13 +18,11 @@ use txn::IdKind;
 
 use super::Shift;
 use super::recorder::Recorded;
+use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::world::spawn;
 use crate::{Random, World};
-
-/// The key-value workloads use the first storage ids without allocating them.
-pub(super) const RAW_TABLE_IDS: u32 = 100;
 
 /// How long the feed may take to catch up after the faults, in seconds.
 const CATCH_UP_SECONDS: u32 = 60;

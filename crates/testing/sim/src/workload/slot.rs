@@ -17,8 +17,9 @@ use sql::session::replication::{Decoder, Lsn, Message};
 use txn::IdKind;
 
 use super::Shift;
-use super::feed::{RAW_TABLE_IDS, execute};
+use super::feed::execute;
 use super::recorder::Recorded;
+use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::world::spawn;

@@ -10,6 +10,9 @@
 //! ## Invariant
 //! When a block is cached at a timestamp, every version of its span below that has been applied, and so is among the range's
 //! recent writes. That needs a fence over the whole span, and no intent of a committed transaction in it.
+//!
+//! A block is cached before the leadership is confirmed, so a deposed leader may cache one that lacks versions. No later leadership
+//! uses it: the recent writes do not reach back to it, and the blocks of a base are kept apart by term and epoch.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -54,9 +57,11 @@ impl<'r> BlockReader<'r> {
         let (shared, is_one_off) = (page.request.shared, fragment.is_one_off);
         let uses_cache = !is_reverse && shared.reader.columns.is_on();
         let kind = match &page.read.layer {
-            Some(layer) if layer.is_base => {
-                PartitionKind::Base { at: page.read.at, wanted_type: layer.types.first().map(|ty| ty.wanted) }
-            }
+            Some(layer) if layer.is_base => PartitionKind::Base {
+                at: page.read.at,
+                leadership: page.ticket.map(|ticket| (ticket.term, ticket.epoch)),
+                wanted_type: layer.types.first().map(|ty| ty.wanted),
+            },
             Some(_) => PartitionKind::Branch,
             None => PartitionKind::Ordinary,
         };

@@ -8,7 +8,8 @@
 //! * The *record* is a row that names the holders. In-memory locks are lost with their leader, but the record is not,
 //!   so a session at the head of the queue checks the record before it takes the lock.
 //!
-//! A lock ends with its unlock, its transaction, its session, or the death or restart of its node.
+//! A lock ends with its unlock, its transaction, its session, or the death or restart of its node. A node that learns
+//! that it was declared dead terminates the holders, because a client cannot notice the loss in any other way.
 //!
 //! The session's transaction and the owner have different ids, so a link connects them for the deadlock detector.
 //! While a statement runs, the owner waits for the transaction. While an advisory lock is awaited, the transaction
@@ -28,7 +29,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use env::BoxFuture;
-use keyspace::TxnId;
+use keyspace::{Timestamp, TxnId};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, TxnError, TxnOptions};
 
 pub(crate) use self::name::LockName;
@@ -40,7 +41,28 @@ use sqlstate::{SqlError, SqlResult};
 /// The polling interval of a session at the head of the queue whose record still names another holder.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+impl Server {
+    /// Call it when the cluster has released the locks that this node's sessions took before `before`.
+    pub fn end_lost_sessions(&self, before: Timestamp) {
+        self.sessions.terminate_advisory_holders(before);
+    }
+}
+
 impl AdvisoryLocks {
+    /// Delays a holder while its node may count as dead. The next heartbeat terminates it if its locks are lost.
+    pub async fn confirm(&self, server: &Server) -> SqlResult<()> {
+        let env = &server.config.env;
+        let deadline = env.now() + env.knobs().range_unavailable;
+        while server.table_locks.lease.has_lapsed() && self.holds_any() {
+            if env.now() >= deadline {
+                let message = "could not confirm that the session still holds its advisory locks";
+                return Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, message).with_hint(sqlstate::NO_QUORUM));
+            }
+            env.sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     // ---- deadlocks ----
 
     /// Records that the session holds its advisory locks at least until the statement of `txn` that now begins has

@@ -13,6 +13,11 @@ use types::Oid;
 
 use catalog::{Table, TableUse};
 
+use super::lease::Lease;
+
+/// Stands for the node of a prepared transaction, which has none. Its announcements last until it is decided.
+pub(super) const NO_NODE: NodeId = NodeId(0);
+
 /// `owner`, of a session on `node`, locks `table` or is about to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Announcement {
@@ -24,11 +29,13 @@ pub(crate) struct Announcement {
 
 #[derive(Default)]
 pub(crate) struct TableLocks {
-    /// The number of entries. Statements read only this.
+    /// The number of entries, which statements read without the mutex.
     count: AtomicUsize,
     /// Counts removals from the list.
     ends: AtomicU64,
     listed: Mutex<BTreeMap<(Oid, TxnId), Announcement>>,
+    /// While the list may be incomplete, every table counts as locked.
+    pub lease: Lease,
 }
 
 impl TableLocks {
@@ -36,12 +43,12 @@ impl TableLocks {
     pub fn are_announced(&self) -> bool {
         // Either this load sees the announcement, or the announcer sees the recorded use.
         fence(Ordering::SeqCst);
-        self.count.load(Ordering::Acquire) > 0
+        self.were_announced()
     }
 
     /// Like [`TableLocks::are_announced`] without its fence, so it may miss an announcement that is being made.
     pub fn were_announced(&self) -> bool {
-        self.count.load(Ordering::Acquire) > 0
+        self.lease.may_have_missed() || self.count.load(Ordering::Acquire) > 0
     }
 
     /// Makes the statements that have not recorded their tables yet act as if a lock had ended.
@@ -54,6 +61,9 @@ impl TableLocks {
         // Announcements of one lock can arrive in any order.
         let known = listed.entry((announcement.table, announcement.owner)).or_insert(announcement);
         known.mode = known.mode.with(announcement.mode);
+        if announcement.node == NO_NODE {
+            known.node = NO_NODE;
+        }
         self.count.store(listed.len(), Ordering::Relaxed);
         drop(listed);
         fence(Ordering::SeqCst);
@@ -84,8 +94,11 @@ impl TableLocks {
         self.count.store(listed.len(), Ordering::Release);
     }
 
-    /// True if another transaction than `owner` has announced a lock that conflicts with `mode`.
+    /// True if another transaction than `owner` may have announced a lock that conflicts with `mode`.
     pub fn is_against(&self, table: Oid, mode: LockMode, owner: TxnId) -> bool {
+        if self.lease.may_have_missed() {
+            return true;
+        }
         let listed = self.listed.lock();
         let of_table = listed.range((table, TxnId(0))..=(table, TxnId(u64::MAX)));
         of_table.into_iter().any(|((_, other), it)| *other != owner && !mode.is_compatible_with(it.mode))

@@ -9,9 +9,10 @@
 //! ```
 //!
 //! Either the announcement finds the use, or the statement finds the announcement. While no strong lock exists, a
-//! statement pays one fence and one load.
+//! statement pays one fence, a few loads and two readings of the clock.
 
 mod announced;
+mod lease;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,14 +22,15 @@ use std::time::Duration;
 use catalog::cluster_version::V8;
 use catalog_store::UsedTables;
 use catalog_store::rows::{barrier_key, table_lock_key};
-use env::BoxFuture;
 use env::sync::Mutex;
+use env::{BoxFuture, Mono};
 use futures::future::join_all;
 use keyspace::{Key, NodeId, TxnId};
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, TxnError};
+use txn::{LockMode, PreparedTxn, TxnError};
 use types::Oid;
 
+use self::announced::NO_NODE;
 pub(crate) use self::announced::{Announcement, TableLocks, modes_of};
 use super::Server;
 use super::peers::{PeerRequest, PeerResponse};
@@ -40,7 +42,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const WITHDRAWALS_MAX: u32 = 100;
 
 /// Stands for all objects that have no lock of their own. No statement uses it.
-const DEFINITIONS: Oid = Oid(0);
+pub(crate) const DEFINITIONS: Oid = Oid(0);
 
 /// The table locks that one transaction has announced. Dropping it withdraws them.
 pub(crate) struct Announcer {
@@ -74,6 +76,16 @@ impl Announcer {
         let own = self.server.enter_users(announcement);
         own.await?;
         self.send_to_others(&PeerRequest::Announce(announcement)).await
+    }
+
+    /// Makes the announcements of a transaction that has just been prepared outlast its session and its node.
+    pub async fn keep_until_decided(&self, prepared: &PreparedTxn) -> SqlResult<()> {
+        for announcement in announcements_of(prepared) {
+            self.server.table_locks.announce(announcement);
+            self.send_to_others(&PeerRequest::Announce(announcement)).await?;
+            self.modes.lock().remove(&announcement.table);
+        }
+        Ok(())
     }
 
     /// The weak locks that `used` implies on the announced tables. A rollback of a strong lock must leave them, because
@@ -122,7 +134,7 @@ impl Announcer {
         let Some(cluster) = &self.server.views().cluster else { return Ok(()) };
         loop {
             let response = self.server.ask(node, request).await;
-            // A node that is not live has no sessions, and will query the others when it starts or returns.
+            // A node that is not live takes real weak locks until it has queried the others.
             if response.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
                 return Ok(());
             }
@@ -141,18 +153,45 @@ impl Drop for Announcer {
 }
 
 impl Server {
+    /// Call it when the response to a heartbeat has been applied. If it returns true, call [`Server::learn_table_locks`].
+    pub fn note_heartbeat(&self, sent: Mono) -> bool {
+        self.table_locks.lease.renew(&self.config.env, sent)
+    }
+
     /// Fetches the announcements of all other nodes, before this node's first session and after it may have counted as dead.
     /// Later announcers wait for this node.
     pub fn learn_table_locks(self: &Arc<Self>) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
             let Some(cluster) = self.views().cluster.clone() else { return Ok(()) };
+            let lapses = self.table_locks.lease.lapses();
             for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != self.config.node.0) {
                 if let PeerResponse::Announced(list) = self.ask(NodeId(node.node), &PeerRequest::Announced).await? {
                     list.into_iter().for_each(|announcement| self.table_locks.announce(announcement));
                 }
             }
+            self.follow_prepared_locks().await?;
+            // A lock may have come and gone unnoticed.
+            self.table_locks.count_end();
+            self.table_locks.lease.repair(lapses);
             Ok(())
         })
+    }
+
+    /// Brings the announcements of prepared transactions in step with the stored list.
+    async fn follow_prepared_locks(&self) -> SqlResult<()> {
+        let known = self.table_locks.of_node(NO_NODE);
+        let prepared = self.config.txn.list_prepared().await?;
+        prepared.iter().flat_map(announcements_of).for_each(|announcement| self.table_locks.announce(announcement));
+        self.table_locks.forget(|it| known.contains(it) && prepared.iter().all(|row| row.txn != it.owner.0));
+        Ok(())
+    }
+
+    /// Call it once a prepared transaction has been decided.
+    pub(crate) fn withdraw_prepared_locks(self: &Arc<Self>, decided: &PreparedTxn) {
+        let tables: BTreeSet<Oid> = announcements_of(decided).iter().map(|it| it.table).collect();
+        if !tables.is_empty() {
+            withdraw(self, TxnId(decided.txn), tables);
+        }
     }
 
     /// Removes the announcements of other nodes whose withdrawal was lost, or has overtaken them.
@@ -162,13 +201,19 @@ impl Server {
             self.table_locks.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
             let mut owners = self.table_locks.nodes();
             owners.remove(&self.config.node);
+            if owners.remove(&NO_NODE)
+                && let Err(error) = self.follow_prepared_locks().await
+            {
+                tracing::debug!(%error, "could not list the prepared transactions");
+            }
             for node in owners {
                 // An owner lists a lock before it tells others. So its response has all of these that still exist.
                 let lock = |it: &Announcement| (it.table, it.owner);
                 let known: BTreeSet<_> = self.table_locks.of_node(node).iter().map(lock).collect();
                 if let Ok(PeerResponse::Announced(current)) = self.ask(node, &PeerRequest::Announced).await {
                     let current: BTreeSet<_> = current.iter().map(lock).collect();
-                    self.table_locks.forget(|it| known.contains(&lock(it)) && !current.contains(&lock(it)));
+                    self.table_locks
+                        .forget(|it| it.node == node && known.contains(&lock(it)) && !current.contains(&lock(it)));
                 }
             }
         })
@@ -197,6 +242,20 @@ impl Server {
             entered.map(|_| ()).map_err(SqlError::from)
         }
     }
+}
+
+/// The locks of a prepared transaction that conflict with a weak one.
+fn announcements_of(prepared: &PreparedTxn) -> Vec<Announcement> {
+    let announcement = |lock: &txn::TableLock| {
+        let mode = *LockMode::ALL.get(lock.mode as usize)?;
+        Some(Announcement { table: Oid(lock.table), owner: TxnId(prepared.txn), node: NO_NODE, mode })
+    };
+    prepared
+        .tables
+        .iter()
+        .filter_map(announcement)
+        .filter(|it| !it.mode.is_compatible_with(LockMode::RowExclusive))
+        .collect()
 }
 
 /// Withdraws locally at once, and on other nodes in the background.

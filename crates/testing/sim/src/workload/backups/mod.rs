@@ -22,13 +22,11 @@ use txn::IdKind;
 use super::Shift;
 use super::recorder::Recorded;
 use super::rows::is_injected_damage;
+use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::world::spawn;
 use crate::{Random, World};
-
-/// The key-value workloads use the first storage ids without allocating them.
-const RAW_TABLE_IDS: u32 = 100;
 
 const SCHEMA: &str = "
     CREATE TYPE side AS ENUM ('debit', 'credit');
