@@ -16,6 +16,7 @@ use catalog::{
     Catalog, ColumnId, Descriptor, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor,
     TableRewrite,
 };
+use planner::optimise::incremental::named_in;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Ddl;
 use txn::LockMode;
@@ -103,7 +104,7 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
         }
     }
     for plan in planned {
-        let mut uses = objects_used_by(&editor.catalog, &plan);
+        let mut uses = objects_used_by(&editor.catalog, &editor.path, &plan);
         uses.extend(sequences.iter().map(|(sequence, _)| ObjectId::Relation(*sequence)));
         let (source, uses) = (editor.table(plan.target.oid), Vec::from_iter(uses));
         editor.presplit_target(&source, &plan.target);
@@ -178,11 +179,37 @@ fn created_relations(editor: &Editor<'_>) -> Vec<TableDescriptor> {
     created.filter_map(|object| editor.catalog.table(object.oid())).map(|table| TableDescriptor::clone(table)).collect()
 }
 
-fn objects_used_by(catalog: &Catalog, plan: &PlannedRewrite) -> BTreeSet<ObjectId> {
+fn objects_used_by(catalog: &Catalog, path: &SearchPath, plan: &PlannedRewrite) -> BTreeSet<ObjectId> {
     let definitions = catalog.definitions_used_by(&plan.target).into_iter().filter_map(|(_, oid)| catalog.object(oid));
     let direct = Descriptor::Relation(plan.target.clone()).dependencies().into_iter().map(|edge| edge.referenced);
     let of_extensions = direct.filter(|object| object.extension().is_some());
-    let of_values = plan.values.iter().flat_map(|(_, value)| value.objects());
+    let of_values =
+        with_indirect_uses(catalog, path, plan.values.iter().flat_map(|(_, value)| value.objects()).collect());
     let own = (DescriptorKind::Relation, plan.target.oid);
     definitions.chain(of_extensions).chain(of_values).filter(|object| object.descriptor() != own).collect()
+}
+
+/// Adds the functions, operators, types and text search objects that the definitions among `pending` use, at any depth.
+fn with_indirect_uses(catalog: &Catalog, path: &SearchPath, mut pending: Vec<ObjectId>) -> BTreeSet<ObjectId> {
+    let is_definition = |object: &ObjectId| {
+        matches!(object, ObjectId::Routine(_) | ObjectId::Operator(_) | ObjectId::Type(_) | ObjectId::TextSearch(_))
+    };
+    let is_permanent = |object: &ObjectId| {
+        let (kind, oid) = object.descriptor();
+        catalog.get(kind, oid).is_some_and(|(_, descriptor)| !catalog.is_temporary(&descriptor))
+    };
+    let mut found = BTreeSet::new();
+    while let Some(object) = pending.pop() {
+        let (kind, oid) = object.descriptor();
+        if found.insert(object)
+            && is_definition(&object)
+            && let Some((_, descriptor)) = catalog.get(kind, oid)
+        {
+            pending.extend(descriptor.dependencies().into_iter().map(|edge| edge.referenced).filter(is_definition));
+            if let Descriptor::Routine(routine) = &descriptor {
+                pending.extend(named_in(catalog, path, routine).into_iter().filter(is_permanent));
+            }
+        }
+    }
+    found
 }

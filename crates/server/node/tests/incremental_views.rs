@@ -336,3 +336,74 @@ async fn a_refusal_names_its_reason() {
     assert_eq!(run(&client, "ALTER TABLE t SET (refresh = 'incremental')").await, "22023");
     assert_eq!(run(&client, "CREATE MATERIALIZED VIEW v WITH (refresh = 'soon') AS SELECT 1").await, "22023");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_inlined_function_has_the_search_path_of_a_called_one() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let functions = "DROP MATERIALIZED VIEW v; CREATE FUNCTION sqrt(int) RETURNS int IMMUTABLE RETURN -$1;
+        CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT sqrt($1)'";
+    execute(
+        &client,
+        &[functions, &format!("{CREATE} SELECT sum(f(n)) FROM t"), "INSERT INTO t VALUES (3, 9)", REFRESH],
+    )
+    .await;
+    assert_eq!(run(&client, "TABLE v").await, "-12");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_view_follows_the_definitions_that_it_uses_indirectly() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let objects = "DROP MATERIALIZED VIEW v; CREATE TEXT SEARCH CONFIGURATION words (COPY = simple);
+        CREATE TYPE mood AS ENUM ('sad'); ALTER TABLE t ADD mood mood DEFAULT 'sad';
+        CREATE FUNCTION label(mood) RETURNS text IMMUTABLE RETURN $1::text;
+        CREATE FUNCTION rate() RETURNS int IMMUTABLE RETURN 2;
+        CREATE FUNCTION price(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n * Rate(); END'";
+    let create = format!("{CREATE} SELECT price(n), label(mood), length(to_tsvector('words', s)) FROM t WHERE id = 1");
+    execute(&client, &[objects, &create]).await;
+    for (change, row) in [
+        ("CREATE OR REPLACE FUNCTION rate() RETURNS int IMMUTABLE RETURN 3", "3 sad 1"),
+        ("ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'", "3 blue 1"),
+        ("ALTER TEXT SEARCH CONFIGURATION words DROP MAPPING FOR asciiword", "3 blue 0"),
+    ] {
+        execute(&client, &[change, REFRESH]).await;
+        assert_eq!(run(&client, "TABLE v").await, row, "{change}");
+    }
+    let computed = run(&client, COMPUTED).await;
+    execute(&client, &["CREATE FUNCTION other() RETURNS int RETURN 1; UPDATE t SET n = 2", REFRESH]).await;
+    assert_eq!(run(&client, COMPUTED).await, computed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_view_follows_the_fields_of_a_row_type() {
+    let (_cluster, client) = start(1, "SELECT t FROM t").await;
+    execute(
+        &client,
+        &["ALTER TABLE t DROP n, ADD n int", "CHECK TABLE v", "DROP MATERIALIZED VIEW v; CREATE EXTENSION hstore"],
+    )
+    .await;
+    let create = format!("{CREATE} SELECT max(hstore(t) -> 'letter') FROM t");
+    execute(&client, &[&create, "ALTER TABLE t RENAME s TO letter", REFRESH]).await;
+    assert_eq!(run(&client, "TABLE v").await, "b");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_join_forgets_the_spelling_that_a_group_has_lost() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let fill = "DROP MATERIALIZED VIEW v; DELETE FROM t; INSERT INTO t VALUES (1, 2), (2, 1)";
+    for grouped in ["DISTINCT round(1, n)", "max(round(1, n))", "sum(DISTINCT round(1, n))"] {
+        let create =
+            format!("{CREATE} SELECT sum(scale(x)) FROM (SELECT {grouped} FROM t) g (x), (VALUES (1), (2)) two");
+        for (deleted, sum) in [(1, "2"), (2, "4")] {
+            execute(&client, &[fill, &create, &format!("DELETE FROM t WHERE id = {deleted}"), REFRESH]).await;
+            assert_eq!(run(&client, "TABLE v").await, sum, "{grouped}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_rows_of_a_temporary_child_belong_to_no_timestamp() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let child = "DROP MATERIALIZED VIEW v; CREATE TEMP TABLE own () INHERITS (t); INSERT INTO own VALUES (3, 3)";
+    execute(&client, &[child, &format!("{CREATE} SELECT sum(n) FROM t"), "CHECK TABLE v"]).await;
+    wait_for(&client, "TABLE v", "3").await;
+}

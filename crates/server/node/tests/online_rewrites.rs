@@ -132,8 +132,14 @@ async fn another_node_finishes_the_job_and_the_new_sequence_continues() {
 async fn a_rewrite_excludes_other_changes_until_it_is_canceled() {
     let (cluster, client) = start(1).await;
     client.batch_execute(SCHEMA).await.unwrap();
-    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ADD number serial, ADD UNIQUE (n)").await;
+    let functions = "CREATE FUNCTION rate() RETURNS int RETURN 1;
+        CREATE FUNCTION factor() RETURNS int LANGUAGE sql AS 'SELECT rate()';
+        CREATE FUNCTION scaled(int) RETURNS int RETURN $1 * factor()";
+    client.batch_execute(functions).await.unwrap();
+    let changes = "ADD number serial, ADD UNIQUE (n), ALTER code TYPE bigint USING scaled(code)";
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, changes).await;
     let cases = [
+        ("CREATE OR REPLACE FUNCTION rate() RETURNS int RETURN 2", "55006"),
         ("TRUNCATE t", "55006"),
         ("DROP TABLE t", "55006"),
         ("CREATE INDEX ON t (n)", "55006"),
@@ -142,7 +148,7 @@ async fn a_rewrite_excludes_other_changes_until_it_is_canceled() {
         ("DROP FUNCTION gate CASCADE", "55006"),
         ("CREATE VIEW v AS SELECT n FROM t", "55006"),
         ("CREATE POLICY p ON t USING (n > 0)", "55006"),
-        ("CREATE POLICY p ON t USING (code > 0)", "0 rows"),
+        ("CREATE POLICY p ON t USING (id > 0)", "0 rows"),
         ("INSERT INTO t VALUES (0, 100000)", "22003"),
         ("INSERT INTO t VALUES (0, 1)", "23505"),
     ];
@@ -343,4 +349,35 @@ async fn concurrent_changes_end_after_an_event_trigger_has_written() {
         ("SELECT count(*) FROM log", "2"),
     ];
     check(&client, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_row_takes_the_key_of_a_later_one_while_another_leaves_the_partition() {
+    let (cluster, client) = start(1).await;
+    let partitions = "ALTER TABLE t RENAME TO low; CREATE TABLE t (LIKE low) PARTITION BY RANGE (id);
+        ALTER TABLE t ATTACH PARTITION low FOR VALUES FROM (0) TO (2000); CREATE TABLE high PARTITION OF t DEFAULT";
+    client.batch_execute(&format!("{SCHEMA}; {partitions}")).await.unwrap();
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ALTER code TYPE bigint").await;
+    let update = "UPDATE t SET id = CASE id WHEN 1 THEN 1100 WHEN 2 THEN 2000 ELSE 0 END WHERE id IN (1, 2, 1100);
+        UPDATE t SET id = CASE id WHEN 3 THEN 5 WHEN 4 THEN 2001 ELSE 3 END WHERE id IN (3, 4, 5)";
+    client.batch_execute(update).await.unwrap();
+    client.batch_execute("CHECK TABLE t; DELETE FROM closed").await.unwrap();
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    check(&client, &[("SELECT id FROM t WHERE id <> code ORDER BY code", "1100 2000 5 2001 3 0")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_conversion_shows_no_value_that_the_writer_cannot_read() {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    let setup = "UPDATE t SET body = CASE id WHEN 1100 THEN 'secret' END WHERE id IN (5, 6, 1095, 1100);
+        CREATE ROLE ann; GRANT SELECT (id), UPDATE (id) ON t TO ann";
+    client.batch_execute(setup).await.unwrap();
+    let _rewrite = begin_rewrite(connect(cluster.node(0)).await, "ALTER body TYPE int USING body::int").await;
+    for (role, is_shown) in [("root", true), ("ann", false)] {
+        let script = format!("SET ROLE {role}; UPDATE t SET id = 0 WHERE id = 1100");
+        let error = client.batch_execute(&script).await.unwrap_err();
+        let error = error.as_db_error().unwrap();
+        assert_eq!((error.code().code(), error.message().contains("secret")), ("22P02", is_shown));
+    }
 }

@@ -25,10 +25,12 @@ pub fn build<'a>(
     Box::pin(async move {
         let at = read_timestamp(ctx);
         let count = fill(&Build { ctx, view, circuit }, &circuit.root, &Consumer::View).await?;
-        let has_own_writes =
-            circuit.sources.iter().any(|table| ctx.txn().has_own_writes(ctx.snapshot(), &rows_of(table)));
+        let has_private_rows = circuit
+            .sources
+            .iter()
+            .any(|table| table.is_temporary() || ctx.txn().has_own_writes(ctx.snapshot(), &rows_of(table)));
         // Otherwise the rows are not those of any timestamp, and the view's job computes them again.
-        if is_schema_committed && !has_own_writes && read_timestamp(ctx) == at {
+        if is_schema_committed && !has_private_rows && read_timestamp(ctx) == at {
             Progress::new(circuit, at).store(ctx, view)?;
         }
         Ok(count)

@@ -16,6 +16,8 @@ use crate::Context;
 const NAN: i64 = -1;
 const INFINITY: i64 = -2;
 const NEG_INFINITY: i64 = -3;
+/// A floating-point sum is -0 only if all its values are.
+const NEG_ZERO: i64 = -4;
 
 #[derive(Clone, Default)]
 pub(super) struct FoldState {
@@ -54,7 +56,10 @@ impl FoldState {
             FoldKind::Average => Some(count),
         };
         let sum = self.total(0);
+        let is_negative_zero = divisor.is_none() && self.counts.get(&NEG_ZERO) == Some(&count);
         Ok(match ty.base() {
+            SqlType::FLOAT4 if is_negative_zero => Datum::Float4(-0.0),
+            SqlType::FLOAT8 if is_negative_zero => Datum::Float8(-0.0),
             SqlType::INT8 => Datum::Int8(sum.to_i64()?),
             SqlType::FLOAT4 => Datum::Float4(sum.to_f32()?),
             SqlType::FLOAT8 => Datum::Float8(sum.to_f64()? / divisor.unwrap_or(1) as f64),
@@ -124,6 +129,8 @@ fn classify(value: &Datum) -> SqlResult<(i64, Vec<Numeric>)> {
         Datum::Int4(value) => Numeric::from(*value),
         Datum::Int8(value) => Numeric::from(*value),
         Datum::Numeric(value) => value.clone(),
+        Datum::Float4(value) if *value == 0.0 && value.is_sign_negative() => return Ok((NEG_ZERO, Vec::new())),
+        Datum::Float8(value) if *value == 0.0 && value.is_sign_negative() => return Ok((NEG_ZERO, Vec::new())),
         Datum::Float4(value) => exactly(f64::from(*value))?,
         Datum::Float8(value) => exactly(*value)?,
         Datum::Interval(it) if it.is_finite() => {
@@ -172,6 +179,14 @@ mod tests {
         for removed in ["0.00001", "1e60", "NaN", "Infinity"] {
             let sum = sum_after(&numeric("1.50"), &numeric(removed), SqlType::NUMERIC);
             assert!(sum.is_identical(&numeric("1.50")), "{removed}: {sum:?}");
+        }
+    }
+
+    #[test]
+    fn a_sum_of_negative_zeros_is_negative() {
+        for zero in [0.0_f64, -0.0] {
+            let sum = sum_after(&Datum::Float8(zero), &Datum::Float8(-zero), SqlType::FLOAT8);
+            assert!(matches!(sum, Datum::Float8(sum) if sum.to_bits() == zero.to_bits()), "{zero}");
         }
     }
 

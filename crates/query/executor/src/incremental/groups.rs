@@ -11,9 +11,9 @@ use catalog::TableDescriptor;
 use env::Reservation;
 use keyspace::{Key, encoding};
 use planner::optimise::incremental::{Fold, FoldKind, Grouping};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
-use types::{Datum, Row, SqlType};
+use types::{Datum, Row, SqlType, stored};
 
 use super::bag::{Bag, ENTRY_BYTES, identity};
 use super::fold::FoldState;
@@ -41,6 +41,8 @@ struct Group {
     /// Of its keys, counted once for each row.
     spellings: Spellings,
     folds: Vec<FoldState>,
+    /// The counted values that have several spellings, and whose spelling a result may show.
+    ambiguous_values: i64,
 }
 
 /// A change of the number of times that a group has a value.
@@ -80,6 +82,7 @@ impl<'a> Groups<'a> {
             self.held.grow(ENTRY_BYTES * (1 + grouping.folds.len()) + stored.as_ref().map_or(0, |it| it.len()))?;
             let mut group = self.decode(stored.as_deref())?;
             if let Some(output) = &mut output {
+                self.require_certain(&group)?;
                 self.add_result(&group, -1, output)?;
             }
             let mut delta = Spellings::default();
@@ -94,9 +97,19 @@ impl<'a> Groups<'a> {
         for (key, (_, group)) in keys.into_iter().zip(changed) {
             ctx.step().await?;
             if let Some(output) = &mut output {
+                self.require_certain(&group)?;
                 self.add_result(&group, 1, output)?;
             }
             state::put(ctx, key, group.encode())?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the queries of a join may show the group in another spelling than its deltas do. Those would not cancel out.
+    fn require_certain(&self, group: &Group) -> SqlResult<()> {
+        if self.grouping.is_joined && (group.spellings.are_several() || group.ambiguous_values > 0) {
+            let message = "a group below a join has several spellings";
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
         Ok(())
     }
@@ -156,14 +169,17 @@ impl<'a> Groups<'a> {
         let (found, mut lost_extremes) = (state::get(self.ctx, &keys).await?, BTreeSet::new());
         for ((key, change), stored) in values.into_iter().zip(found) {
             self.ctx.step().await?;
-            let (fold, folded) = (&self.grouping.folds[change.fold], &mut groups[change.group].1.folds[change.fold]);
+            let (fold, group) = (&self.grouping.folds[change.fold], &mut groups[change.group].1);
             let mut spellings = match stored {
                 Some(stored) => Spellings::take(&mut &stored[..])?,
                 None => Spellings::default(),
             };
-            let before = self.value_of(&spellings, fold)?;
+            let (before, were_several) = (self.value_of(&spellings, fold)?, spellings.are_several());
             spellings.apply(change.delta)?;
-            let after = self.value_of(&spellings, fold)?;
+            if fold.kind != FoldKind::Count {
+                group.ambiguous_values += i64::from(spellings.are_several()) - i64::from(were_several);
+            }
+            let (after, folded) = (self.value_of(&spellings, fold)?, &mut group.folds[change.fold]);
             state::put(self.ctx, key, spellings.encode())?;
             if fold.is_distinct {
                 for (value, weight) in [(before, -1), (after, 1)] {
@@ -229,11 +245,15 @@ impl<'a> Groups<'a> {
     fn decode(&self, value: Option<&[u8]>) -> SqlResult<Group> {
         let folds = &self.grouping.folds;
         let Some(mut input) = value else {
-            return Ok(Group { spellings: Spellings::default(), folds: vec![FoldState::default(); folds.len()] });
+            return Ok(Group {
+                spellings: Spellings::default(),
+                folds: vec![FoldState::default(); folds.len()],
+                ambiguous_values: 0,
+            });
         };
         let spellings = Spellings::take(&mut input)?;
         let folds = folds.iter().map(|fold| FoldState::take(self.ctx, &mut input, fold)).collect::<SqlResult<_>>()?;
-        Ok(Group { spellings, folds })
+        Ok(Group { spellings, folds, ambiguous_values: stored::take_int(&mut input)? })
     }
 
     fn decode_value(&self, mut input: &[u8], fold: &Fold) -> SqlResult<Datum> {
@@ -251,24 +271,25 @@ impl Group {
     fn encode(&self) -> Option<Vec<u8>> {
         let mut out = self.spellings.encode()?;
         self.folds.iter().for_each(|fold| fold.put(&mut out));
+        stored::put_int(&mut out, self.ambiguous_values);
         Some(out)
     }
 }
 
 fn value_key(mut prefix: Vec<u8>, fold: &Fold, value: &Datum) -> Key {
     let (ty, alone) = (fold.argument.ty(), std::slice::from_ref(value));
-    if fold.is_distinct {
-        return with_hash(&prefix, group_hash(alone, &[ty]));
+    if !fold.is_distinct {
+        let length_max = prefix.len() + ORDERED_BYTES_MAX;
+        types::keys::put_ordered(&mut prefix, value, ty);
+        prefix.truncate(length_max);
     }
-    let length_max = prefix.len() + ORDERED_BYTES_MAX;
-    types::keys::put_ordered(&mut prefix, value, ty);
-    prefix.truncate(length_max);
-    with_hash(&prefix, state::hash(&identity(alone)))
+    with_hash(&prefix, group_hash(alone, &[ty]))
 }
 
+/// An equal value replaces the extreme, whose own spelling may be gone.
 fn keep_extreme(extreme: &mut Datum, value: Datum, fold: &Fold) {
-    let wanted = if fold.kind == FoldKind::Min { Ordering::Less } else { Ordering::Greater };
-    if extreme.is_null() || types::compare(&value, extreme, fold.argument.ty()) == wanted {
+    let worse = if fold.kind == FoldKind::Min { Ordering::Greater } else { Ordering::Less };
+    if extreme.is_null() || types::compare(&value, extreme, fold.argument.ty()) != worse {
         *extreme = value;
     }
 }

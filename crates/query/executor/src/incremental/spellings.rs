@@ -30,6 +30,10 @@ impl Spellings {
         self.0.keys().next().map(Vec::as_slice)
     }
 
+    pub fn are_several(&self) -> bool {
+        self.0.len() > 1
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -170,7 +170,7 @@ impl RewritePlan {
         &'a self,
         ctx: &'a Context,
         snapshot: Snapshot,
-        changes: &'a [Change],
+        changes: &'a [&'a Change],
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             ctx.txn().mark_derived(&self.span);
@@ -184,7 +184,14 @@ impl RewritePlan {
             linked.retain(|change| change.copy.is_some() || change.new.is_some() && !change.keeps_key());
             let applied = self.apply(ctx, snapshot, linked).await;
             applied.map_err(|error| {
-                error.in_context(format!("converting a row for the rewrite of table \"{}\"", self.source.table.name))
+                // A data exception may quote a value. The session hides it from a role that cannot read the table.
+                let table = &self.source.table;
+                let error = if error.state().starts_with("22") {
+                    error.on_table(ctx.schema_of(table), &table.name)
+                } else {
+                    error
+                };
+                error.in_context(format!("converting a row for the rewrite of table \"{}\"", table.name))
             })
         })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, ObjectId, RelationKind, SearchPath, TableDescriptor};
+use catalog::{Catalog, ObjectId, RelationKind, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 
 use super::{Environment, bind_stored_query};
@@ -23,8 +23,9 @@ impl Circuit {
             let message = format!("incremental materialized view \"{}\" reads itself", view.name);
             return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
-        let mut path = SearchPath::empty(view.database);
-        path.role = Some(view.owner);
+        // The body of an inlined function must find the objects that it finds when the view's session calls it.
+        let first = if catalog.has_trusted_search_path(view) { "public" } else { "pg_catalog" };
+        let path = catalog.search_path_of(view.database, view.owner, &[first, catalog::SearchPath::NO_TEMPORARY]);
         interrupt::scope(cancellation, || {
             let bound = bind_stored_query(query, Environment::new(catalog, &path, ""))?;
             catalog.authorize(&path, &bound.privileges)?;

@@ -4,13 +4,17 @@
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+/// `shifted` is inlined, finds `sqrt` only under the right search path, and reaches `step` through a body in a string.
 pub const SCHEMA: &str = "
     CREATE TABLE keyed (a int PRIMARY KEY, b int, c numeric, spare int);
     CREATE TABLE heap (spare int, a int, b int, c numeric);
     CREATE TABLE child () INHERITS (heap);
     CREATE TABLE parted (a int, b int, c numeric, spare int) PARTITION BY LIST (a);
     CREATE TABLE low PARTITION OF parted FOR VALUES IN (0, 1);
-    CREATE TABLE rest PARTITION OF parted DEFAULT";
+    CREATE TABLE rest PARTITION OF parted DEFAULT;
+    CREATE FUNCTION step() RETURNS int IMMUTABLE RETURN 1;
+    CREATE FUNCTION sqrt(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN (n + step()) % 4; END';
+    CREATE FUNCTION shifted(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT sqrt($1)'";
 
 const TABLES: [&str; 5] = ["keyed", "keyed", "heap", "child", "parted"];
 
@@ -43,7 +47,7 @@ impl Generator {
         let (x, y) = (self.query(depth - 1), self.query(other_depth));
         match self.below(14) {
             0 => format!("SELECT * FROM ({x}) x WHERE {}", self.condition()),
-            1 => format!("SELECT coalesce(b, 0) AS a, (a + b) % 3 AS b, -c AS c FROM ({x}) x"),
+            1 => format!("SELECT coalesce(b, 0) AS a, shifted(a + b) AS b, -c AS c FROM ({x}) x"),
             2 => format!("SELECT DISTINCT a % 2 AS a, b, c FROM ({x}) x"),
             3 | 4 => format!("({x}) {} ({y})", self.pick(&["UNION ALL", "UNION ALL", "UNION"])),
             5 => {
@@ -104,7 +108,7 @@ impl Generator {
     pub fn schema_change(&mut self, view: &str) -> (String, bool) {
         let table = self.pick(&["keyed", "heap", "parted"]);
         let attach = "ALTER TABLE parted ATTACH PARTITION low FOR VALUES IN (0, 1)";
-        match self.below(14) {
+        match self.below(16) {
             0 | 1 => (format!("CREATE INDEX ON {table} ({})", self.pick(&["a", "b", "c, a"])), false),
             2 => (format!("CREATE INDEX ON {view} (b)"), false),
             3 => (format!("ALTER TABLE {table} DROP spare, ADD spare int DEFAULT 7"), false),
@@ -123,6 +127,9 @@ impl Generator {
                 true,
             ),
             12 => (format!("ALTER TABLE {table} ALTER b {} NOT NULL", self.pick(&["SET", "DROP", "DROP"])), true),
+            13 | 14 => {
+                (format!("CREATE OR REPLACE FUNCTION step() RETURNS int IMMUTABLE RETURN {}", self.below(4)), true)
+            }
             _ => (format!("{}; REFRESH MATERIALIZED VIEW {view}; {}", self.write(), self.write()), true),
         }
     }

@@ -1,7 +1,7 @@
 //! The fuzzer of incremental views: random views under random writes and schema changes, beside their jobs, in virtual time.
 //!
 //! Each view must equal its query at its timestamp. It must also get there without running its whole query, because that
-//! would hide any error of a round. A failure prints the seed and its statements.
+//! would hide any error of a round. Odd seeds run in a branch. A failure prints the seed and its statements.
 
 mod generate;
 
@@ -12,6 +12,7 @@ use tokio_postgres::Client;
 
 use self::generate::{Generator, SCHEMA};
 use crate::piped_client::{connect, run, single_node};
+use crate::sql_client::connect_to;
 
 const VIEWS: usize = 6;
 const COMPUTED: &str = "SELECT name, computed_as_of FROM cairn.incremental_views ORDER BY name";
@@ -53,6 +54,14 @@ async fn fuzz(seed: u64, steps: usize) {
     let (cluster, mut generator) = (single_node(Knobs::default()).await, Generator::new(seed));
     let mut trial = Trial { seed, client: connect(&cluster, 1).await.remove(0), views: Vec::new(), script: Vec::new() };
     trial.execute(SCHEMA.to_owned()).await;
+    if seed % 2 == 1 {
+        for _ in 0..12 {
+            trial.attempt(generator.write()).await;
+        }
+        trial.execute("CREATE DATABASE branch TEMPLATE cairn".to_owned()).await;
+        trial.script.push(r"\connect branch".to_owned());
+        trial.client = connect_to(cluster.node(0), "branch").await;
+    }
     for number in 0..VIEWS {
         for _ in 0..4 {
             trial.attempt(generator.write()).await;
@@ -83,6 +92,12 @@ async fn fuzz(seed: u64, steps: usize) {
                 }
             }
             1 => trial.refresh_all().await,
+            2 if generator.below(3) == 0 => {
+                trial.attempt(format!("BEGIN; {}; PREPARE TRANSACTION 'open'", generator.write())).await;
+                trial.execute("ROLLBACK".to_owned()).await;
+                trial.execute(format!("REFRESH MATERIALIZED VIEW {view}")).await;
+                trial.attempt(format!("{} PREPARED 'open'", ["COMMIT", "ROLLBACK"][generator.below(2)])).await;
+            }
             _ => tokio::time::sleep(Duration::from_millis(generator.below(500) as u64)).await,
         }
         trial.compare(true).await;

@@ -65,7 +65,10 @@ pub async fn check(cx: &StatementContext, ctx: &Context, view: &Table) -> SqlRes
     let compare = async {
         let Some(progress) = Progress::read(ctx, view).await? else { return Ok(()) };
         let plan = ViewPlan::new(ctx, cx.server().catalog_as_of(progress.at).await?, view)?;
-        if plan.circuit.is_approximate || !plan.circuit.has_functions_of(&ctx.shared.catalog) {
+        // The stored rows are read with the present row types.
+        let is_outdated = ViewPlan::new(ctx, ctx.shared.catalog.clone(), view)
+            .is_ok_and(|present| present.circuit.row_types != plan.circuit.row_types);
+        if is_outdated || plan.circuit.is_approximate || !plan.circuit.has_functions_of(&ctx.shared.catalog) {
             return Ok(());
         }
         let reader = plan.reader_at(ctx, &cx.server().config.txn, progress.at).await?;

@@ -115,6 +115,7 @@ fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
         kind: jobs::TABLE_REWRITE,
         description: text.trim().to_owned(),
         user: role.name.to_string(),
+        role: Some(role.oid.0),
         details: details.encode_to_vec().into(),
         ..NewJob::default()
     })

@@ -1,12 +1,13 @@
 //! The operators of a circuit. Their expressions refer to the columns of their input by position.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::Table;
 use functions::Expr;
-use types::{Oid, SqlType};
+use types::SqlType;
 
+use super::definitions::UsedDefinitions;
 use crate::plan::{JoinKind, Plan};
 
 /// The query of a view under one version of the catalog.
@@ -22,8 +23,9 @@ pub struct Circuit {
     pub member_signatures: String,
     /// It adds up floating-point numbers, so the query's result depends on the order of the rows.
     pub is_approximate: bool,
-    /// The definitions of the user-defined functions that it calls.
-    pub(super) functions: BTreeMap<Oid, String>,
+    /// The definitions of the row types whose values its operators pass on.
+    pub row_types: BTreeSet<String>,
+    pub(super) definitions: UsedDefinitions,
     pub(super) slots: usize,
     /// No plan of the circuit has a column id from this one on.
     pub(super) free_column: usize,
@@ -91,6 +93,8 @@ pub struct Grouping {
     pub folds: Vec<Fold>,
     /// There is one group, even for an empty input.
     pub is_global: bool,
+    /// It is below a join, which also computes its rows by queries.
+    pub is_joined: bool,
 }
 
 /// An aggregate from which values can also be removed. It ignores NULLs.

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, RoutineDescriptor, SearchPath, Table};
+use catalog::{Catalog, ColumnId, SearchPath, Table};
 use functions::{Aggregate, Expr};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
-use types::{Oid, PartTypes, SqlType};
+use types::{PartTypes, SqlType};
 
 use super::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
+use super::definitions::UsedDefinitions;
 use super::normal_form::normalise;
 use super::refusal::{refuse, require_immutable};
 use crate::optimise::analysis::uniqueness::is_unique_on;
@@ -39,21 +40,23 @@ impl Circuit {
         if plan.nodes().any(|node| matches!(node, Node::Recursive { .. })) {
             return Err(refuse("WITH RECURSIVE"));
         }
-        let (sources, signature, member_signatures, functions, row_types) = Default::default();
+        let (sources, signature, member_signatures, definitions, row_types) = Default::default();
         let mut compiler = Compiler {
             catalog,
             path,
             sources,
             signature,
             member_signatures,
-            functions,
+            definitions,
             row_types,
             groupings: 0,
             float_sums: 0,
+            joins_above: 0,
         };
         let (root, key) = (compiler.step(&plan, 0)?, key_of(&plan));
         compiler.sign(&key);
-        compiler.signature.extend(compiler.functions.values().chain(&compiler.row_types).map(String::as_str));
+        compiler.signature += &compiler.definitions.signature();
+        compiler.signature.extend(compiler.row_types.iter().map(String::as_str));
         Ok(Circuit {
             root,
             key,
@@ -61,7 +64,8 @@ impl Circuit {
             signature: compiler.signature,
             member_signatures: compiler.member_signatures,
             is_approximate: compiler.float_sums > 0,
-            functions: compiler.functions,
+            row_types: compiler.row_types,
+            definitions: compiler.definitions,
             slots: cx.slots,
             free_column: cx.columns,
         })
@@ -69,7 +73,7 @@ impl Circuit {
 
     /// Whether its functions are the same in `catalog`. A call runs the present definition, whatever timestamp is read.
     pub fn has_functions_of(&self, catalog: &Catalog) -> bool {
-        self.functions.iter().all(|(oid, known)| catalog.routine(*oid).is_some_and(|it| definition_of(it) == *known))
+        self.definitions.are_those_of(catalog)
     }
 }
 
@@ -79,11 +83,12 @@ struct Compiler<'a> {
     sources: BTreeMap<TableId, Table>,
     signature: String,
     member_signatures: String,
-    /// The definitions of the functions and the row types in use. They are a part of the signature.
-    functions: BTreeMap<Oid, String>,
+    /// These and the row types in use are a part of the signature.
+    definitions: UsedDefinitions,
     row_types: BTreeSet<String>,
     groupings: u64,
     float_sums: usize,
+    joins_above: usize,
 }
 
 impl Compiler<'_> {
@@ -101,11 +106,14 @@ impl Compiler<'_> {
         let kind = self.kind_of(plan)?;
         self.check_node(plan)?;
         let (float_sums, mut inputs) = (self.float_sums, Vec::new());
+        let is_join = matches!(kind, StepKind::Join(_));
+        self.joins_above += usize::from(is_join);
         for input in plan.node.inputs() {
             inputs.push(deeper(|| self.step(input, depth + 1))?);
         }
+        self.joins_above -= usize::from(is_join);
         // A join also computes its inputs by queries, whose rows must be those that the circuit has passed on.
-        if matches!(kind, StepKind::Join(_)) && self.float_sums > float_sums {
+        if is_join && self.float_sums > float_sums {
             return Err(refuse("a join with a sum or an average of floating-point numbers")
                 .with_hint("Cast the numbers to numeric, or make the aggregation an incremental view of its own."));
         }
@@ -205,7 +213,7 @@ impl Compiler<'_> {
     }
 
     fn group(&mut self, keys: Vec<Expr>, folds: Vec<Fold>, is_global: bool) -> StepKind {
-        let grouping = Grouping { number: self.groupings, keys, folds, is_global };
+        let grouping = Grouping { number: self.groupings, keys, folds, is_global, is_joined: self.joins_above > 0 };
         self.groupings += 1;
         self.sign(&grouping);
         StepKind::Group(grouping)
@@ -242,11 +250,7 @@ impl Compiler<'_> {
         plan.node.exprs(&mut |expr| expr.walk(&mut |part| parts.push(part)));
         for part in parts {
             require_immutable(part)?;
-            if let Expr::Routine { routine, .. } = part
-                && let Some(routine) = catalog.routine(routine.oid)
-            {
-                self.functions.insert(routine.oid, definition_of(routine));
-            }
+            self.definitions.add(catalog, path, part);
         }
         for ty in plan.fields.iter().map(|field| field.ty).filter(|ty| ty.has_parts()) {
             self.row_types.insert(format!("{ty:?}{:?}", PartTypes::of(ty, &catalog.definitions(path))));
@@ -275,14 +279,6 @@ fn mapping_of(plan: &Plan) -> Option<Mapping> {
         }
         _ => None,
     }
-}
-
-/// The parts of a function that determine its results.
-fn definition_of(routine: &RoutineDescriptor) -> String {
-    let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
-    let body: Vec<_> = statements.map(|query| (&query.text, &query.depends_on)).collect();
-    let flags = (routine.strict, routine.security_definer);
-    format!("{:?}", (routine.oid, &routine.language, &routine.source, body, flags, &routine.settings))
 }
 
 fn output_ids(plan: &Plan) -> Vec<usize> {

@@ -7,9 +7,11 @@
 mod circuit;
 mod compile;
 mod cross_joins;
+mod definitions;
 mod normal_form;
 mod query;
 mod refusal;
 
 pub use self::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
+pub use self::definitions::named_in;
 pub use self::query::Query;
