@@ -90,8 +90,15 @@ pub async fn add_of_column(
 pub fn install<'t>(
     editor: &mut Editor<'_>,
     table: &'t mut TableDescriptor,
-    key: ForeignKeyDescriptor,
+    mut key: ForeignKeyDescriptor,
 ) -> &'t mut ForeignKeyDescriptor {
+    if editor.cx.txn.cluster_version() >= keyspace::cluster_version::V8 {
+        key.enabled_on_table = table.foreign_keys_disabled;
+        // A partition's copy shares the actions of its table's key.
+        if key.parent.is_none() || table.is_derived_key(&key) {
+            key.enabled_on_target = editor.catalog.table(key.target).is_some_and(|it| it.foreign_keys_disabled);
+        }
+    }
     if key.target == table.oid {
         if !table.referenced_by.contains(&table.oid) {
             table.referenced_by.push(table.oid);
@@ -203,6 +210,14 @@ fn check_unique(target: &TableDescriptor, columns: &[ColumnId], has_period: bool
         return Err(SqlError::new(
             sqlstate::INVALID_FOREIGN_KEY,
             "foreign key referenced-columns list must not contain duplicates",
+        ));
+    }
+    // Parents are looked up in the index, which must not find a row that the column's own collation tells apart.
+    let mut collations =
+        target.unique_index_on(columns).into_iter().flat_map(|index| &index.columns).filter_map(|part| part.collation);
+    if collations.any(|oid| !types::Collation::from_oid(oid).is_deterministic()) {
+        return Err(SqlError::not_supported(
+            "a foreign key to an index with a nondeterministic collation that its column lacks",
         ));
     }
     let is_temporal = target.temporal_key_on(columns).is_some();

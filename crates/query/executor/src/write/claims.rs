@@ -14,7 +14,7 @@ use types::Datum;
 
 use super::change::Change;
 use super::deferred::DeferredChecks;
-use super::latest::CLAIM;
+use super::latest::{self, CLAIM};
 use super::pending_claims::{Claim, PendingClaims};
 use crate::{BATCH_ROWS, Context};
 
@@ -130,6 +130,11 @@ async fn check(ctx: &Context, claims: Vec<Claim>) -> SqlResult<()> {
     let taken = claims.iter().find(|claim| keys.binary_search(&claim.key).is_ok_and(|at| found[at].is_some()));
     match taken {
         Some(Claim { plan, index, row, .. }) => Err(plan.indexes[*index].duplicate(ctx, row).await),
+        None if ctx.txn().has_checked_above_snapshot() => {
+            let key = |it: &Claim| it.plan.must_agree_with_others(it.index).then(|| it.key.clone());
+            let keys: Vec<Key> = claims.iter().filter_map(key).collect();
+            latest::check_reused(ctx, keys).await
+        }
         None => Ok(()),
     }
 }

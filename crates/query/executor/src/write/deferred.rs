@@ -152,7 +152,9 @@ impl CombinedChecks {
                 let is_complete =
                     is_last && ctx.shared.deferred.as_ref().is_some_and(|it| !it.has_pending(constraint.oid));
                 exclusion::recheck(ctx, index, &row_keys, ExclusionRead::of_recheck(is_complete)).await?;
-            } else if let Some(key) = plan.foreign_keys(ctx)?.iter().find(|key| key.descriptor.oid == constraint.oid) {
+            } else if let Some(key) = plan.foreign_keys(ctx)?.iter().find(|key| key.descriptor.oid == constraint.oid)
+                && !key.descriptor.not_enforced
+            {
                 key.check_no_action(ctx, &parent_keys).await?;
                 key.check_children(ctx, &row_keys).await?;
             }

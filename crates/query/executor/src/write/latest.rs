@@ -26,6 +26,19 @@ pub(super) async fn get(ctx: &Context, keys: &[Key], lock: Option<LockSpec>) -> 
     Ok(ctx.txn().get_latest(ctx.snapshot().with_own_writes(), keys, lock).await?)
 }
 
+/// Reports a conflict if one of these claimed unique keys was freed after the snapshot. The new entry would hide the former
+/// row in one index, while the snapshot still has its entries in the others.
+pub(super) async fn check_reused(ctx: &Context, mut keys: Vec<Key>) -> SqlResult<()> {
+    keys.retain(|key| ctx.txn().is_locked_above_snapshot(key));
+    if keys.is_empty() || !ctx.shared.host.may_restart() && ctx.txn().try_advance().await? {
+        return Ok(());
+    }
+    keys.sort_unstable();
+    keys.dedup();
+    ctx.txn().get(ctx.snapshot().with_own_writes(), &keys, Some(CLAIM)).await?;
+    Ok(())
+}
+
 /// The rows with these primary keys that still exist, each with its key. Only the `wanted` columns have their large values.
 pub(super) async fn rows(
     ctx: &Context,

@@ -35,7 +35,13 @@ impl<'k> ChildAccess<'k> {
     /// The first index that begins with all the columns, or else the one whose prefix has the most different values.
     pub fn choose(ctx: &Context, key: &'k ForeignKey) -> ChildAccess<'k> {
         let mut best = ChildAccess { key, number: 0, prefix: Vec::new() };
+        let changed = ctx.changed_catalog();
+        let current = changed.as_ref().and_then(|catalog| catalog.table(key.child.table().oid));
         for (number, index) in key.child.format.indexes.iter().enumerate() {
+            // A nested statement has dropped the index, so later ones have not maintained it.
+            if current.is_some_and(|table| table.index(index.id).is_none()) {
+                continue;
+            }
             let access = ChildAccess { key, number, prefix: searchable_prefix(ctx, key, index) };
             if access.is_exact() {
                 return access;
@@ -97,7 +103,7 @@ impl<'k> ChildAccess<'k> {
     /// The condition that column number `at` of a reference equals that of one of the parents.
     fn is_among(&self, ctx: &Context, at: usize, parent_keys: &[&Row]) -> Option<Expr> {
         let (child, parent) = (self.key.child.types[at], self.key.parent.types[at]);
-        if merges_values(child, parent) || !parent.collation.is_deterministic() {
+        if merges_values(ctx, child, parent) || !parent.collation.is_deterministic() {
             return None;
         }
         let ty = child.base();
@@ -124,7 +130,7 @@ fn searchable_prefix(ctx: &Context, key: &ForeignKey, index: &IndexFormat) -> Ve
         let (child, parent) = (key.child.types[at], key.parent.types[at]);
         // Under a nondeterministic collation, different strings reference the same parent.
         let collates_alike = parent.collation.is_deterministic() || parent.collation == part.ty.collation;
-        (collates_alike && !merges_values(child, parent) && finds_equal(key.descriptor.columns[at])).then_some(at)
+        (collates_alike && !merges_values(ctx, child, parent) && finds_equal(key.descriptor.columns[at])).then_some(at)
     };
     let prefix: Vec<usize> = index.key.iter().map_while(position).collect();
     if !prefix.is_empty() && !limits.is_unreliable && has_all_children(key, index) { prefix } else { Vec::new() }
@@ -144,9 +150,11 @@ fn has_all_children(key: &ForeignKey, index: &IndexFormat) -> bool {
 }
 
 /// True if different child values can equal one parent value, so that a single index lookup could miss rows.
-fn merges_values(child: SqlType, parent: SqlType) -> bool {
+fn merges_values(ctx: &Context, child: SqlType, parent: SqlType) -> bool {
     match parent.base() {
-        SqlType::BPCHAR | SqlType::NAME => child.oid != parent.oid,
+        SqlType::BPCHAR | SqlType::NAME | SqlType::INTERVAL => child.oid != parent.oid,
+        // A local time that a change of the clocks skips equals a later one.
+        SqlType::TIMESTAMPTZ => child.base() == SqlType::TIMESTAMP && !ctx.shared.host.settings().time_zone.is_utc(),
         SqlType::FLOAT4 | SqlType::FLOAT8 => !matches!(child.base(), SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::INT2),
         _ => false,
     }

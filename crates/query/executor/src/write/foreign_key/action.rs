@@ -239,6 +239,7 @@ impl AfterQueue {
     pub(in crate::write) async fn run_referential_actions(&mut self, ctx: &Context) -> SqlResult<()> {
         self.foreign_keys.round = self.foreign_keys.round.saturating_add(1);
         for mut queued in std::mem::take(&mut self.foreign_keys.actions) {
+            self.foreign_keys.begin_command();
             while let Some(changes) = queued.next_changes(ctx)? {
                 self.foreign_keys.check_for_cycle(ctx, &changes)?;
                 let constraint = changes.key.constraint(changes.key.descriptor.target);

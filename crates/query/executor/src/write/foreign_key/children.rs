@@ -1,17 +1,20 @@
 //! Finds the rows that reference given parent keys, in the part of the child table that [`super::access`] chooses.
-
-use std::collections::BTreeSet;
+//!
+//! The lock on a parent keeps new children away, but a child can get another primary key without it. So a search reads
+//! all its entries and rows at one timestamp. If a row that it has found is gone by the time it is locked, the search is
+//! repeated for the keys that it has not had yet.
 
 use bytes::Bytes;
-use keyspace::{Key, Span};
-use sqlstate::SqlResult;
-use txn::{LockMode, ScanSpec};
+use keyspace::{Key, Span, Timestamp};
+use sqlstate::{Retry, SqlError, SqlResult};
+use txn::{Isolation, LockMode, LockSpec, ScanSpec};
 use types::references::has_references;
 use types::rows::{WHOLE_ROW, take_tuple};
-use types::{Datum, Row};
+use types::{Datum, Row, SqlType};
 
 use super::access::ChildAccess;
-use crate::hash_key::{KeyMap, has_null};
+use super::parents::ParentRead;
+use crate::hash_key::{KeyMap, KeySet, has_null};
 use crate::row_format::{decode_row, malformed};
 use crate::spans::SpanScans;
 use crate::write::latest::{self, row_lock};
@@ -30,15 +33,23 @@ pub(super) struct Children<'k> {
     key: &'k ForeignKey,
     /// The position of each parent key.
     parents: KeyMap<usize>,
+    distinct: Vec<&'k Row>,
     /// Encoded primary keys, and the first that has not been read.
     candidates: Spool,
     next: usize,
+    /// The timestamp of the last search, if it needed a fresh one.
+    searched_at: Option<Timestamp>,
+    /// A row that the last search found has changed since.
+    is_outdated: bool,
+    /// The candidates of the searches before the last one.
+    earlier: Option<KeySet>,
+    restart: Option<SqlError>,
     /// The position of a further column that the caller reads.
     period: Option<usize>,
 }
 
 impl<'k> Children<'k> {
-    pub async fn find(ctx: &Context, key: &'k ForeignKey, parent_keys: &[Row]) -> SqlResult<Children<'k>> {
+    pub async fn find(ctx: &Context, key: &'k ForeignKey, parent_keys: &'k [Row]) -> SqlResult<Children<'k>> {
         let mut parents: KeyMap<usize> = KeyMap::new(ctx, key.parent.types.iter().copied());
         let mut distinct = Vec::with_capacity(parent_keys.len());
         for (position, values) in parent_keys.iter().enumerate() {
@@ -46,9 +57,20 @@ impl<'k> Children<'k> {
                 distinct.push(values);
             }
         }
-        let mut children = Children { key, parents, candidates: Spool::default(), next: 0, period: None };
-        if !distinct.is_empty() {
-            children.search(ctx, &distinct).await?;
+        let mut children = Children {
+            key,
+            parents,
+            distinct,
+            candidates: Spool::default(),
+            next: 0,
+            searched_at: None,
+            is_outdated: false,
+            earlier: None,
+            restart: None,
+            period: None,
+        };
+        if !parent_keys.is_empty() {
+            children.search(ctx).await?;
         }
         Ok(children)
     }
@@ -57,36 +79,65 @@ impl<'k> Children<'k> {
         Children { period: Some(position), ..self }
     }
 
-    /// The position of a parent key that a row references.
+    /// The position of a parent key that a row references. It waits for transactions that are deleting such rows.
     pub async fn first_parent(ctx: &Context, key: &ForeignKey, parent_keys: &[Row]) -> SqlResult<Option<usize>> {
         if parent_keys.is_empty() {
             return Ok(None);
         }
-        let first = Children::find(ctx, key, parent_keys).await?.next_batch(ctx, None).await?;
-        Ok(first.map(|children| children[0].parent))
+        let first = Children::find(ctx, key, parent_keys).await?.next_batch(ctx, Some(LockMode::KeyShare)).await?;
+        Ok(first.into_iter().flatten().map(|child| child.parent).min())
     }
 
     /// A batch is never empty.
     pub async fn next_batch(&mut self, ctx: &Context, lock: Option<LockMode>) -> SqlResult<Option<Vec<Child>>> {
-        while let Some(candidates) = self.candidates.batch_at(&mut self.next)? {
+        loop {
+            let Some(candidates) = self.candidates.batch_at(&mut self.next)? else {
+                self.restart.take().map_or(Ok(()), Err)?;
+                if !std::mem::take(&mut self.is_outdated) {
+                    return Ok(None);
+                }
+                Box::pin(self.search_again(ctx)).await?;
+                continue;
+            };
             let row_key = |candidate: &[Datum]| match candidate {
                 [Datum::Bytea(key)] => Key::from(&key[..]),
                 _ => unreachable!("a candidate is one key"),
             };
             let row_keys: Vec<Key> = candidates.iter().map(row_key).collect();
-            // Rows are locked in order to be changed, and that needs all their values.
+            // Rows are locked FOR UPDATE in order to be changed, and that needs all their values.
             let (columns, period) = (&self.key.child, self.period);
-            let is_wanted =
-                |position: usize| lock.is_some() || columns.columns.contains(&position) || period == Some(position);
-            let rows = latest::rows(ctx, &columns.format, &row_keys, lock.map(row_lock), &is_wanted).await?;
+            let is_wanted = |position: usize| {
+                lock == Some(LockMode::Update) || columns.columns.contains(&position) || period == Some(position)
+            };
+            // A key whose row has left is locked too, so that the row cannot return unseen.
+            let spec = lock.map(|mode| LockSpec { absent_too: true, ..row_lock(mode) });
+            let values = match read_rows(ctx, &row_keys, spec, self.searched_at).await {
+                // The other rows are locked first, so that one restart is enough.
+                Err(error) if error.0.retry == Retry::Statement => {
+                    self.restart = Some(error);
+                    continue;
+                }
+                values => values?,
+            };
+            let rows = latest::decode(ctx, &columns.format, &row_keys, values, &is_wanted).await?;
             // A row may have changed while its lock was awaited, so its reference is compared again.
-            let child = |(_, row)| Some(Child { parent: self.parent_of(ctx, &row)?, row });
-            let children: Vec<Child> = rows.into_iter().filter_map(child).collect();
+            let child = |row: Row| Some(Child { parent: self.parent_of(ctx, &row)?, row });
+            let children: Vec<Child> = rows.into_iter().flatten().filter_map(child).collect();
+            self.is_outdated |= children.len() < row_keys.len();
             if !children.is_empty() {
                 return Ok(Some(children));
             }
         }
-        Ok(None)
+    }
+
+    async fn search_again(&mut self, ctx: &Context) -> SqlResult<()> {
+        let earlier = self.earlier.get_or_insert_with(|| KeySet::new(ctx, [SqlType::BYTEA]));
+        let mut position = 0;
+        while let Some(candidates) = self.candidates.batch_at(&mut position)? {
+            candidates.iter().try_for_each(|candidate| earlier.insert(candidate).map(drop))?;
+        }
+        (self.candidates, self.next) = (Spool::default(), 0);
+        self.search(ctx).await
     }
 
     fn parent_of(&mut self, ctx: &Context, row: &Row) -> Option<usize> {
@@ -99,15 +150,27 @@ impl<'k> Children<'k> {
     }
 
     fn add_candidate(&mut self, ctx: &Context, row_key: &[u8]) -> SqlResult<()> {
-        self.candidates.push(ctx, [Datum::Bytea(row_key.into())])
+        let candidate = [Datum::Bytea(row_key.into())];
+        if self.earlier.as_mut().is_some_and(|earlier| earlier.contains(&candidate)) {
+            return Ok(());
+        }
+        self.candidates.push(ctx, candidate)
     }
 
-    async fn search(&mut self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<()> {
+    async fn search(&mut self, ctx: &Context) -> SqlResult<()> {
         let access = ChildAccess::choose(ctx, self.key);
-        let program = access.program(ctx, parent_keys).await?;
-        let spec = ScanSpec { program: program.clone(), ..latest::scan_spec(ctx, Span::default()) };
+        let program = access.program(ctx, &self.distinct).await?;
+        let spans = access.spans(ctx, &self.distinct)?;
+        if !spans.is_empty() && !ctx.txn().owns(&access.index().span()) {
+            self.searched_at = ctx.txn().timestamp_for_check().await?;
+        }
+        let spec = ScanSpec {
+            program: program.clone(),
+            checked_at: self.searched_at,
+            ..latest::scan_spec(ctx, Span::default())
+        };
         let mut scans = SpanScans::new(spec, Vec::new());
-        scans.extend(access.spans(ctx, parent_keys)?);
+        scans.extend(spans);
         while !scans.has_ended() {
             ctx.yield_if_due().await?;
             let page = scans.next(ctx).await?;
@@ -136,9 +199,15 @@ impl<'k> Children<'k> {
         if !columns.is_covering || page.iter().any(|(_, value)| is_incomplete(value)) {
             let wanted = &self.key.child.columns;
             let row_keys = page.iter().map(row_key).collect::<SqlResult<Vec<Key>>>()?;
-            let mut rows = latest::rows(ctx, format, &row_keys, None, &|at| wanted.contains(&at)).await?;
-            rows.retain(|(_, row)| self.parent_of(ctx, row).is_some());
-            return rows.iter().try_for_each(|(row_key, _)| self.add_candidate(ctx, row_key));
+            let values = read_rows(ctx, &row_keys, None, self.searched_at).await?;
+            let rows = latest::decode(ctx, format, &row_keys, values, &|at| wanted.contains(&at)).await?;
+            for (row_key, row) in row_keys.iter().zip(rows) {
+                // A row that vanished while its large values were read may have been a child.
+                if row.is_none_or(|row| self.parent_of(ctx, &row).is_some()) {
+                    self.add_candidate(ctx, row_key)?;
+                }
+            }
+            return Ok(());
         }
         for entry @ (key, value) in page {
             let reference = match is_pushed {
@@ -153,18 +222,46 @@ impl<'k> Children<'k> {
     }
 }
 
+/// A transaction that keeps its snapshot must not change a newer version of a row. It would remove that version's index
+/// entries, and go on seeing those of the older one.
+async fn read_rows(
+    ctx: &Context,
+    keys: &[Key],
+    lock: Option<LockSpec>,
+    searched_at: Option<Timestamp>,
+) -> SqlResult<Vec<Option<Bytes>>> {
+    ctx.yield_if_due().await?;
+    if let (None, Some(at)) = (lock, searched_at) {
+        return Ok(ctx.txn().get_checked_at(ctx.snapshot().with_own_writes(), keys, at).await?);
+    }
+    if lock.is_some_and(|lock| lock.mode == LockMode::Update) && ctx.txn().isolation() != Isolation::ReadCommitted {
+        return Ok(ctx.txn().get(ctx.snapshot().with_own_writes(), keys, lock).await?);
+    }
+    let values = latest::get(ctx, keys, lock).await?;
+    // KEY SHARE notices neither a new row nor a new reference, so it may have returned the state of the snapshot.
+    if lock.is_some_and(|lock| lock.mode == LockMode::KeyShare) {
+        latest::get(ctx, keys, None).await
+    } else {
+        Ok(values)
+    }
+}
+
 impl ForeignKey {
     /// 23503 if a child row references one of these former parent keys and no parent has that key now.
     pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
         if self.descriptor.period {
             return Box::pin(self.check_lost_periods(ctx, parent_keys)).await;
         }
-        let (mut children, mut positions) = (Children::find(ctx, self, parent_keys).await?, BTreeSet::new());
-        while let Some(batch) = children.next_batch(ctx, None).await? {
-            positions.extend(batch.iter().map(|child| child.parent));
+        let children = Children::find(ctx, self, parent_keys).await?;
+        if children.candidates.is_empty() {
+            return Ok(());
         }
         drop(children);
-        let referenced: Vec<Row> = positions.into_iter().map(|position| parent_keys[position].clone()).collect();
-        self.require_parents(ctx, &referenced).await
+        // The children of a key that has a parent again are not locked.
+        let absent = self.without_parent(ctx, parent_keys, ParentRead::Locked, |key| Some(key.clone())).await?;
+        match Children::first_parent(ctx, self, &absent).await? {
+            Some(parent) => Err(self.still_referenced(ctx, &absent[parent])),
+            None => Ok(()),
+        }
     }
 }

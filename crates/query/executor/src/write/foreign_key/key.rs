@@ -67,10 +67,17 @@ impl ForeignKey {
         Ok((nulls == 0).then_some(values))
     }
 
-    /// True if two child rows make the same reference. Strings are compared under the parent's collation.
+    /// The types under which equal references have the same parent. Strings are compared as the parent compares them.
+    pub(super) fn reference_types(&self) -> Vec<SqlType> {
+        let compared = |(child, parent): (&SqlType, &SqlType)| {
+            if child.base() == SqlType::CITEXT { *parent } else { child.with_collation(parent.collation) }
+        };
+        self.child.types.iter().zip(&self.parent.types).map(compared).collect()
+    }
+
+    /// True if two child rows make the same reference.
     pub(super) fn have_same_reference(&self, left: &Row, right: &Row) -> bool {
-        let types = self.child.types.iter().zip(&self.parent.types);
-        let types: Vec<SqlType> = types.map(|(child, parent)| child.with_collation(parent.collation)).collect();
+        let types = self.reference_types();
         // The parent's key format may tell equal rows and ranges apart.
         let key =
             |row: &Row| self.child.columns.iter().map(|column| row[*column].without_part_types()).collect::<Row>();
@@ -155,7 +162,7 @@ impl ForeignKey {
         }
     }
 
-    async fn without_parent(
+    pub(super) async fn without_parent(
         &self,
         ctx: &Context,
         all: &[Row],

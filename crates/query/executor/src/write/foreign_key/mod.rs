@@ -8,6 +8,7 @@ mod parent_keys;
 mod parents;
 mod period;
 mod queue;
+pub(super) mod unplanned;
 
 pub(crate) use key::cast;
 pub(super) use queue::ReferentialQueue;

@@ -16,7 +16,7 @@ const COMBINED_DELETES_MAX: usize = 65_536;
 /// Their size is also limited to this fraction of the free memory, because the search keeps them in a hash table.
 const MEMORY_DIVISOR: usize = 8;
 
-/// All deleted keys of one constraint, or all changed ones.
+/// Deleted keys of one constraint, or all keys that one command has changed.
 pub(super) struct QueuedKeys {
     pub key: Arc<ForeignKey>,
     pub is_update: bool,

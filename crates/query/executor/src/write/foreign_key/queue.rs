@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, Row, SqlType};
 
@@ -24,11 +25,17 @@ const PENDING_REFERENCES_MAX: usize = 10_000;
 /// From this round on, cascading updates are checked for cycles.
 const CYCLE_CHECK_ROUND: u32 = 100;
 
+/// Beyond this many groups of keys in one round, those of different commands are combined. In a cycle of cascades the
+/// groups would otherwise double with each round.
+const ORDERED_GROUPS_MAX: usize = 256;
+
 #[derive(Default)]
 pub(in crate::write) struct ReferentialQueue {
     /// By constraint.
     references: BTreeMap<Oid, PendingReferences>,
     pub(super) actions: Vec<QueuedKeys>,
+    /// The first of `actions` that the running command has queued.
+    first_of_command: usize,
     /// The tables that actions have changed.
     pub(super) changed_by_actions: BTreeSet<Oid>,
     pub(super) round: u32,
@@ -57,12 +64,15 @@ impl ReferentialQueue {
     /// Queues the events of stored changes, which are all of one table.
     pub async fn record(&mut self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
         let plan = &changes[0].plan;
-        if plan.table.foreign_keys_disabled || ctx.shared.host.is_replica() {
+        if ctx.shared.host.is_replica() {
             return Ok(());
         }
         if changes.iter().any(|change| change.old.is_some()) {
             let mut originals = BTreeSet::new();
             for key in plan.referencing_keys(ctx)? {
+                if plan.table.foreign_keys_disabled && !key.descriptor.enabled_on_target {
+                    continue;
+                }
                 let is_further_copy = key.child.table().partition_of.is_some() && !originals.insert(key.original);
                 self.record_parents(ctx, key, changes, is_further_copy)?;
             }
@@ -103,12 +113,25 @@ impl ReferentialQueue {
         Ok(())
     }
 
+    /// The next command may change a row again, so its keys must not join those that are queued.
+    pub(super) fn begin_command(&mut self) {
+        self.first_of_command = self.actions.len().min(ORDERED_GROUPS_MAX);
+    }
+
+    /// Actions run in the order of the commands. Within one, deletions come first, because an update may take a deleted key.
     fn keys_of(&mut self, key: &Arc<ForeignKey>, is_update: bool) -> &mut QueuedKeys {
         let oid = |key: &ForeignKey| if key.writes_children(is_update) { key.original } else { key.descriptor.oid };
-        let is_same = |it: &QueuedKeys| oid(&it.key) == oid(key) && it.is_update == is_update;
-        let at = self.actions.iter().position(is_same).unwrap_or_else(|| {
-            self.actions.push(QueuedKeys::new(key.clone(), is_update));
-            self.actions.len() - 1
+        let is_same = |it: &QueuedKeys| oid(&it.key) == oid(key);
+        let mut of_command = self.actions.iter().enumerate().skip(self.first_of_command);
+        let updates = of_command.find(|(_, it)| is_same(it) && it.is_update).map(|(at, _)| at);
+        let end = updates.unwrap_or(self.actions.len());
+        let existing = match is_update {
+            true => updates,
+            false => self.actions[..end].iter().rposition(is_same).filter(|at| !self.actions[*at].is_update),
+        };
+        let at = existing.unwrap_or_else(|| {
+            self.actions.insert(end, QueuedKeys::new(key.clone(), is_update));
+            end
         });
         &mut self.actions[at]
     }
@@ -123,15 +146,23 @@ impl ReferentialQueue {
         let side = &key.child;
         let constraint = key.constraint(plan.table.oid);
         let deferred = constraint.deferred_in(ctx);
-        let needs_check = |change: &&Change| {
-            change.pair().is_none_or(|(old, new)| {
-                let has_new_reference = differ(old, new, &side.columns) && !key.have_same_reference(old, new);
-                // A deferred check finds its row by primary key, so it must follow a row that moves.
-                has_new_reference || (deferred.is_some() && differ(old, new, &plan.indexes[0].columns))
-            })
+        // A deferred check finds its row by primary key, so it must follow a row that moves. That of an earlier command
+        // may still be due while SET CONSTRAINTS runs the triggers before it.
+        let may_be_pending = |old: &Row| -> SqlResult<bool> {
+            let is_earlier = |command: txn::CommandId| command < ctx.snapshot().command;
+            Ok(deferred.is_some() || ctx.txn().first_writer(&plan.row_key(old)?)?.is_some_and(is_earlier))
         };
-        let rows = changes.iter().filter(needs_check).filter_map(|change| change.new.as_ref());
-        let rows = rows.filter(|row| side.columns.iter().any(|column| !row[*column].is_null()));
+        let mut rows: SmallVec<[&Row; 2]> = SmallVec::new();
+        for change in changes {
+            let needs_check = match change.pair() {
+                Some((old, new)) if !differ(old, new, &side.columns) || key.have_same_reference(old, new) => {
+                    key.descriptor.deferrable && differ(old, new, &plan.indexes[0].columns) && may_be_pending(old)?
+                }
+                _ => true,
+            };
+            rows.extend(change.new.as_ref().filter(|_| needs_check));
+        }
+        let rows = rows.into_iter().filter(|row| side.columns.iter().any(|column| !row[*column].is_null()));
         if let Some(deferred) = deferred {
             let row_keys: Vec<_> = rows.map(|row| plan.row_key(row)).collect::<SqlResult<_>>()?;
             return if row_keys.is_empty() { Ok(()) } else { deferred.add(ctx, constraint, Work::Children(row_keys)) };
@@ -183,7 +214,7 @@ fn acting_key(key: &Arc<ForeignKey>, is_update: bool) -> &Arc<ForeignKey> {
 
 impl PendingReferences {
     fn new(ctx: &Context, key: Arc<ForeignKey>) -> PendingReferences {
-        let distinct = KeySet::new(ctx, key.child.types.iter().copied());
+        let distinct = KeySet::new(ctx, key.reference_types());
         PendingReferences { key, distinct, rows: HeldRows::new(ctx), limit: PENDING_REFERENCES_MAX }
     }
 
