@@ -61,6 +61,12 @@ pub struct Recorded {
     shared_lists: usize,
 }
 
+impl Recorded {
+    pub fn is_empty(&self) -> bool {
+        self.tables.is_empty() && self.shared_lists == 0
+    }
+}
+
 /// The table locks of a transaction.
 #[derive(Clone, Debug, Default)]
 pub struct TableModes {

@@ -27,6 +27,8 @@ pub(crate) struct Difference {
     /// With the commit timestamps of their rows.
     pub written: Vec<(Timestamp, Descriptor)>,
     pub deleted: Vec<DescriptorId>,
+    /// The lengths of the written rows.
+    pub sizes: Vec<(DescriptorId, usize)>,
     pub rows_read: usize,
 }
 
@@ -116,7 +118,10 @@ async fn read_listed(txn: &Transaction, changed: BTreeMap<DescriptorId, Timestam
     let mut difference = Difference { rows_read: keys.len(), ..Difference::default() };
     for (((id, committed), key), value) in changed.into_iter().zip(&keys).zip(values) {
         match value {
-            Some(value) => difference.written.push((committed, decode(id.0, key, &value)?)),
+            Some(value) => {
+                difference.written.push((committed, decode(id.0, key, &value)?));
+                difference.sizes.push((id, value.len()));
+            }
             None => difference.deleted.push(id),
         }
     }
@@ -137,6 +142,7 @@ async fn read_all(txn: &Transaction, base: &Catalog) -> TxnResult<Difference> {
         missing.remove(&(kind, oid));
         if base.get(kind, oid).is_none_or(|(known, _)| known != committed) {
             difference.written.push((committed, decode(kind, &key, &value)?));
+            difference.sizes.push(((kind, oid), value.len()));
         }
     }
     difference.deleted.extend(missing);

@@ -108,12 +108,6 @@ pub fn name_value(oid: Oid) -> Bytes {
     value.into()
 }
 
-pub fn parse_name_value(value: &[u8]) -> Option<Oid> {
-    let mut rest = value.strip_prefix(&[FORMAT])?;
-    let oid = Oid(take_uint(&mut rest)?.try_into().ok()?);
-    rest.is_empty().then_some(oid)
-}
-
 pub fn dropped_key(storage: TableId, index: Option<IndexId>) -> Key {
     let mut key = prefix(DROPPED);
     put_storage(&mut key, storage, index);
@@ -259,7 +253,6 @@ mod tests {
             assert!(ahead_span().contains(&ahead.note.0) && !ahead_span().contains(&ahead.claim));
             assert!(!dropped_key(TableId(1000), Some(IndexId(2))).starts_with(&dropped_key(TableId(1000), index)));
         }
-        assert_eq!(parse_name_value(&name_value(Oid(10))), Some(Oid(10)));
         let setting = (setting_key("gc.ttl"), setting_value("10min"));
         assert_eq!(parse_setting(&setting.0, &setting.1), Some(("gc.ttl".into(), "10min".into())));
         for key in [key, name_key(NameClass::Role, Oid(0), "root"), setting.0, dropped_key(TableId(1), None)] {

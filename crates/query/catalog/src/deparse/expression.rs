@@ -292,8 +292,28 @@ impl<'a> ExprWriter<'a> {
                 self.list(&open, others, if others.is_empty() { "" } else { ", " });
                 self.list("VARIADIC ", [last], ")");
             }
+            None if let Some(routine) = self.deparser.catalog.routine(function) => {
+                self.push(open);
+                for (position, (arg, ty)) in args.iter().zip(routine.signature()).enumerate() {
+                    self.push(if position > 0 { ", " } else { "" });
+                    // Without the cast, the text could mean an overload for the domain.
+                    if arg.ty().oid == ty && self.is_domain_column(arg) {
+                        self.cast(arg, ty.into());
+                    } else {
+                        self.expr(arg, true);
+                    }
+                }
+                self.push(")");
+            }
             None => self.list(&open, args, ")"),
         }
+    }
+
+    fn is_domain_column(&self, expr: &Expr) -> bool {
+        let (Expr::Column { index, .. }, Columns::Table(table) | Columns::Trigger(table)) = (expr, self.columns) else {
+            return false;
+        };
+        table.column(ColumnReference::from_index(*index).column).is_some_and(|column| column.domain.is_some())
     }
 
     fn cast(&mut self, arg: &'a Expr, ty: SqlType) {

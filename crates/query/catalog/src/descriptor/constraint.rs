@@ -75,6 +75,10 @@ pub struct ForeignKeyDescriptor {
     pub not_enforced: bool,
     /// The last column is a PERIOD, which the periods of the referenced rows must cover together.
     pub period: bool,
+    /// The key is newer than the last `DISABLE TRIGGER ALL` of its table, whose writes therefore check it.
+    pub enabled_on_table: bool,
+    /// The same for the referenced table and the key's actions.
+    pub enabled_on_target: bool,
 }
 
 impl ForeignKeyDescriptor {
@@ -96,6 +100,8 @@ impl ForeignKeyDescriptor {
             parent: None,
             not_enforced: false,
             period: false,
+            enabled_on_table: false,
+            enabled_on_target: false,
         }
     }
 }

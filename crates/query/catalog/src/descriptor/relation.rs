@@ -40,7 +40,7 @@ pub struct TableDescriptor {
     pub referenced_by: Vec<Oid>,
     /// Sorted by name, which is the order in which they fire.
     pub triggers: Vec<TriggerDescriptor>,
-    /// `DISABLE TRIGGER ALL`: writes to this table neither check foreign keys nor run their actions.
+    /// `DISABLE TRIGGER ALL`: writes to this table neither check the foreign keys that it had then nor run their actions.
     pub foreign_keys_disabled: bool,
     /// The partitioned table of which this is a partition. It holds the bound.
     pub partition_of: Option<Oid>,

@@ -66,11 +66,15 @@ impl TableDescriptor {
             if value.ty().collation != column.ty.collation {
                 value = Expr::Collate { arg: Box::new(value), ty: column.ty };
             }
-            expr.walk_mut(&mut |node| {
-                if is_column(node) {
-                    *node = value.clone();
-                }
-            });
+            // The copies multiply the sizes of the two expressions.
+            interrupt::scope(&interrupt::never_cancelled, || {
+                expr.walk_mut(&mut |node| {
+                    if is_column(node) {
+                        *node = value.clone();
+                    }
+                });
+                Ok(())
+            })?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@
 use syntax::ast::At;
 use types::Oid;
 
-use super::{ColumnId, ObjectId, StoredExpr};
+use super::{CastDescriptor, ColumnId, ObjectId, StoredExpr};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredQuery {
@@ -18,10 +18,23 @@ pub struct StoredQuery {
     /// The user objects that the query uses: relations, the columns that it reads, routines, types and operators, and
     /// the primary key constraints that permit ungrouped columns. Sorted.
     pub depends_on: Vec<ObjectId>,
+    /// `None` if an earlier release has written the descriptor. Such a query is resolved as that release did.
+    pub choices: Option<Choices>,
     /// False for a view of an earlier release that is not converted. Its text names each relation with its schema.
     pub is_bound: bool,
     /// The text for nodes of earlier releases. [`Catalog::encode`](crate::Catalog::encode) sets it.
     pub(crate) legacy_text: Option<String>,
+}
+
+/// What the binder chose beyond one [`Referent`] for each token. Nodes of earlier releases skip it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Choices {
+    /// The operators of users and extensions, sorted by position. A token such as BETWEEN or USING may have several.
+    pub operators: Vec<(At, Oid)>,
+    /// Copies of the user-defined casts that the query applies. They outlive DROP CAST, so their own OIDs are 0.
+    pub casts: Vec<CastDescriptor>,
+    /// The constraints that ON CONFLICT names.
+    pub constraints: Vec<(At, Oid)>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -79,13 +92,35 @@ impl StoredQuery {
         references.dedup_by_key(|reference| reference.at);
         depends_on.sort_unstable();
         depends_on.dedup();
-        StoredQuery { text, references, depends_on, is_bound: true, legacy_text: None }
+        StoredQuery { text, references, depends_on, choices: None, is_bound: true, legacy_text: None }
     }
 
     /// The position, which no token has, under which the implicit cast of the operand at `at` is a [`Referent::Type`].
     /// Such casts are needed only to print the query.
     pub fn cast_position(at: At) -> At {
         at | 1 << 30
+    }
+
+    /// The position, which no token has, under which the composite type that a row at `at` was converted to is a
+    /// [`Referent::Relation`].
+    pub fn row_position(at: At) -> At {
+        at | 1 << 29
+    }
+
+    /// The same for the composite type of a value that `(row).*` or a function in FROM expands at `at`.
+    pub fn expansion_position(at: At) -> At {
+        At::MAX - at
+    }
+
+    /// The position, which no token has, of a [`Referent::Literal`] whose token has another binding already. The operand of
+    /// BETWEEN may be read as two types, and the literal after WHEN shares its position with an operator.
+    pub fn second_position(at: At) -> At {
+        at | 3 << 29
+    }
+
+    /// The constraint that is named at a position.
+    pub fn constraint(&self, at: At) -> Option<Oid> {
+        self.choices.as_ref()?.constraints.iter().find(|named| named.0 == at).map(|named| named.1)
     }
 
     /// What the token at a position was bound to.

@@ -6,7 +6,9 @@
 use types::{Collation, Oid};
 
 use super::record::{Record, Value, fields, put_field, read_field, record};
-use crate::descriptor::{CheckDescriptor, ColumnDescriptor, ColumnId, ObjectId, Reference, StoredExpr, StoredQuery};
+use crate::descriptor::{
+    CheckDescriptor, Choices, ColumnDescriptor, ColumnId, ObjectId, Reference, StoredExpr, StoredQuery,
+};
 
 /// The tag of a view's text, in which each relation has its current, qualified name.
 const VIEW_TEXT: u64 = 1;
@@ -28,6 +30,7 @@ struct BoundQuery {
     references: Vec<Reference>,
     depends_on: Vec<ObjectId>,
     is_bound: bool,
+    choices: Option<Choices>,
 }
 
 struct ViewDependencies {
@@ -42,7 +45,7 @@ struct RelationUse {
 // Tag 8 of a column was the text of a generated column, which no release ever wrote.
 fields!(ColumnText { 6 default, 7 default_uses });
 fields!(CheckText { 3 condition });
-fields!(BoundQuery { 3 references, 4 depends_on, 5 is_bound, 6 text });
+fields!(BoundQuery { 3 references, 4 depends_on, 5 is_bound, 6 text, 7 choices });
 fields!(ViewDependencies { 2 relations });
 record!(RelationUse { 1 object, 2 column });
 
@@ -86,8 +89,8 @@ impl Value for CheckDescriptor {
 
 impl Value for StoredQuery {
     fn encode(&self, out: &mut Vec<u8>) {
-        let StoredQuery { text, references, depends_on, is_bound, .. } = self.clone();
-        BoundQuery { text, references, depends_on, is_bound }.write(out);
+        let StoredQuery { text, references, depends_on, is_bound, choices, .. } = self.clone();
+        BoundQuery { text, references, depends_on, is_bound, choices }.write(out);
         put_field(VIEW_TEXT, self.legacy_text.as_ref().unwrap_or(&self.text), out);
         let relations = self.depends_on.iter().filter_map(|object| match *object {
             ObjectId::Relation(object) => Some(RelationUse { object, column: None }),
@@ -99,8 +102,8 @@ impl Value for StoredQuery {
 
     fn decode(bytes: &[u8]) -> Option<StoredQuery> {
         if read_field(bytes, IS_BOUND)? {
-            let BoundQuery { text, references, depends_on, .. } = BoundQuery::read(bytes)?;
-            return Some(StoredQuery::new(text, references, depends_on));
+            let BoundQuery { text, references, depends_on, choices, .. } = BoundQuery::read(bytes)?;
+            return Some(StoredQuery { choices, ..StoredQuery::new(text, references, depends_on) });
         }
         let object = |used: RelationUse| match used.column {
             Some(column) => ObjectId::Column { table: used.object, column },

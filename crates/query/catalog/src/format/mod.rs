@@ -179,6 +179,7 @@ codes!(IndexMethod { 1 BTree, 2 Hash, 3 Gin, 4 Gist, 5 SpGist, 6 Brin, 7 Hnsw, 8
 record!(ForeignKeyDescriptor {
     1 oid, 2 name, 3 columns, 4 target, 5 target_columns, 6 on_delete, 7 on_update, 8 match_full, 9 deferrable,
     10 initially_deferred, 11 validated, 12 delete_set_columns, 13 parent, 40 not_enforced, 41 period,
+    42 enabled_on_table, 43 enabled_on_target,
 });
 codes!(ReferentialAction { 1 NoAction, 2 Restrict, 3 Cascade, 4 SetNull, 5 SetDefault });
 record!(TriggerDescriptor {
@@ -292,6 +293,7 @@ impl Value for StoredExpr {
     }
 }
 
+record!(Choices { 1 operators, 2 casts, 3 constraints });
 record!(Reference { 1 at, 2 target });
 record!(ColumnUse { 1 qualifier, 2 name, 3 relation });
 record!(RelationReference { 1 oid, 2 columns });

@@ -151,6 +151,17 @@ fn earlier_releases_find_text_with_current_names() {
 }
 
 #[test]
+fn a_query_that_an_earlier_release_rewrites_loses_only_its_choices() {
+    for operators in [Vec::new(), vec![(7, Oid(16_450))]] {
+        let choices = Some(Choices { operators, ..Choices::default() });
+        let (new, mut bytes) = (StoredQuery { choices, ..StoredQuery::clone(&query()) }, Vec::new());
+        new.encode(&mut bytes);
+        assert_eq!(StoredQuery::decode(&bytes), Some(new));
+        assert_eq!(StoredQuery::decode(&without_new_fields(&bytes, 6)).map(Arc::new), Some(query()));
+    }
+}
+
+#[test]
 fn only_new_features_need_version_4() {
     let mut plain = table();
     (plain.columns[1].generated, plain.triggers) = (None, Vec::new());

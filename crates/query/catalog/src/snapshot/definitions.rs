@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use functions::{Domain, DomainCheck, ExprDefinitions, Function, FunctionKind, Operator, UserFunction};
+use functions::{Domain, DomainCheck, Expr, ExprDefinitions, Function, FunctionKind, Operator, UserFunction};
 use types::casts::{CastContext, CastEntry};
 use types::{
     Attribute, BuiltIn, CastMethod, Collation, Definitions, FunctionId, Oid, SqlType, TypeShape, UserType, UserTypeId,
@@ -115,7 +115,16 @@ impl CatalogDefinitions<'_> {
             own.sort_by(|a, b| a.name.cmp(&b.name));
             checks.extend(own);
         }
-        let mut base = self.erase_domain(self.catalog.base_type(ty.oid.into()));
+        let mut base = self.catalog.base_type(ty.oid.into());
+        // The base may be an array of another domain. The condition for its elements is true unless it fails.
+        if let Some(domain) = self.bound_domain(base) {
+            base = domain.base.array().unwrap_or(base);
+            let (name, arg) = (domain.name.clone(), Box::new(Expr::Column { index: 0, ty: base }));
+            let checked = Box::new(Expr::CheckDomain { arg: arg.clone(), domain, each_element: true });
+            let condition =
+                Expr::Or(vec![Expr::IsNull { arg: checked, negated: true }, Expr::IsNull { arg, negated: false }]);
+            checks.insert(0, DomainCheck { name, condition });
+        }
         if let Some(collation) = chain.iter().find_map(|domain| domain.collation) {
             base = base.with_collation(Collation::from_oid(collation));
         }

@@ -22,6 +22,7 @@ mod reads;
 mod requirement;
 mod role_uses;
 mod search_path;
+mod size;
 mod statistics;
 #[cfg(test)]
 mod tests;

@@ -44,6 +44,9 @@ pub(super) struct Objects {
     pub dependencies: OrdSet<Dependency>,
     /// The constraints of tables by schema and name.
     pub constraint_names: OrdSet<(Oid, String, Oid)>,
+    /// The sizes of the descriptors' rows, and their sum. Only the code that reads or writes those rows sets them.
+    pub sizes: OrdMap<DescriptorId, usize>,
+    pub total_bytes: usize,
 }
 
 impl Objects {

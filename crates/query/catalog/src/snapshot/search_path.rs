@@ -5,7 +5,7 @@ use types::Oid;
 
 use super::Catalog;
 use crate::builtin::{self, PG_CATALOG};
-use crate::descriptor::{Privileges, Securable};
+use crate::descriptor::{Privileges, Securable, TableDescriptor};
 
 /// The alias of the session's temporary schema.
 pub(super) const TEMPORARY_ALIAS: &str = "pg_temp";
@@ -27,6 +27,11 @@ pub struct SearchPath {
 }
 
 impl SearchPath {
+    /// Keeps the temporary schema from being searched implicitly. No schema can have this name.
+    pub const NO_TEMPORARY: &str = "pg_no_temp";
+    /// A setting under which only built-in objects are found, and not even temporary ones.
+    pub const BUILT_IN_ONLY: &str = "pg_catalog, pg_no_temp";
+
     /// The path of an empty setting, under which only built-in objects need no schema.
     pub fn empty(database: Oid) -> SearchPath {
         SearchPath { database, schemas: vec![PG_CATALOG], implicit: 1, ..SearchPath::default() }
@@ -62,6 +67,13 @@ impl Catalog {
         SearchPath { role: Some(role), ..self.resolve_path(database, user, setting, is_usable) }
     }
 
+    /// The table's functions may rely on the default search path, but the owner of the database controls that. It must not make
+    /// a job run its functions with the privileges of another role.
+    pub fn has_trusted_search_path(&self, table: &TableDescriptor) -> bool {
+        let database = self.database_by_oid(table.database);
+        database.is_some_and(|database| self.principal(table.database, database.owner).has_privileges_of(table.owner))
+    }
+
     /// Fails with 42501 if the qualifier of a name is a schema on which the path's role has no USAGE.
     pub fn check_schema_usage(&self, path: &SearchPath, qualifier: Option<&str>) -> SqlResult<()> {
         let (Some(role), Some(schema)) = (path.role, qualifier.and_then(|name| self.schema(path.database, name)))
@@ -89,6 +101,7 @@ impl Catalog {
             let schema = schema.map(|schema| schema.oid);
             path.schemas.extend(schema.filter(|schema| !path.schemas.contains(schema) && is_usable(*schema)));
         }
+        let temporary = temporary.filter(|_| setting.iter().all(|name| name.as_ref() != SearchPath::NO_TEMPORARY));
         for schema in [PG_CATALOG].into_iter().chain(temporary) {
             if !path.schemas.contains(&schema) {
                 path.schemas.insert(0, schema);

@@ -73,6 +73,7 @@ pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: E
             None => Ok(expr),
         }
     })?;
+    expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
     if let Definition::Check(table) = kind {
         let (width, table_oid) = (table.row_columns().count(), StoredExpr::TABLE_OID_INDEX);
         substitute(&mut expr, &mut |index| {
@@ -122,7 +123,10 @@ impl catalog::Converter for TextConverter {
     }
 
     fn query(&self, catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<StoredQuery> {
-        bind_view(Environment::new(catalog, path, text)).map(|(_, query)| query)
+        let (_, mut query) = bind_view(Environment::new(catalog, path, text))?;
+        // It remains a query of an earlier release, which has determined the types of the view's columns.
+        query.choices = None;
+        Ok(query)
     }
 }
 

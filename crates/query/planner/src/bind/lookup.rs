@@ -13,13 +13,21 @@ use syntax::ast::{self, ExprKind, OperatorName};
 use types::casts::CastEntry;
 use types::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, UserType};
 
+use super::choices::cast_of_stored;
 use super::{Binder, Environment};
 
 pub(super) const PG_CATALOG: Option<&str> = Some("pg_catalog");
 
+const VECTOR_DIMENSIONS_MAX: i32 = 16_000;
+
 /// The type that a type name means. It may be a domain.
 pub fn bind_type(name: &ast::TypeName, environment: Environment<'_>) -> SqlResult<SqlType> {
     Binder::new(environment).type_name(name)
+}
+
+/// Like [`bind_type`], but an unsupported type does not exist. Drivers test for optional types with `to_regtype`.
+pub fn bind_existing_type(name: &ast::TypeName, environment: Environment<'_>) -> SqlResult<SqlType> {
+    Binder::new(environment).existing_type(name)
 }
 
 /// The collation that a possibly qualified name means.
@@ -47,8 +55,10 @@ impl<'n> From<&'n OperatorName> for QualifiedName<'n> {
 }
 
 /// Definitions in which every name has the same, already known overloads.
-struct Candidates<'a> {
+pub(super) struct Candidates<'a> {
     definitions: CatalogDefinitions<'a>,
+    /// The stored query whose casts apply.
+    stored: Option<Arc<StoredQuery>>,
     functions: &'a [Function],
     operators: &'a [Operator],
 }
@@ -77,7 +87,10 @@ impl ExprDefinitions for Candidates<'_> {
     }
 
     fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
-        self.definitions.cast(from, to)
+        match &self.stored {
+            Some(query) => cast_of_stored(self.definitions, query, from, to),
+            None => self.definitions.cast(from, to),
+        }
     }
 
     fn bound_domain(&self, ty: SqlType) -> Option<Arc<Domain>> {
@@ -88,6 +101,16 @@ impl ExprDefinitions for Candidates<'_> {
 impl<'a> Binder<'a> {
     pub(super) fn definitions(&self) -> CatalogDefinitions<'a> {
         self.catalog().definitions(self.environment.path)
+    }
+
+    /// The types and casts that apply to the text being bound, without functions and operators.
+    pub(super) fn casts(&self) -> Candidates<'a> {
+        Candidates {
+            definitions: self.definitions(),
+            stored: self.expansion.stored.clone(),
+            functions: &[],
+            operators: &[],
+        }
     }
 
     /// What the token at `at` of the stored query being expanded was bound to.
@@ -203,6 +226,17 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn type_name(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
+        let found = self.existing_type(written);
+        if found.as_ref().is_err_and(|error| error.state() == sqlstate::UNDEFINED_OBJECT)
+            && written.names.last().is_some_and(|name| name.as_str() == "sparsevec")
+            && self.catalog().extension(self.environment.path.database, "vector").is_some()
+        {
+            return Err(self.error_at(written.at, sqlstate::FEATURE_NOT_SUPPORTED, "type sparsevec is not supported"));
+        }
+        found
+    }
+
+    fn existing_type(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
         let at = written.at;
         let mut ty = if written.of_column { self.type_of_column(written)? } else { self.named_type(written)? };
         if self.catalog().is_shell(ty.oid) {
@@ -218,6 +252,11 @@ impl<'a> Binder<'a> {
                 return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
             }
             ty = ty.with_typmod(types::typmod_in(ty.oid, &modifiers).map_err(self.placed(at))?);
+            // A stored query of an earlier release may have more.
+            if ty.oid == SqlType::VECTOR.oid && ty.typmod > VECTOR_DIMENSIONS_MAX && self.expansion.stored.is_none() {
+                let message = format!("dimensions for type vector cannot exceed {VECTOR_DIMENSIONS_MAX}");
+                return Err(self.error_at(at, sqlstate::INVALID_PARAMETER_VALUE, message));
+            }
         }
         if written.dimensions > 0 { self.array_type(ty, at) } else { Ok(ty) }
     }
@@ -285,7 +324,7 @@ impl<'a> Binder<'a> {
         shape: CallShape<'_>,
         at: ast::At,
     ) -> SqlResult<FunctionMatch> {
-        let candidates = Candidates { definitions: self.definitions(), functions: overloads, operators: &[] };
+        let candidates = Candidates { functions: overloads, ..self.casts() };
         let found = Resolver::new(&candidates).function(name.schema, name.name, shape);
         found.map_err(|error| self.not_found(name.schema, error, at))
     }
@@ -311,7 +350,7 @@ impl<'a> Binder<'a> {
             None => Resolver::new(&definitions).operator(name.schema, name.name, left, right.oid),
             Some(query) => {
                 let operators = self.operators_of_stored(query, name.name, at);
-                let candidates = Candidates { definitions, functions: &[], operators: &operators };
+                let candidates = Candidates { operators: &operators, ..self.casts() };
                 Resolver::new(&candidates).operator(name.schema, name.name, left, right.oid)
             }
         };
@@ -327,36 +366,9 @@ impl<'a> Binder<'a> {
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
         let found = self.find_operator(name, left, right, at)?;
-        let oid = found.operator.oid;
         self.calls_operator(found.operator.function);
-        if types::operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
-            self.record(at, ObjectId::of_operator(oid), || Referent::Operator(oid));
-            self.depend_on(ObjectId::of_function(Oid(found.operator.function.0)));
-        }
+        self.record_operator(&found.operator, at);
         Ok(found)
-    }
-
-    /// The operators that a stored query can mean. One token, such as BETWEEN or USING, may stand for several, so these
-    /// are the user's operators that the query depends on, and the built-in ones.
-    fn operators_of_stored(&self, query: &StoredQuery, symbol: &str, at: ast::At) -> Vec<Operator> {
-        let (catalog, database) = (self.catalog(), self.environment.path.database);
-        let user = query.depends_on.iter().filter_map(|object| match object {
-            ObjectId::Operator(oid) => catalog.operator(*oid).filter(|operator| operator.name == symbol),
-            _ => None,
-        });
-        let user = user.map(|operator| Operator {
-            oid: operator.oid,
-            left: operator.left,
-            right: operator.right,
-            result: operator.result,
-            function: FunctionId(operator.function.0),
-        });
-        let built_in = types::operators::by_name(symbol).iter();
-        let built_in = built_in.filter(|entry| catalog.builtin_schema(database, entry.extension).is_some());
-        let mut operators: Vec<Operator> = built_in.map(Operator::from).chain(user).collect();
-        // Of two operators with the same operand types, the first one wins.
-        operators.sort_by_key(|operator| query.referent(at) != Some(&Referent::Operator(operator.oid)));
-        operators
     }
 
     /// Whether a type, or the element type of an array, has a built-in comparison operator. As with PostgreSQL's default
@@ -364,7 +376,7 @@ impl<'a> Binder<'a> {
     pub(super) fn has_comparison(&self, symbol: &str, ty: SqlType) -> bool {
         let oid = ty.element().unwrap_or(ty).oid;
         let operators = BuiltIn.operators(None, symbol);
-        let candidates = Candidates { definitions: self.definitions(), functions: &[], operators: &operators };
+        let candidates = Candidates { operators: &operators, stored: None, ..self.casts() };
         !ty.is_geometric() && Resolver::new(&candidates).operator(None, symbol, Some(oid), oid).is_ok()
     }
 

@@ -63,7 +63,9 @@ impl Binder<'_> {
 
     fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
         match self.function_by_id(found.operator.function)? {
-            Function::BuiltIn(entry) => Ok(Expr::Call { function: entry.id, args, ty: found.result.into() }),
+            Function::BuiltIn(entry) if !entry.returns_set => {
+                Ok(Expr::Call { function: entry.id, args, ty: found.result.into() })
+            }
             function => self.call_function(function, args, at),
         }
     }

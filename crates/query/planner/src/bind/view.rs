@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::{
-    ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, StoredQuery, Table, TableDescriptor,
-    TableUse,
+    Choices, ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, StoredQuery, Table,
+    TableDescriptor, TableUse,
 };
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
@@ -24,6 +24,7 @@ const VIEW_DEPTH_MAX: usize = 100;
 pub(super) struct Recorder {
     references: Vec<Reference>,
     depends_on: Vec<ObjectId>,
+    pub choices: Choices,
 }
 
 /// Binds the query of a view, or a statement of a routine's SQL-standard body, and records its bindings.
@@ -75,8 +76,21 @@ impl<'a> Binder<'a> {
             let message = format!("there is no parameter ${}", self.params.len());
             return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, message));
         }
-        let Recorder { references, depends_on } = self.recorder.take().unwrap_or_default();
-        Ok(StoredQuery::new(self.environment.source.to_owned(), references, depends_on))
+        let Recorder { mut references, depends_on, mut choices } = self.recorder.take().unwrap_or_default();
+        references.sort_by_key(|reference| reference.at);
+        for of_token in references.chunk_by_mut(|a, b| a.at == b.at) {
+            let [first, others @ ..] = of_token else { continue };
+            for other in others.iter_mut().filter(|other| other.target != first.target) {
+                if matches!(other.target, Referent::Literal(_)) {
+                    other.at = StoredQuery::second_position(other.at);
+                }
+            }
+        }
+        choices.operators.sort_unstable();
+        choices.operators.dedup();
+        let mut query = StoredQuery::new(self.environment.source.to_owned(), references, depends_on);
+        query.choices = Some(choices);
+        Ok(query)
     }
 
     /// The rows of a view. `is_locked`: a locking clause applies to it.
@@ -189,8 +203,7 @@ impl<'a> Binder<'a> {
     pub(super) fn expand_row(&mut self, row: &Expr, at: ast::At) -> SqlResult<Vec<(String, Expr)>> {
         let fields = self.fields_of(row, at)?;
         let Some(table) = self.tracked_composite(row.ty()) else { return Ok(fields) };
-        // The token at `at` has a binding of its own, so this one is kept under a position that no token has.
-        let key = ast::At::MAX - at;
+        let key = StoredQuery::expansion_position(at);
         if let Some(Referent::Relation(stored)) = self.referent(key) {
             let kept = table.visible_columns().zip(fields).filter_map(|(column, (_, value))| {
                 stored.columns.iter().find(|(id, _)| *id == column.id).map(|(_, name)| (name.clone(), value))
@@ -200,6 +213,25 @@ impl<'a> Binder<'a> {
         self.depend_on(table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id }));
         self.record_relation(table, key);
         Ok(fields)
+    }
+
+    /// For each attribute of `to`, the position of its value in an anonymous row of `width` fields that is converted at `at`.
+    /// The row of a stored query has the attributes that existed when the query was created, and lacks later ones.
+    pub(super) fn field_sources(&mut self, width: usize, to: SqlType, at: ast::At) -> Vec<Option<usize>> {
+        let mut sources: Vec<Option<usize>> = (0..width).map(Some).collect();
+        let Some(table) = self.tracked_composite(to) else { return sources };
+        let key = StoredQuery::row_position(at);
+        self.record_relation(table, key);
+        match self.referent(key) {
+            Some(Referent::Relation(stored)) if stored.oid == table.oid && stored.columns.len() == width => {
+                let source = |column: &ColumnDescriptor| stored.columns.iter().position(|(id, _)| *id == column.id);
+                sources = table.visible_columns().map(source).collect();
+            }
+            // Nothing is recorded for a row within a row, nor by earlier releases.
+            _ if self.expansion.stored.is_some() => sources.resize(width.max(table.visible_columns().count()), None),
+            _ => {}
+        }
+        sources
     }
 
     pub(super) fn record_relation(&mut self, table: &TableDescriptor, at: ast::At) {

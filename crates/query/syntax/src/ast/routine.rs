@@ -78,8 +78,6 @@ pub enum RoutineOption {
     Transform(Vec<TypeName>),
     /// `SET name …`, `RESET name` and `RESET ALL`.
     Set(SetVariable),
-    /// `SET name FROM CURRENT`
-    SetFromCurrent(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

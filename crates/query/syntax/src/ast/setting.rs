@@ -45,6 +45,7 @@ pub struct SetVariable {
     /// Lower case, dots included; `SET TIME ZONE`, `SET NAMES`, … already have their variable's name.
     /// Of RESET: `None` in `value`; RESET ALL has the name `all`.
     pub name: String,
-    /// `None`: DEFAULT.
+    /// `None`: DEFAULT, or FROM CURRENT.
     pub value: Option<Vec<SettingValue>>,
+    pub is_from_current: bool,
 }

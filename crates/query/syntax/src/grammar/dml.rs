@@ -104,6 +104,11 @@ impl Parser<'_> {
             }
             IndexExpr::Expr(source) => source.expr,
         };
+        let at = expr.at;
+        let expr = match element.collation {
+            Some(name) => Expr::new(ExprKind::Collate(Box::new(expr), name), at),
+            None => expr,
+        };
         Ok(OrderItem { expr, direction: element.direction, nulls_first: element.nulls_first })
     }
 

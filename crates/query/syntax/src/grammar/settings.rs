@@ -51,7 +51,7 @@ impl Parser<'_> {
     pub(crate) fn set_or_reset(&mut self) -> SyntaxResult<SetVariable> {
         if self.take_kw(Kw::Reset) {
             let name = self.special_variable_name()?.unwrap_or_else(|| "all".into());
-            return Ok(SetVariable { local: false, name, value: None });
+            return Ok(SetVariable { local: false, name, value: None, is_from_current: false });
         }
         self.expect_kw(Kw::Set)?;
         if self.is(Kw::From) {
@@ -62,8 +62,12 @@ impl Parser<'_> {
 
     /// The clauses after SET [LOCAL | SESSION].
     fn set_variable(&mut self) -> SyntaxResult<SetVariable> {
-        let variable =
-            |name: &str, value: Option<Vec<SettingValue>>| SetVariable { local: false, name: name.into(), value };
+        let variable = |name: &str, value: Option<Vec<SettingValue>>| SetVariable {
+            local: false,
+            name: name.into(),
+            value,
+            is_from_current: false,
+        };
         if self.take_kws(&[Kw::Time, Kw::Zone]) {
             return Ok(variable("timezone", self.zone_value()?));
         }
@@ -84,8 +88,10 @@ impl Parser<'_> {
             }
             _ => "",
         };
-        let plain_follows =
-            self.peek_at(1) == TokenKind::Operator || self.is_at(1, Kw::To) || self.peek_at(1) == TokenKind::Dot;
+        let plain_follows = self.peek_at(1) == TokenKind::Operator
+            || self.is_at(1, Kw::To)
+            || self.is_at(1, Kw::From)
+            || self.peek_at(1) == TokenKind::Dot;
         if !special.is_empty() && !plain_follows {
             self.advance();
             let ends = matches!(self.peek(), TokenKind::End | TokenKind::Semicolon);
@@ -93,6 +99,9 @@ impl Parser<'_> {
             return Ok(variable(special, value));
         }
         let name = self.variable_name()?;
+        if self.take_kws(&[Kw::From, Kw::Current]) {
+            return Ok(SetVariable { is_from_current: true, ..variable(&name, None) });
+        }
         if !self.take_operator("=") {
             self.expect_kw(Kw::To)?;
         }

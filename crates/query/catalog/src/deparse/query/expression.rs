@@ -85,7 +85,7 @@ impl QueryWriter<'_> {
             }
             ExprKind::Between(between) => self.between(between, expr.at),
             ExprKind::Like(like) => self.like(like, expr.at),
-            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated),
+            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated, expr.at),
             ExprKind::InQuery { arg, query, negated } => {
                 self.push(not(*negated));
                 self.enclosed_if(*negated, |writer| {
@@ -127,9 +127,38 @@ impl QueryWriter<'_> {
         bound.unwrap_or_else(|| symbol.to_owned())
     }
 
+    /// Whether the search path does not find the operator of the construct at `at`, so that keywords would mean another one.
+    fn hides_operator(&self, at: At) -> bool {
+        self.operator("=", at) != "="
+    }
+
+    /// Compares `arg` with each of the operands by its operator, within parentheses.
+    fn comparisons<'e>(
+        &mut self,
+        arg: &Expr,
+        others: impl IntoIterator<Item = (&'e str, &'e Expr)>,
+        junction: &str,
+        at: At,
+    ) {
+        self.push("(");
+        self.separated(others, junction, |writer, (symbol, other)| {
+            writer.binary(arg, &writer.operator(symbol, at), other);
+        });
+        self.push(")");
+    }
+
     fn between(&mut self, between: &Between, at: At) {
         let Between { arg, low, high, negated, symmetric } = between;
         if *negated || *symmetric || !matches!(arg.kind, ExprKind::Column(_)) {
+            if self.hides_operator(at) {
+                self.push_if(*negated, "NOT ");
+                let limits = [(low, high), (high, low)].into_iter().take(1 + usize::from(*symmetric));
+                return self.enclosed_if(*symmetric, |writer| {
+                    writer.separated(limits, " OR ", |writer, (low, high)| {
+                        writer.comparisons(arg, [(">=", low), ("<=", high)], " AND ", at);
+                    });
+                });
+            }
             self.postfix(arg, if *negated { " NOT BETWEEN " } else { " BETWEEN " });
             self.push_if(*symmetric, "SYMMETRIC ");
             return self.binary(low, "AND", high);
@@ -146,6 +175,12 @@ impl QueryWriter<'_> {
             LikeKind::ILike => ("ILIKE", Some("~~*")),
             LikeKind::SimilarTo => ("SIMILAR TO", None),
         };
+        if (symbol.is_none() || like.escape.is_some()) && self.hides_operator(at) {
+            let operator = format!("{}{}", if like.negated { "!" } else { "" }, symbol.unwrap_or("~"));
+            self.postfix(&like.arg, &format!(" {} ", self.operator(&operator, at)));
+            let function = if symbol.is_some() { "like_escape(" } else { "similar_to_escape(" };
+            return self.list(function, std::iter::once(&like.pattern).chain(&like.escape), ")");
+        }
         let infix = match symbol.filter(|_| like.escape.is_none()) {
             Some(symbol) => self.operator(&format!("{}{symbol}", if like.negated { "!" } else { "" }), at),
             None => format!("{}{keywords}", if like.negated { "NOT " } else { "" }),
@@ -158,16 +193,21 @@ impl QueryWriter<'_> {
     }
 
     /// PostgreSQL turns a list of constants into an array.
-    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool) {
+    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool, at: At) {
         let is_typed = |item: &Expr| match item.kind {
             ExprKind::Text(_) => self.referent(item.at).is_some(),
             _ => matches!(item.kind, ExprKind::Number(_)),
         };
         if list.len() > 1 && list.iter().all(is_typed) {
             let (symbol, quantifier) = if negated { ("<>", "ALL") } else { ("=", "ANY") };
-            let operator = self.operator_of_literal(symbol, &list[0]).unwrap_or_else(|| symbol.to_owned());
+            let own = self.operator_of_literal(symbol, &list[0]).filter(|_| !self.hides_operator(at));
+            let operator = own.unwrap_or_else(|| self.operator(symbol, at));
             self.postfix(arg, &format!(" {operator} {quantifier} "));
             return self.list("(ARRAY[", list, "])");
+        }
+        if self.hides_operator(at) && !matches!(arg.kind, ExprKind::Row(_)) {
+            let (symbol, junction) = if negated { ("<>", " AND ") } else { ("=", " OR ") };
+            return self.comparisons(arg, list.iter().map(|item| (symbol, item)), junction, at);
         }
         self.postfix(arg, if negated { " NOT IN " } else { " IN " });
         self.list("(", list, ")");
@@ -184,6 +224,9 @@ impl QueryWriter<'_> {
     // ---- primary expressions ----
 
     fn primary(&mut self, expr: &Expr) {
+        if let Some(fields) = self.former_fields(expr) {
+            return self.separated(&fields, ", ", |writer, field| writer.push(&field.text));
+        }
         match &expr.kind {
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(expr, true)),
             ExprKind::Bool(value) => self.push(value.to_string()),
@@ -191,9 +234,28 @@ impl QueryWriter<'_> {
             ExprKind::Bits(bits) => self.push(format!("{}'{}'", bits[..1].to_uppercase(), &bits[1..])),
             ExprKind::Param(number) => self.push(format!("${number}")),
             ExprKind::Column(names) => self.column(expr, names),
+            // Within ROW and VALUES, a star stands for the columns that it had.
+            ExprKind::Star(_) | ExprKind::FieldStar(_)
+                if let Some(Referent::Star(columns)) = self.referent(expr.at)
+                    && !columns.is_empty() =>
+            {
+                self.separated(columns, ", ", Self::qualified_column);
+            }
             ExprKind::Star(names) => {
                 names.last().into_iter().for_each(|range| self.push(quote_ident(self.naming.range(&range.text)) + "."));
                 self.push("*");
+            }
+            ExprKind::Field(arg, name) if let Some(function) = self.called_as_field(name) => {
+                self.list(&format!("{function}("), [&**arg], ")");
+            }
+            // `(t).a` is a column.
+            ExprKind::Field(arg, name)
+                if matches!(arg.kind, ExprKind::Column(_) | ExprKind::Star(_))
+                    && !self.is_plain_column(arg)
+                    && let Some(Referent::Column(column)) = self.referent(arg.start())
+                    && column.name == name.text =>
+            {
+                self.qualified_column(column);
             }
             ExprKind::Field(arg, name) => self.list("(", [&**arg], &format!(").{}", self.field_name(name))),
             ExprKind::FieldStar(arg) => self.list("(", [&**arg], ").*"),
@@ -211,7 +273,7 @@ impl QueryWriter<'_> {
                 self.subquery(query);
             }
             ExprKind::Case(case) => self.case(case),
-            ExprKind::Cast(arg, ty) => self.cast(arg, ty),
+            ExprKind::Cast(arg, ty) => self.cast(arg, ty, expr.at),
             ExprKind::Call(call) => self.call(call, expr.at),
             ExprKind::Special(value, precision) => {
                 self.push(
@@ -272,10 +334,23 @@ impl QueryWriter<'_> {
                 let text = self.column_text(column, names.len() > 1);
                 self.push(text);
             }
-            // A whole row.
-            (_, [name]) => self.push(quote_ident(self.naming.range(&name.text))),
-            _ => self.push(dotted(names)),
+            // A whole row, or an argument of a function.
+            (_, [name]) => {
+                self.naming.unqualified.insert(name.text.clone());
+                self.push(quote_ident(self.naming.range(&name.text)));
+            }
+            (_, [row, name]) if let Some(function) = self.called_as_field(name) => {
+                self.push(format!("{function}({})", quote_ident(self.naming.range(&row.text))));
+            }
+            // A field of a function's argument.
+            (_, [argument @ .., field]) => self.push(format!("{}.{}", dotted(argument), self.field_name(field))),
+            (_, []) => {}
         }
+    }
+
+    fn qualified_column(&mut self, column: &ColumnUse) {
+        let text = self.column_text(column, true);
+        self.push(text);
     }
 
     /// A column with its qualifier. One that had none stays so if an inner FROM item may hide the qualifier.
@@ -294,7 +369,13 @@ impl QueryWriter<'_> {
         qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
     }
 
-    fn field_name(&self, written: &Name) -> String {
+    /// The current name of the function that `value.name` calls.
+    fn called_as_field(&self, name: &Name) -> Option<String> {
+        let Referent::Routine(oid) = self.referent(name.at)? else { return None };
+        self.deparser.function_name(*oid)
+    }
+
+    pub(super) fn field_name(&self, written: &Name) -> String {
         let current = match self.referent(written.at) {
             Some(Referent::Field { relation, column }) => {
                 self.deparser.catalog.table(*relation).and_then(|table| table.column(*column))
@@ -331,8 +412,23 @@ impl QueryWriter<'_> {
         self.line(0, "END");
     }
 
-    fn cast(&mut self, arg: &Expr, ty: &TypeName) {
+    fn cast(&mut self, arg: &Expr, ty: &TypeName, at: At) {
         match &arg.kind {
+            // The type may have lost or gained attributes.
+            ExprKind::Row(fields)
+                if let Some(Referent::Relation(then)) = self.referent(StoredQuery::row_position(at))
+                    && then.columns.len() == fields.len()
+                    && let Some(now) = self.deparser.catalog.table(then.oid) =>
+            {
+                self.push("ROW(");
+                self.separated(now.visible_columns(), ", ", |writer, column| {
+                    match then.columns.iter().position(|(id, _)| *id == column.id) {
+                        Some(position) => writer.expr(&fields[position]),
+                        None => writer.push("NULL"),
+                    }
+                });
+                self.push(")");
+            }
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
             ExprKind::Array(_) | ExprKind::Row(_) | ExprKind::Star(_) => self.expr(arg),
             ExprKind::Number(digits)
@@ -357,7 +453,7 @@ impl QueryWriter<'_> {
         self.deparser.type_name(SqlType::from(*oid).with_typmod(typmod)) + brackets
     }
 
-    fn collation(&self, names: &[Name]) -> String {
+    pub(super) fn collation(&self, names: &[Name]) -> String {
         let bound = match names.first().and_then(|first| self.referent(first.at)) {
             Some(Referent::Collation(oid)) => self.deparser.collation_name(*oid),
             _ => None,
@@ -370,6 +466,9 @@ impl QueryWriter<'_> {
     fn call(&mut self, call: &Call, at: At) {
         let written = call.name.last().map_or("", Name::as_str);
         match (written, &call.args[..], self.referent(at)) {
+            (_, [row], Some(Referent::Field { .. })) => {
+                self.list("(", [row], &format!(").{}", self.field_name(&call.name[0])))
+            }
             ("extract", [Expr { kind: ExprKind::Text(field), .. }, source], _)
                 if call.sql_syntax && field.chars().all(char::is_alphabetic) =>
             {

@@ -8,7 +8,7 @@ use syntax::ast::{
 use super::naming::columns_differ;
 use super::{QueryWriter, dotted, name_list};
 use crate::deparse::relation::join;
-use crate::descriptor::{Referent, RelationReference, Table};
+use crate::descriptor::{Referent, RelationReference, StoredQuery, Table};
 use crate::quote::quote_ident;
 
 impl<'a> QueryWriter<'a> {
@@ -80,6 +80,12 @@ impl<'a> QueryWriter<'a> {
         Some((self.deparser.catalog.table(bound.oid)?, bound))
     }
 
+    /// The composite type of the value that is expanded at `at`, if its attributes have changed since.
+    pub(super) fn changed_expansion(&self, at: syntax::ast::At) -> Option<(&'a Table, &'a RelationReference)> {
+        let Referent::Relation(bound) = self.referent(StoredQuery::expansion_position(at))? else { return None };
+        Some((self.deparser.catalog.table(bound.oid).filter(|table| columns_differ(table, bound))?, bound))
+    }
+
     pub(super) fn relation(&mut self, name: &ObjectName, alias: Option<&Alias>) {
         let Some((table, bound)) = self.bound_relation(name) else {
             self.push(quote_ident(&name.name.text));
@@ -92,7 +98,10 @@ impl<'a> QueryWriter<'a> {
         self.push(qualified.unwrap_or_else(|| self.deparser.relation_name(table)));
         let range = quote_ident(&alias.map_or(&name.name, |alias| &alias.name).text);
         match alias {
-            _ if self.naming.uses_aliases && columns_differ(table, bound) => {
+            _ if self.naming.uses_aliases
+                && !self.naming.targets.contains(&table.oid)
+                && columns_differ(table, bound) =>
+            {
                 self.push(format!(" {range}({})", restored_columns(table, bound, alias)))
             }
             None if self.naming.uses_aliases && name.name.text != table.name => self.push(format!(" {range}")),
@@ -125,7 +134,14 @@ impl<'a> QueryWriter<'a> {
             _ => None,
         });
         let implied = implied.map(|name| Alias { name: name.clone(), columns: Vec::new() });
-        self.alias(functions.alias.as_ref().or(implied.as_ref()));
+        let alias = functions.alias.as_ref().or(implied.as_ref());
+        if let Some((alias, (table, bound))) = alias.zip(single.and_then(|only| self.changed_expansion(only.at))) {
+            let ordinality = alias.columns.get(bound.columns.len()).map(|name| quote_ident(&name.text));
+            let columns = join([restored_columns(table, bound, Some(alias))].into_iter().chain(ordinality));
+            self.naming.add_range(&alias.name.text);
+            return self.push(format!(" {}({columns})", quote_ident(&alias.name.text)));
+        }
+        self.alias(alias);
         if let Some(alias) = functions.alias.as_ref().filter(|alias| alias.columns.is_empty())
             && let Some(Referent::Star(columns)) = self.referent(alias.name.at)
         {
@@ -146,6 +162,9 @@ impl<'a> QueryWriter<'a> {
         self.enclosed_if(!columns.is_empty(), |writer| {
             writer.separated(columns, ", ", |writer, column| {
                 writer.push(format!("{} {}", quote_ident(&column.name.text), writer.type_name(&column.ty)));
+                if let Some(collation) = &column.collation {
+                    writer.push(format!(" COLLATE {}", writer.collation(collation)));
+                }
             });
         });
     }
@@ -171,7 +190,7 @@ impl<'a> QueryWriter<'a> {
                 self.enclosed_if(!self.deparser.pretty, |writer| writer.expr(condition));
             }
             JoinConstraint::Using { columns, alias } => {
-                self.naming.joined_on.extend(columns.iter().map(|column| column.text.clone()));
+                self.naming.unqualified.extend(columns.iter().map(|column| column.text.clone()));
                 self.push(format!(" USING ({})", name_list(columns)));
                 alias.iter().for_each(|alias| self.push(format!(" AS {}", quote_ident(&alias.text))));
             }
@@ -187,6 +206,6 @@ fn restored_columns(table: &Table, bound: &RelationReference, alias: Option<&Ali
             let renamed = alias.and_then(|alias| alias.columns.get(position));
             quote_ident(renamed.map_or(&bound.columns[position].1, |name| &name.text))
         }
-        None => quote_ident(&format!("{}_{}", table.name, column.attnum)),
+        None => quote_ident(&format!("{}_{}", alias.map_or(&table.name, |alias| &alias.name.text), column.attnum)),
     }))
 }

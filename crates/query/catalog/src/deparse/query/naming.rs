@@ -15,10 +15,12 @@ pub(super) struct Naming {
     pub uses_aliases: bool,
     /// The query matches columns by name or position, through NATURAL, a column list or an unqualified name.
     pub matches_columns: bool,
-    /// The columns of all USING clauses.
-    pub joined_on: BTreeSet<String>,
+    /// The columns of all USING clauses, and the bare names of rows and arguments, which a column would hide.
+    pub unqualified: BTreeSet<String>,
     /// The old and new names of columns that were renamed or added.
     changed_columns: BTreeSet<String>,
+    /// The targets of writes and the table of a policy. They can have no column aliases.
+    pub targets: BTreeSet<Oid>,
     has_changes: bool,
     /// The old and new names of renamed relations without an alias.
     renamed_relations: BTreeMap<String, String>,
@@ -71,7 +73,7 @@ impl Naming {
     pub fn decide(&mut self) -> bool {
         let is_ambiguous = |(old, new): (&String, &String)| self.ranges.contains(old) || self.ranges.contains(new);
         self.uses_aliases = self.matches_columns
-            || !self.joined_on.is_disjoint(&self.changed_columns)
+            || !self.unqualified.is_disjoint(&self.changed_columns)
             || self.renamed_relations.iter().any(is_ambiguous);
         self.is_decided = true;
         self.has_changes
@@ -85,7 +87,8 @@ impl Naming {
     /// The printed name of a column of a relation.
     pub fn column(&self, relation: Option<Oid>, name: &str) -> String {
         let renamed = relation.and_then(|relation| self.renamed_columns.get(&(relation, name.to_owned())));
-        renamed.filter(|_| self.uses_current_names()).map_or(name, String::as_str).to_owned()
+        let is_target = relation.is_some_and(|relation| self.targets.contains(&relation));
+        renamed.filter(|_| self.uses_current_names() || is_target).map_or(name, String::as_str).to_owned()
     }
 
     fn uses_current_names(&self) -> bool {

@@ -5,13 +5,13 @@ use syntax::ast::{
     Target,
 };
 
-use super::{LEVEL, QueryWriter, name_list};
+use super::{LEVEL, QueryWriter, dotted, name_list};
 use crate::descriptor::{ColumnUse, Referent};
 use crate::quote::quote_ident;
 
 /// An entry of a select list.
 pub(super) struct Output {
-    text: String,
+    pub text: String,
     /// The name by which ORDER BY and GROUP BY refer to it, if it is known.
     name: Option<String>,
     /// The name that `text` has without an alias, if it is a column.
@@ -168,12 +168,36 @@ impl QueryWriter<'_> {
         }
     }
 
+    /// The fields that `(row).*` or `argument.*` stood for, if the row's type has changed since.
+    pub(super) fn former_fields(&mut self, star: &ast::Expr) -> Option<Vec<Output>> {
+        let row = match &star.kind {
+            ExprKind::FieldStar(row) => &**row,
+            ExprKind::Star(_) => star,
+            _ => return None,
+        };
+        let (table, bound) = self.changed_expansion(row.at)?;
+        let row = match &row.kind {
+            ExprKind::Star(names) => dotted(names),
+            _ => self.captured(|writer| writer.expr(row)),
+        };
+        let fields = bound.columns.iter().map(|(id, then)| {
+            let now = table.column(*id).map_or(then, |column| &column.name);
+            let text = format!("({row}).{}", quote_ident(now));
+            Output { text, name: Some(then.clone()), column: Some(now.clone()), needs_position: false }
+        });
+        Some(fields.collect())
+    }
+
     pub(super) fn outputs(&mut self, targets: &[Target]) -> Vec<Output> {
         let mut outputs = Vec::new();
         for Target { expr, alias } in targets {
             let alias = alias.as_ref().map(|alias| alias.text.clone());
+            if let Some(fields) = self.former_fields(expr) {
+                outputs.extend(fields);
+                continue;
+            }
             match (&expr.kind, self.referent(expr.at)) {
-                (ExprKind::Star(_), Some(Referent::Star(columns))) => {
+                (ExprKind::Star(_) | ExprKind::FieldStar(_), Some(Referent::Star(columns))) => {
                     outputs.extend(columns.iter().map(|column| self.column_output(column, true, None)));
                 }
                 (ExprKind::Column(names), Some(Referent::Column(column))) if self.is_plain_column(expr) => {

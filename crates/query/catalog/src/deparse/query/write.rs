@@ -98,6 +98,7 @@ impl QueryWriter<'_> {
     fn target(&mut self, keywords: &str, table: &ObjectName, alias: Option<&Name>) {
         self.push(keywords);
         let Some((found, bound)) = self.bound_relation(table) else { return self.push(quote_ident(&table.name.text)) };
+        self.naming.targets.insert(found.oid);
         self.naming.add_relation(found, bound, alias.is_none().then_some(&table.name.text));
         self.push(self.deparser.relation_name(found));
         let kept = Some(&table.name).filter(|name| self.naming.uses_aliases && name.text != found.name);
@@ -124,7 +125,11 @@ impl QueryWriter<'_> {
     fn on_conflict(&mut self, table: &ObjectName, conflict: &OnConflict) {
         self.push(" ON CONFLICT");
         match &conflict.target {
-            Some(ConflictTarget::Constraint(name)) => self.push(format!(" ON CONSTRAINT {}", quote_ident(&name.text))),
+            Some(ConflictTarget::Constraint(name)) => {
+                let (catalog, bound) = (self.deparser.catalog, self.stored.constraint(name.at));
+                let current = bound.and_then(|oid| catalog.constraint(oid)?.constraints().find(|it| it.0 == oid));
+                self.push(format!(" ON CONSTRAINT {}", quote_ident(current.map_or(name.as_str(), |it| it.1))));
+            }
             Some(ConflictTarget::Columns { items, filter, .. }) => {
                 self.push("(");
                 self.separated(items, ", ", |writer, item| match &item.expr.kind {
@@ -167,7 +172,7 @@ impl QueryWriter<'_> {
         self.push(self.target_column(table, &target.column));
         for step in &target.indirection {
             match step {
-                Indirection::Field(name) => self.push(format!(".{}", quote_ident(&name.text))),
+                Indirection::Field(name) => self.push(format!(".{}", self.field_name(name))),
                 Indirection::Subscript(subscript) => self.subscript(subscript),
             }
         }

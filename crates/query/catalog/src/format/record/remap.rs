@@ -116,6 +116,7 @@ impl Remap for StoredExpr {
 impl Remap for StoredQuery {
     fn remap(&mut self, map: OidMap<'_>) {
         self.references.remap(map);
+        self.choices.remap(map);
         self.depends_on.remap(map);
         self.depends_on.sort_unstable();
     }

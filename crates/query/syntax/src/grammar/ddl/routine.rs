@@ -133,7 +133,7 @@ impl Parser<'_> {
     fn add_routine_option(&mut self, options: &mut Vec<RoutineOption>, is_procedure: bool) -> SyntaxResult<bool> {
         let at = self.at();
         let Some(option) = self.routine_option()? else { return Ok(false) };
-        let is_setting = matches!(option, RoutineOption::Set(_) | RoutineOption::SetFromCurrent(_));
+        let is_setting = matches!(option, RoutineOption::Set(_));
         let fits_procedure =
             is_setting || matches!(option, RoutineOption::SecurityDefiner(_) | RoutineOption::Transform(_));
         if is_procedure && !fits_procedure {
@@ -179,22 +179,10 @@ impl Parser<'_> {
                 parser.type_name()
             })?)
         } else if self.is_one_of(&[Kw::Set, Kw::Reset]) {
-            self.routine_setting()?
+            RoutineOption::Set(self.set_or_reset()?)
         } else {
             return Ok(None);
         }))
-    }
-
-    fn routine_setting(&mut self) -> SyntaxResult<RoutineOption> {
-        let mark = self.mark();
-        if self.take_kw(Kw::Set)
-            && let Ok(name) = self.variable_name()
-            && self.take_kws(&[Kw::From, Kw::Current])
-        {
-            return Ok(RoutineOption::SetFromCurrent(name));
-        }
-        self.back_to(mark);
-        self.set_or_reset().map(RoutineOption::Set)
     }
 
     fn signed_number(&mut self) -> SyntaxResult<f64> {
