@@ -13,7 +13,7 @@ use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
 use sqlstate::{Notice, SqlResult};
-use syntax::ast::SettingValue;
+use syntax::ast::SetVariable;
 use txn::{LockMode, Transaction};
 use types::{Datum, Oid, Row, SqlType};
 
@@ -117,8 +117,8 @@ pub trait DdlHost: Send + Sync {
     /// The verifier that is stored in place of a password.
     fn password_verifier(&self, password: &str) -> SqlResult<String>;
 
-    /// Validates `SET name = values`, and returns the parameter's canonical name and the text to store.
-    fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)>;
+    /// Validates a SET, and returns the parameter's canonical name and the text to store; `None` if it is reset.
+    fn stored_setting(&self, catalog: &Catalog, variable: &SetVariable) -> SqlResult<Option<(String, String)>>;
 
     /// True if this is the name of a built-in configuration parameter.
     fn is_setting(&self, name: &str) -> bool;

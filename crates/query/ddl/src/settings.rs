@@ -12,9 +12,7 @@ pub fn assign(editor: &Editor<'_>, settings: &mut StoredSettings, variable: &Set
     let may_change = |name: &str| editor.cx.host.check_may_set(&editor.principal(), name);
     may_change(&variable.name)?;
     let position = settings.iter().position(|(name, _)| name.eq_ignore_ascii_case(&variable.name));
-    let assignment =
-        variable.value.as_ref().map(|values| editor.cx.host.stored_setting(&editor.catalog, &variable.name, values));
-    match (assignment.transpose()?, position) {
+    match (editor.cx.host.stored_setting(&editor.catalog, variable)?, position) {
         (Some(assignment), Some(position)) => settings[position] = assignment,
         (Some(assignment), None) => settings.push(assignment),
         (None, _) if variable.name == "all" => settings.retain(|(name, _)| may_change(name).is_err()),

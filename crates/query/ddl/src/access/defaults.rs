@@ -40,7 +40,9 @@ pub async fn alter(
     scopes.extend(schemas.is_empty().then_some(None));
     for name in if roles.is_empty() { &[RoleName::CurrentUser][..] } else { roles } {
         let role = roles::find(editor, name)?.oid;
-        editor.require_member(role)?;
+        if !editor.principal().has_privileges_of(role) {
+            editor.require_member(role)?;
+        }
         editor.rely_on((DescriptorKind::Role, role));
         for schema in &scopes {
             change_entry(editor, &change, class, role, *schema).await?;

@@ -24,6 +24,8 @@ pub async fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName
     if !editor.principal().has_privileges_of(new_owner) {
         return Err(SqlError::permission_denied("permission denied to reassign objects"));
     }
+    // Code will run as the new owner, with attributes that no member inherits.
+    editor.require_member(new_owner)?;
     for (_, used) in uses_here(editor, &roles) {
         let RoleUse::Owner(id) = used else { continue };
         let Some(mut descriptor) = editor.descriptor(id) else { continue };

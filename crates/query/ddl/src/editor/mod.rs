@@ -69,6 +69,8 @@ pub struct Editor<'a> {
     changed: BTreeSet<DescriptorId>,
     /// All descriptors that the statement has saved or deleted, including temporary ones.
     edited: BTreeSet<DescriptorId>,
+    /// The foreign keys to check once all tables have been altered, by table and OID. True if the rows need validation too.
+    pub unchecked_keys: BTreeMap<(Oid, Oid), bool>,
     /// See [`Editor::reserve`].
     reserved: BTreeSet<DescriptorId>,
     /// The session's catalog when the statement last looked at it.
@@ -99,6 +101,7 @@ impl<'a> Editor<'a> {
             after_commit: Vec::new(),
             changed: BTreeSet::new(),
             edited: BTreeSet::new(),
+            unchecked_keys: BTreeMap::new(),
             reserved: BTreeSet::new(),
         }
     }
@@ -323,6 +326,7 @@ impl<'a> Editor<'a> {
         if let Descriptor::Relation(table) = descriptor {
             self.cx.used.define(table);
         }
+        self.catalog.set_stored_size(descriptor.id(), value.as_ref().map_or(0, Bytes::len));
         self.writes.insert(descriptor_key(descriptor.kind(), descriptor.oid()), value);
         self.changed.insert(descriptor.id());
     }
@@ -393,6 +397,9 @@ impl<'a> Editor<'a> {
     /// Takes the locks and writes the changes so far to the transaction's buffer.
     pub async fn flush(&mut self) -> SqlResult<()> {
         self.check_cluster_version().await?;
+        if !self.cx.catalog.is_superuser(self.cx.user) {
+            self.catalog.check_growth(self.cx.catalog)?;
+        }
         self.check_temporary_dependencies()?;
         self.check_running_rewrites()?;
         // This includes the relations that the statement reached through dependencies.

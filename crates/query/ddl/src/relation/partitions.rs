@@ -1,11 +1,13 @@
 //! The partitions of a table, and the rules that a partition key imposes on its table.
 
+use std::collections::BTreeSet;
+
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexDescriptor, Partition, PartitionScheme, RelationKind, StoredExpr, Table,
-    TableDescriptor,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, ObjectId, Partition, PartitionScheme, RelationKind,
+    StoredExpr, Table, TableDescriptor,
 };
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
+use types::{Collation, Oid};
 
 use crate::relation::columns;
 use crate::relation::columns::ColumnType;
@@ -51,7 +53,9 @@ pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResul
             )
             .with_detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));
         };
-        if equal().all(|(_, key)| key.column != column.id) {
+        let collation = |part: &IndexColumn| part.collation.map_or(column.ty.collation, Collation::from_oid);
+        let stays_together = |key: &IndexColumn| collation(key).is_deterministic() || collation(key) == collation(part);
+        if !equal().any(|(_, key)| key.column == column.id && stays_together(key)) {
             let (table, column) = (&table.name, &column.name);
             return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -63,6 +67,38 @@ pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResul
         }
     }
     Ok(())
+}
+
+/// A row of a partitioned table must identify the stored row. So a table with a primary key has the hidden column too, as long
+/// as one of its partitions does: after ADD PRIMARY KEY on ONLY the table, or if a UNIQUE constraint is attached to that key.
+pub fn follow_row_ids(editor: &mut Editor<'_>) {
+    let mut pending = BTreeSet::new();
+    for object in editor.edited_objects() {
+        if let ObjectId::Relation(oid) = object
+            && let Some(table) = editor.catalog.table(oid)
+        {
+            pending.extend(table.partition_of.into_iter().chain([oid]));
+        }
+    }
+    while let Some(oid) = pending.pop_last() {
+        let Some(table) = editor.catalog.table(oid).cloned() else { continue };
+        let Some(scheme) = table.partition_scheme().filter(|_| table.primary().is_some_and(|it| it.primary)) else {
+            continue;
+        };
+        let is_needed = scheme.partitions.iter().any(|it| editor.table(it.table).row_id().is_some());
+        if is_needed == table.row_id().is_some() {
+            continue;
+        }
+        let mut changed = TableDescriptor::clone(&table);
+        if is_needed {
+            changed.add_row_id();
+            changed.indexes.remove(0);
+        } else {
+            changed.columns.retain(|column| !column.hidden);
+        }
+        editor.save_table(changed);
+        pending.extend(table.partition_of);
+    }
 }
 
 pub fn has_partitions(table: &TableDescriptor) -> bool {

@@ -69,6 +69,8 @@ pub async fn copy_rows(
     let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
     // USING and a new default belong to the statement. Only the table's stored expressions run as its owner.
     let modify = Modify { input_role: Some(editor.cx.user), ..Modify::new(new.clone(), rows, Operation::Load) };
+    // A role can cause a rewrite without owning the table, by dropping the key of its parent or the type of its key.
+    let _as_owner = editor.cx.host.restrict_to(new.owner);
     let copied = load(editor, new, &Plan::new(Node::Modify(Box::new(modify)), Vec::new())).await?;
     editor.cx.host.inherit_statistics(old, new, copied, values.keys().copied().collect()).await
 }
@@ -128,7 +130,7 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
 
 /// Runs the table's stored expressions as its owner until the result is dropped, so that they cannot use the privileges of
 /// a superuser's statement. The switch never adds privileges: a statement can reach a partition of another owner.
-fn run_as_owner(editor: &Editor<'_>, table: &Table) -> Option<Box<dyn Send>> {
+pub fn run_as_owner(editor: &Editor<'_>, table: &Table) -> Option<Box<dyn Send>> {
     editor.principal().has_privileges_of(table.owner).then(|| editor.cx.host.restrict_to(table.owner))
 }
 

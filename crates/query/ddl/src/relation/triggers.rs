@@ -55,6 +55,7 @@ pub fn set_state(
     table: &Table,
     selection: &TriggerSelection,
     state: TriggerState,
+    only_inherited: bool,
 ) -> SqlResult<()> {
     let only = match selection {
         TriggerSelection::Named(name) => Some(named(table, name.as_str())?.oid),
@@ -62,13 +63,30 @@ pub fn set_state(
     };
     let mut table = TableDescriptor::clone(table);
     for trigger in table.triggers.iter_mut().filter(|trigger| only.is_none_or(|only| only == trigger.oid)) {
-        trigger.firing = firing(state);
+        if !only_inherited || trigger.parent.is_some() {
+            trigger.firing = firing(state);
+        }
     }
     if matches!(selection, TriggerSelection::All) {
         table.foreign_keys_disabled = state == TriggerState::Disabled;
+        table.foreign_keys.iter_mut().for_each(|key| key.enabled_on_table = false);
     }
-    editor.save_table(table);
+    let table = editor.save_table(table);
+    if matches!(selection, TriggerSelection::All) && table.foreign_keys_disabled {
+        disable_referencing_keys(editor, &table);
+    }
     Ok(())
+}
+
+fn disable_referencing_keys(editor: &mut Editor<'_>, target: &Table) {
+    let is_enabled = |key: &catalog::ForeignKeyDescriptor| key.target == target.oid && key.enabled_on_target;
+    for oid in &target.referenced_by {
+        if editor.table(*oid).foreign_keys.iter().any(is_enabled) {
+            let mut child = editor.edit_table(*oid);
+            child.foreign_keys.iter_mut().for_each(|key| key.enabled_on_target &= key.target != target.oid);
+            editor.save_table(child);
+        }
+    }
 }
 
 pub fn firing(state: TriggerState) -> TriggerFiring {

@@ -1,12 +1,12 @@
 //! CREATE AGGREGATE.
 
 use catalog::{AggregateDefinition, ArgMode, Language, Parameter, RoutineDescriptor, RoutineKind, Volatility};
-use functions::resolve::{CallShape, Resolver, is_polymorphic};
+use functions::resolve::{CallShape, Coercion, Resolver, is_polymorphic};
 use functions::{Expr, Function, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateAggregate, ObjectName};
 use types::casts::CastContext;
-use types::{Datum, Oid, SqlType, TypeCategory};
+use types::{CastMethod, Datum, Definitions, Oid, SqlType, TypeCategory};
 
 use crate::editor::lookup;
 use crate::options::definition::DefinitionList;
@@ -113,6 +113,10 @@ fn definition(editor: &Editor<'_>, list: &DefinitionList<'_>, inputs: &[Oid]) ->
     definition.finish_extra = list.flag("finalfunc_extra")?;
     let final_arguments = if definition.finish_extra { &arguments[..] } else { &arguments[..1] };
     let finish = list.name("finalfunc")?.map(|name| support_function(editor, &name, final_arguments)).transpose()?;
+    if definition.finish_extra && finish.as_ref().is_some_and(|(function, _)| function.strict()) {
+        let message = "final function with extra arguments must not be declared STRICT";
+        return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+    }
     definition.finish = finish.as_ref().map(|(function, _)| Oid(function.id().0));
     let combine = list.name("combinefunc")?.map(|name| support_function(editor, &name, &[state, state])).transpose()?;
     definition.combine = combine.map(|(function, _)| Oid(function.id().0));
@@ -129,13 +133,18 @@ fn check_initial(
     transition: &Function,
     inputs: &[Oid],
 ) -> SqlResult<()> {
+    let is_state = |input: &Oid| {
+        let base = editor.definitions().erase_domain((*input).into()).oid;
+        let relabelled = if base == SqlType::VARCHAR.oid { SqlType::TEXT.oid } else { base };
+        [*input, base, relabelled].contains(&definition.state_type)
+    };
     match &definition.initial {
         Some(text) if !is_polymorphic(definition.state_type) => {
             let literal = Expr::Const { value: Datum::text(text.as_str()), ty: SqlType::UNKNOWN };
             editor.convert(literal, definition.state_type.into(), CastContext::Explicit).map(drop)
         }
         // The first input becomes the state.
-        None if transition.strict() && inputs.first() != Some(&definition.state_type) => Err(SqlError::new(
+        None if transition.strict() && !inputs.first().is_some_and(is_state) => Err(SqlError::new(
             sqlstate::INVALID_FUNCTION_DEFINITION,
             "must not omit initial value when transition function is strict and transition type is not compatible with input type",
         )),
@@ -143,7 +152,7 @@ fn check_initial(
     }
 }
 
-/// A function that takes these types without any conversion, and its result type for them.
+/// A function that takes these types, or binary-coercible ones, and its result type for them.
 fn support_function(editor: &Editor<'_>, name: &ObjectName, types: &[Oid]) -> SqlResult<(Function, Oid)> {
     let (function, result) = match signature::exact(editor, name, types) {
         Ok(function) => (function.clone(), function.result()),
@@ -152,7 +161,11 @@ fn support_function(editor: &Editor<'_>, name: &ObjectName, types: &[Oid]) -> Sq
             let found = Resolver::new(&definitions)
                 .function(lookup::schema_of(name), name.name.as_str(), shape)
                 .map_err(|_| missing)?;
-            if found.arg_types != types {
+            let is_binary = |(given, wanted): (&Oid, &Oid)| {
+                let coercion = Resolver::new(&definitions).coercion(*given, *wanted, CastContext::Implicit);
+                coercion == Some(Coercion::Cast(CastMethod::Relabel))
+            };
+            if found.arg_types.len() != types.len() || !types.iter().zip(&found.arg_types).all(is_binary) {
                 let arguments = signature::type_list(editor, found.function.args());
                 let message = format!("function {name}({arguments}) requires run-time type coercion");
                 return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));

@@ -23,10 +23,7 @@ pub fn alter(editor: &mut Editor<'_>, object: &ObjectReference, options: &[Routi
 
 pub fn apply(editor: &Editor<'_>, routine: &mut RoutineDescriptor, options: &[RoutineOption]) -> SqlResult<()> {
     for option in options {
-        let suits_procedure = matches!(
-            option,
-            RoutineOption::SecurityDefiner(_) | RoutineOption::Set(_) | RoutineOption::SetFromCurrent(_)
-        );
+        let suits_procedure = matches!(option, RoutineOption::SecurityDefiner(_) | RoutineOption::Set(_));
         if routine.kind == RoutineKind::Procedure && !suits_procedure {
             return Err(SqlError::new(
                 sqlstate::INVALID_FUNCTION_DEFINITION,
@@ -50,12 +47,6 @@ pub fn apply(editor: &Editor<'_>, routine: &mut RoutineDescriptor, options: &[Ro
             }
             RoutineOption::Rows(rows) => routine.rows = Some(positive(*rows, "ROWS")?),
             RoutineOption::Set(variable) => settings::assign(editor, &mut routine.settings, variable)?,
-            RoutineOption::SetFromCurrent(name) => {
-                editor.cx.host.check_may_set(&editor.principal(), name)?;
-                let value = editor.cx.host.current_setting(name)?;
-                routine.settings.retain(|(known, _)| !known.eq_ignore_ascii_case(name));
-                routine.settings.push((name.clone(), value));
-            }
             RoutineOption::Support(_) => return Err(SqlError::not_supported("a planner support function")),
             RoutineOption::Window => return Err(SqlError::not_supported("a user-defined window function")),
             RoutineOption::Transform(_) => return Err(SqlError::not_supported("a transform")),

@@ -62,20 +62,6 @@ pub async fn follow_detach(editor: &mut Editor<'_>, parent: &TableDescriptor, de
     Ok(())
 }
 
-/// Validates the keys to partitioned tables that have a retyped column of `table`, or of one of its partitions, on either side.
-pub async fn follow_retype(editor: &Editor<'_>, table: &Table, column: &str) -> SqlResult<()> {
-    for member in editor.catalog.with_descendants(table) {
-        let Some(column) = member.column_named(column) else { continue };
-        for (child, key) in foreign_keys::on_column(&editor.catalog, member.oid, column.id) {
-            let is_due = key.validated && child.stores_rows() && !child.is_derived_key(key);
-            if is_due && !editor.table(key.target).stores_rows() {
-                rewrite::validate_foreign_key(editor, child, key).await?;
-            }
-        }
-    }
-    Ok(())
-}
-
 fn keys_to_partitioned_tables(editor: &Editor<'_>, table: &TableDescriptor) -> Vec<ForeignKeyDescriptor> {
     let is_partitioned = |key: &&ForeignKeyDescriptor| editor.table(key.target).partition_scheme().is_some();
     table.foreign_keys.iter().filter(is_partitioned).filter(|key| !table.is_derived_key(key)).cloned().collect()
@@ -101,7 +87,12 @@ async fn derive(
         };
         if let Some(position) = positions.get(&partition.oid) {
             let key = &mut table.foreign_keys[*position];
-            *key = ForeignKeyDescriptor { oid: key.oid, name: std::mem::take(&mut key.name), ..wanted };
+            *key = ForeignKeyDescriptor {
+                oid: key.oid,
+                name: std::mem::take(&mut key.name),
+                enabled_on_target: key.enabled_on_target,
+                ..wanted
+            };
         } else {
             let (oid, name) = (editor.oid().await?, foreign_keys::choose_name(editor, table, &declared.columns));
             positions.insert(partition.oid, table.foreign_keys.len());

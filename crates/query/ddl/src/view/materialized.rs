@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{IndexState, Persistence, RelationKind, TableDescriptor};
+use catalog::{IndexState, Persistence, RelationKind, SearchPath, TableDescriptor};
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, ObjectName};
@@ -51,6 +51,10 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
         check_concurrent_refresh(editor, &old, *populated, with_data)?;
     }
     *populated = with_data;
+    if !editor.principal().has_privileges_of(old.owner) {
+        // The bodies of inlined functions are bound here, and will run as the owner.
+        editor.path = SearchPath::empty(old.database);
+    }
     editor.path.role = Some(old.owner);
     let query = with_data.then(|| bind::bind_stored_query(query, editor.environment())).transpose()?;
     editor.replace_storage(&mut view).await?;

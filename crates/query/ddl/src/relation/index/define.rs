@@ -91,7 +91,7 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, spec: &IndexSpec<'_>) -> S
 }
 
 /// Turns a key into the exclusion constraint that WITHOUT OVERLAPS stands for.
-fn exclude_overlaps(editor: &Editor<'_>, table: &TableDescriptor, index: &mut IndexDescriptor) -> SqlResult<()> {
+pub fn exclude_overlaps(editor: &Editor<'_>, table: &TableDescriptor, index: &mut IndexDescriptor) -> SqlResult<()> {
     (index.unique, index.without_overlaps) = (false, true);
     check_period(table, index)?;
     if index.columns.len() < 2 {

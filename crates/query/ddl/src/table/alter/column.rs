@@ -246,7 +246,10 @@ pub(super) fn drop_not_null(
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
     }
-    if table.partition_of.is_some_and(|parent| editor.table(parent).column_named(name).is_some_and(|it| it.not_null)) {
+    let forbids_null = |parent: Table| {
+        parent.column_named(name).is_some_and(|it| it.not_null || not_null::on_column(&parent, it.id).is_some())
+    };
+    if table.partition_of.map(|parent| editor.table(parent)).is_some_and(forbids_null) {
         let message = format!("column \"{name}\" is marked NOT NULL in parent table");
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }

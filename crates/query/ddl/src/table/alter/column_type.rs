@@ -6,12 +6,12 @@ use catalog::{ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
 use functions::Expr;
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::SourceExpr;
+use syntax::ast::{OperatorName, SourceExpr};
 use types::casts::CastContext;
 use types::{Definitions, SqlType, numeric_precision_and_scale};
 
 use crate::relation::columns::{ColumnType, check_unused};
-use crate::relation::index::define;
+use crate::relation::index::{define, method};
 use crate::relation::{columns, generated, partitions, row_type, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::user_type::composite;
@@ -105,6 +105,15 @@ impl Alteration {
                 self.must_rewrite |= rebind(Definition::IndexPredicate(&after), predicate)?;
             }
             define::check_keys(editor, &after, index)?;
+            let operators = index.exclusion.iter().filter_map(|oid| types::operators::by_oid(*oid));
+            let names: Vec<OperatorName> = operators.map(|operator| OperatorName::plain(operator.name)).collect();
+
+            if index.without_overlaps {
+                index.exclusion.clear();
+                define::exclude_overlaps(editor, &after, index)?;
+            } else {
+                index.exclusion = method::exclusion_operators(editor, &after, index, &Vec::from_iter(&names))?;
+            }
         }
         Ok(())
     }

@@ -1,16 +1,13 @@
 //! The last step of ALTER TABLE. It compares the new descriptor with the original, and does what the difference requires of
 //! the existing rows.
 
-use std::collections::BTreeMap;
-
 use catalog::{CheckDescriptor, ColumnId, ForeignKeyDescriptor, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
 
 use crate::Editor;
 use crate::relation::{foreign_keys, not_null, proof, rewrite, whole_row};
-use crate::table::alter::alteration::Alteration;
+use crate::table::alter::alteration::{Alteration, Scope};
 use crate::table::derived_keys;
 
 /// A blocking rewrite of this many rows gets a notice.
@@ -32,9 +29,11 @@ impl Alteration {
         }
         not_null::reconcile(&mut table);
         editor.lost_primary_key.retain(|lost| lost.oid != table.oid);
-        if table.primary().is_some_and(|index| index.constraint.is_none()) && table.row_id().is_none() {
+        let row_id = table.row_id().map(|column| column.id);
+        if table.primary().is_some_and(|index| index.constraint.is_none() && Some(index.columns[0].column) != row_id) {
             // The primary key was dropped.
             table.indexes.remove(0);
+            table.columns.retain(|column| !column.hidden);
             table.add_row_id();
         }
         let key_format = |table: &TableDescriptor| {
@@ -58,25 +57,33 @@ impl Alteration {
             table.columns.iter_mut().for_each(|column| (column.missing, column.was_timestamp) = (None, false));
         }
         let table = if table == *editor.table(table.oid) { editor.table(table.oid) } else { editor.save_table(table) };
-        let foreign_keys = self.foreign_keys_to_validate(editor, &table)?;
+        self.note_foreign_keys(editor, &table);
         if self.is_empty {
             return Ok(());
         }
         editor.flush().await?;
         if self.must_rewrite {
+            self.authorize_rewrite(editor, &table)?;
             self.suggest_online_form(editor).await?;
             rewrite::copy_rows(editor, &self.original, &table, &self.values).await?;
         } else {
             self.process_in_place(editor, &table).await?;
         }
-        for (child, key) in &foreign_keys {
-            if child.oid != table.oid {
-                rewrite::keep_rows(editor, child);
-            }
-            let context = editor.cx.host.executor_context(&editor.snapshot())?;
-            executor::verify::validate_foreign_key(&context, child, key).await?;
-        }
+
         Ok(())
+    }
+
+    /// A rewrite runs a partition's expressions as its owner, so only that role may have changed them.
+    fn authorize_rewrite(&self, editor: &Editor<'_>, table: &Table) -> SqlResult<()> {
+        let old = &self.original;
+        let keeps_code = self.values.is_empty()
+            && old.visible_columns().eq(table.visible_columns())
+            && old.checks == table.checks
+            && table.indexes.iter().all(|new| new.is_plain() || old.indexes.iter().any(|index| index.oid == new.oid));
+        if keeps_code || self.scope != Scope::Child {
+            return Ok(());
+        }
+        editor.require_owner(table.owner, || format!("table {}", table.name))
     }
 
     /// Tells the client of the online form if writers are about to wait for long.
@@ -125,28 +132,38 @@ impl Alteration {
         scans
     }
 
-    /// The foreign keys that are newly valid or have a rewritten column on either side, each with its referencing table.
-    fn foreign_keys_to_validate(
-        &self,
-        editor: &Editor<'_>,
-        table: &Table,
-    ) -> SqlResult<Vec<(Table, ForeignKeyDescriptor)>> {
+    /// Notes the foreign keys that are newly valid, or have a retyped column on either side.
+    fn note_foreign_keys(&self, editor: &mut Editor<'_>, table: &Table) {
         let was_valid = |key: &ForeignKeyDescriptor| {
             self.original.foreign_keys.iter().any(|old| old.oid == key.oid && old.validated)
         };
-        let new =
-            table.foreign_keys.iter().filter(|key| key.validated && !was_valid(key) && !table.is_derived_key(key));
-        let mut keys: BTreeMap<Oid, _> = new.map(|key| (key.oid, (table.clone(), key.clone()))).collect();
+        for key in table.foreign_keys.iter().filter(|key| !self.is_empty && key.validated && !was_valid(key)) {
+            editor.unchecked_keys.insert((table.oid, key.oid), true);
+        }
         for column in &self.retyped {
+            let has_new_values = self.values.contains_key(column) && !(self.is_empty && table.stores_rows());
             for (child, key) in foreign_keys::on_column(&editor.catalog, table.oid, *column) {
-                foreign_keys::check_comparable(editor, child, key, &editor.table(key.target))?;
-                // A key to a partitioned table is validated once all partitions have the new type.
-                let is_due = key.validated && child.stores_rows() && !child.is_derived_key(key);
-                if is_due && self.values.contains_key(column) && editor.table(key.target).stores_rows() {
-                    keys.insert(key.oid, (child.clone(), key.clone()));
-                }
+                // A partition's generated column can change by itself, and then only a derived key uses it.
+                *editor.unchecked_keys.entry((child.oid, child.declared_key(key).oid)).or_default() |= has_new_values;
             }
         }
-        Ok(keys.into_values().collect())
     }
+}
+
+/// Checks the noted foreign keys. Their other end may be a partition or a child that the statement has altered later.
+pub(super) async fn check_foreign_keys(editor: &mut Editor<'_>, must_keep_rows: bool) -> SqlResult<()> {
+    for ((table, key), must_validate) in std::mem::take(&mut editor.unchecked_keys) {
+        let child = editor.table(table);
+        let Some(key) = child.foreign_keys.iter().find(|it| it.oid == key) else { continue };
+        foreign_keys::check_comparable(editor, &child, key, &editor.table(key.target))?;
+        if must_validate && key.validated && child.stores_rows() && !child.is_derived_key(key) {
+            if must_keep_rows {
+                rewrite::keep_rows(editor, &child);
+            }
+            editor.flush().await?;
+            let context = editor.cx.host.executor_context(&editor.snapshot())?;
+            executor::verify::validate_foreign_key(&context, &child, key).await?;
+        }
+    }
+    Ok(())
 }

@@ -67,6 +67,8 @@ impl Alteration {
         added: &AddedColumns,
     ) -> SqlResult<()> {
         let before = parent_before(editor, parent, table);
+        let old_key = before.and_then(|before| before.primary()).and_then(|key| key.constraint);
+        let new_key = parent.primary().filter(|key| key.primary && key.constraint != old_key);
         for wanted in parent.visible_columns() {
             let Some(own) = table.column_named(&wanted.name) else { continue };
             let (id, old) = (own.id, before.and_then(|before| before.column(wanted.id)));
@@ -77,8 +79,10 @@ impl Alteration {
                 let message = format!("merging definition of column \"{}\" for child \"{}\"", own.name, table.name);
                 editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
             }
-            // An inheritance child may have dropped a NOT NULL, so only a new one is passed on.
-            columns::column_mut(table, id).not_null |= wanted.not_null && old.is_some_and(|old| !old.not_null);
+            // An inheritance child may have dropped a NOT NULL, so only a new one or a new primary key is passed on.
+            let is_new_key = new_key.is_some_and(|key| key.columns.iter().any(|part| part.column == wanted.id));
+            columns::column_mut(table, id).not_null |=
+                wanted.not_null && old.is_some_and(|old| !old.not_null || is_new_key);
         }
         for id in partitions::add_missing_columns(editor, table, parent)? {
             let column = columns::column_mut(table, id);
@@ -209,6 +213,8 @@ async fn inherit_foreign_keys(
                     oid: own.oid,
                     name: own.name.clone(),
                     validated: own.validated || key.validated,
+                    enabled_on_table: own.enabled_on_table,
+                    enabled_on_target: own.enabled_on_target,
                     ..wanted.clone()
                 }
         };

@@ -24,9 +24,9 @@ use self::order::Step;
 pub use self::recursion::is_inherited;
 use crate::access::ownership;
 use crate::editor::{kinds, lookup, roles};
-use crate::relation::{columns, inheritance, not_null, triggers};
+use crate::relation::{columns, inheritance, not_null, partitions, triggers};
 use crate::table::partition::attach;
-use crate::table::{derived_keys, parents, split};
+use crate::table::{parents, split};
 use crate::{AfterCommit, Editor, address};
 
 pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
@@ -58,13 +58,9 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
             } else {
                 alter_descendants(editor, table.oid, &actions, added).await?;
             }
+            existing_rows::check_foreign_keys(editor, true).await?;
             if alter.concurrently {
                 return online::check_referenced_indexes(editor, &editor.table(table.oid));
-            }
-            for action in &alter.actions {
-                if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {
-                    derived_keys::follow_retype(editor, &editor.table(table.oid), name.as_str()).await?;
-                }
             }
             Ok(())
         }
@@ -95,13 +91,15 @@ pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
     propagate(editor, partition).await
 }
 
-/// Moves the rows of the tables that lost their primary key to a DROP … CASCADE under a hidden row id.
+/// Moves the rows of the tables that lost their primary key to a DROP … CASCADE under a hidden row id. Their partitioned
+/// tables follow.
 pub async fn restore_primary_indexes(editor: &mut Editor<'_>) -> SqlResult<()> {
     while let Some(table) = editor.lost_primary_key.pop() {
         if editor.catalog.table(table.oid).is_some() {
             Alteration::begin(editor, table, Scope::Named { only: true }, true).await?.finish(editor).await?;
         }
     }
+    partitions::follow_row_ids(editor);
     Ok(())
 }
 
@@ -140,6 +138,7 @@ async fn alter_one(
     Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows)).await?;
     // Writers preserve a successful validation, but they can remove a violation.
     if let Some(reads) = reads {
+        existing_rows::check_foreign_keys(editor, false).await?;
         reads.validated();
     }
     Ok(())
@@ -271,7 +270,7 @@ impl Alteration {
             AlterTableAction::NoInherit(parent) => parents::remove(editor, &table, parent),
             AlterTableAction::OwnerTo(role) => ownership::of_relation(editor, &table, roles::find(editor, role)?.oid),
             AlterTableAction::SetTriggerState { triggers, state } => {
-                triggers::set_state(editor, &table, triggers, *state)
+                triggers::set_state(editor, &table, triggers, *state, self.scope == Scope::Child)
             }
             AlterTableAction::AttachPartition { partition, bound } => {
                 Box::pin(attach::attach(editor, &table, partition, bound)).await

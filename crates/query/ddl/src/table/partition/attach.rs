@@ -126,10 +126,18 @@ async fn validate(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
     let context = editor.cx.host.executor_context(&editor.snapshot())?;
     for member in partitions::tree(editor, &editor.table(partition.oid)) {
         if member.stores_rows() && !proof::is_within_bounds(editor, &member) {
+            let _as_owner = rewrite::run_as_owner(editor, &author_of_keys(editor, &member));
             executor::verify::validate_partition(&context, &member).await?;
         }
     }
     Ok(())
+}
+
+/// The ancestor as whose owner a partition's keys are computed: the nearest one that no superuser owns, or else its parent.
+fn author_of_keys(editor: &Editor<'_>, partition: &Table) -> Table {
+    let parent_of = |table: &Table| table.partition_of.map(|parent| editor.table(parent));
+    let ancestors = std::iter::successors(parent_of(partition), parent_of);
+    ancestors.min_by_key(|table| editor.catalog.is_superuser(table.owner)).unwrap_or_else(|| partition.clone())
 }
 
 /// The table keeps its indexes and constraints as its own, and loses the triggers that it inherited.
