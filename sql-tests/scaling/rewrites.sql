@@ -9,6 +9,7 @@ INSERT INTO region SELECT g, 'r' || g FROM generate_series(1, 20) g;
 CREATE FUNCTION is_of(e event, who bigint) RETURNS boolean LANGUAGE sql STABLE AS 'SELECT e.account = who';
 CREATE FUNCTION handle(text) RETURNS text LANGUAGE sql AS 'SELECT lower($1)';
 CREATE INDEX ON account (handle(name));
+CREATE INDEX ON account (name COLLATE "de-x-icu");
 -- measured
 SELECT id FROM event e WHERE is_of(e, 7);
 SELECT id FROM account WHERE handle(name) = 'a7';
@@ -25,3 +26,10 @@ WITH large AS (SELECT * FROM event WHERE amount > 5) SELECT * FROM account a WHE
 SELECT count(*) FROM event WHERE EXISTS (SELECT FROM region WHERE name = 'none');
 WITH e AS NOT MATERIALIZED (SELECT * FROM event) SELECT * FROM e a, e b WHERE a.id = 7 AND b.id = a.account;
 SELECT account, amount, count(*) FROM event GROUP BY account, ROLLUP (amount) HAVING account = 7;
+SELECT * FROM account a JOIN event e ON e.id = (SELECT max(id) FROM event WHERE account = a.id) WHERE a.id = 7;
+SELECT * FROM account a, event e, unnest(ARRAY[a.id, a.id + 1]) wanted WHERE e.id = wanted AND a.id = 7;
+SELECT * FROM account a, event e WHERE (a.id, e.id) IN (SELECT account, amount FROM event) AND a.id = 7;
+SELECT * FROM (SELECT account, sum(amount) FROM event GROUP BY account) e WHERE account = (SELECT min(id) FROM region);
+SELECT * FROM (SELECT *, rank() OVER (PARTITION BY account ORDER BY amount) FROM event) e WHERE account = (SELECT min(id) FROM region);
+SELECT * FROM event WHERE id = CASE WHEN now() > '2000-01-01' THEN (SELECT min(id) FROM region) END;
+SELECT * FROM account WHERE name > 'a5' COLLATE "de-x-icu" ORDER BY name COLLATE "de-x-icu" LIMIT 3;

@@ -78,6 +78,15 @@ impl Context {
         self.shared.host.is_replica()
     }
 
+    /// The session's catalog, if nested statements may have changed it.
+    pub(crate) fn changed_catalog(&self) -> Option<Arc<Catalog>> {
+        if self.shared.is_schema_change || self.txn().snapshot().command == self.snapshot().command {
+            return None;
+        }
+        let catalog = self.shared.host.session_catalog()?;
+        (catalog.version().is_none() && !Arc::ptr_eq(&catalog, &self.shared.catalog)).then_some(catalog)
+    }
+
     /// The same statement over a catalog that includes its own changes.
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Context {
         let shared = &*self.shared;

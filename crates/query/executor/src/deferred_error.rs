@@ -27,6 +27,6 @@ impl DeferredError {
 }
 
 /// A cardinality violation, a data exception, or an exception raised by PL/pgSQL.
-fn is_caused_by_row(error: &SqlError) -> bool {
+pub fn is_caused_by_row(error: &SqlError) -> bool {
     ["21", "22", "P0"].iter().any(|class| error.state().starts_with(class))
 }

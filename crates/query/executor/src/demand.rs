@@ -42,7 +42,8 @@ impl Demand {
 
     /// Whether evaluating `expr` for surplus rows could have a visible effect.
     pub fn restricts(&self, expr: &Expr) -> bool {
-        self.0.is_some() && is_volatile(expr)
+        let mut checks_domain = |part: &Expr| matches!(part, Expr::CheckDomain { domain, .. } if domain.checks.iter().any(|it| self.restricts(&it.condition)));
+        self.0.is_some() && (is_volatile(expr) || expr.any(&mut checks_domain))
     }
 
     /// The demand that an operator which evaluates `exprs` has to observe.

@@ -35,16 +35,20 @@ impl Context {
         }
     }
 
-    /// True if the condition is neither false nor NULL.
+    /// See [`Expr::holds`].
     pub async fn holds(&self, condition: &Expr, row: &[Datum]) -> SqlResult<bool> {
-        Ok(matches!(self.value(condition, row).await?, Datum::Bool(true)))
+        for term in condition.filter_terms() {
+            if !matches!(self.value(term, row).await?, Datum::Bool(true)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Whether the terms of a filter that have one value for all rows are true. If not, the rows need not be read, and
     /// the other terms must not be evaluated.
     pub(crate) async fn passes_one_time_conditions(&self, filter: &Expr) -> SqlResult<bool> {
-        let terms = if let Expr::And(terms) = filter { &terms[..] } else { std::slice::from_ref(filter) };
-        for term in terms {
+        for term in filter.filter_terms() {
             if is_row_free(term) && !is_volatile(term) && !Box::pin(self.holds(term, &[])).await? {
                 return Ok(false);
             }

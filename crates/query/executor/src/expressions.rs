@@ -47,7 +47,7 @@ impl Evaluator {
     /// Whether the condition is true, as opposed to false or NULL.
     pub async fn holds(self, ctx: &Context, condition: &Expr, row: &[Datum]) -> SqlResult<bool> {
         match self {
-            Evaluator::Synchronous => Ok(condition.eval_bool(row, &ctx.eval())? == Some(true)),
+            Evaluator::Synchronous => condition.holds(row, &ctx.eval()),
             Evaluator::Asynchronous => ctx.holds(condition, row).await,
         }
     }
@@ -255,10 +255,30 @@ impl Predicate {
     /// Keeps the rows that satisfy the condition. After an error, those of them before the failing row are left.
     pub async fn retain(&mut self, ctx: &Context, batch: &mut Batch) -> SqlResult<()> {
         self.0.specialise(ctx);
-        let mut results = Batch::default();
-        let outcome = self.0.evaluator.extend(ctx, &self.0.exprs, batch, &mut results).await;
-        batch.retain(&results.iter().map(|result| matches!(result, [Datum::Bool(true)])).collect::<Vec<_>>());
+        let mut results = Vec::with_capacity(batch.len());
+        let outcome = self.test(ctx, batch, &mut results).await;
+        batch.retain(&results);
         outcome
+    }
+
+    async fn test(&self, ctx: &Context, batch: &Batch, results: &mut Vec<bool>) -> SqlResult<()> {
+        let condition = &self.0.exprs[0];
+        for chunk in chunks(batch.len()) {
+            if chunk.start > 0 {
+                ctx.yield_if_due().await?;
+            }
+            if self.0.evaluator == Evaluator::Synchronous {
+                let eval = ctx.eval();
+                for row in chunk {
+                    results.push(condition.holds(batch.row(row), &eval)?);
+                }
+                continue;
+            }
+            for row in chunk {
+                results.push(ctx.holds(condition, batch.row(row)).await?);
+            }
+        }
+        Ok(())
     }
 
     /// Moves the rows that satisfy the condition to `selected`. Stops at the first error.
@@ -275,7 +295,7 @@ impl Predicate {
                 ctx.yield_if_due().await?;
             }
             let holds = match self.0.evaluator {
-                Evaluator::Synchronous => condition.eval_bool(row.as_ref(), &ctx.eval())? == Some(true),
+                Evaluator::Synchronous => condition.holds(row.as_ref(), &ctx.eval())?,
                 Evaluator::Asynchronous => ctx.holds(condition, row.as_ref()).await?,
             };
             if holds {

@@ -34,6 +34,11 @@ pub trait Host: Send + Sync {
         true
     }
 
+    /// The session's catalog, which includes the schema changes of nested statements.
+    fn session_catalog(&self) -> Option<Arc<Catalog>> {
+        None
+    }
+
     /// The same host over another catalog snapshot.
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host>;
 

@@ -118,6 +118,8 @@ pub(crate) struct CteBuffer {
     demand: Demand,
     rows: Spool,
     is_done: bool,
+    /// The reader that met this error may never raise it. The operator cannot continue, so later readers get it too.
+    failure: Option<SqlError>,
     /// Shared with the guards of [`CteBuffer::freeze`].
     freezers: Arc<()>,
 }
@@ -129,6 +131,7 @@ impl CteBuffer {
             demand,
             rows: Spool::new(meter),
             is_done: false,
+            failure: None,
             freezers: Arc::default(),
         }))
     }
@@ -145,7 +148,7 @@ impl CteBuffer {
             if Arc::strong_count(&self.freezers) > 1 {
                 return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a subquery has run ahead of a WITH query"));
             }
-            match self.operator.next(ctx).await? {
+            match self.compute(ctx).await? {
                 Some(batch) => self.rows.append(ctx, batch)?,
                 None => self.is_done = true,
             }
@@ -153,11 +156,18 @@ impl CteBuffer {
         self.rows.batch_at(position)
     }
 
+    async fn compute(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        self.failure.clone().map_or(Ok(()), Err)?;
+        let outcome = self.operator.next(ctx).await;
+        self.failure = outcome.as_ref().err().cloned();
+        outcome
+    }
+
     /// Runs the CTE to its end for its side effects, and discards the remaining rows.
     pub async fn drain(&mut self, ctx: &Context) -> SqlResult<()> {
         self.demand.set(usize::MAX);
         while !self.is_done {
-            self.is_done = self.operator.next(ctx).await?.is_none();
+            self.is_done = self.compute(ctx).await?.is_none();
         }
         Ok(())
     }

@@ -50,14 +50,14 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// The rows for which a condition is true.
+    /// The rows for which a condition [holds](Expr::holds).
     pub fn filter(self, condition: &Expr, rows: &[RowIndex]) -> SqlResult<Vec<RowIndex>> {
-        let Expr::And(terms) = condition else {
-            return Ok(self.truth(condition, rows)?.select(rows, |word| word != 0));
-        };
-        let (mut passed, unknown) = self.undecided(terms, false, rows)?;
-        if let Some(unknown) = unknown {
-            passed.retain(|row| !unknown[usize::from(*row)]);
+        let mut passed = rows.to_vec();
+        for term in condition.filter_terms() {
+            if passed.is_empty() {
+                break;
+            }
+            passed = self.truth(term, &passed)?.select(&passed, |word| word != 0);
         }
         Ok(passed)
     }

@@ -89,7 +89,7 @@ impl Runner {
             let context = EvalContext::new(&program.settings, &PushedDown)
                 .with_params(&program.params)
                 .with_times(program.statement_time, program.transaction_time);
-            if filter.eval_bool(&self.row, &context)? != Some(true) {
+            if !filter.holds(&self.row, &context)? {
                 return Ok(false);
             }
         }

@@ -191,8 +191,8 @@ fn by_blocks(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
 
 fn by_rows(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
     let ctx = &EvalContext::detached();
-    let passes = |row: &Row| fragment.program.filter.as_ref().map_or(Ok(Some(true)), |it| it.eval_bool(row, ctx));
-    let mut rows = table.iter().filter_map(|row| passes(row).map(|it| (it == Some(true)).then_some(row)).transpose());
+    let passes = |row: &Row| fragment.program.filter.as_ref().map_or(Ok(true), |it| it.holds(row, ctx));
+    let mut rows = table.iter().filter_map(|row| passes(row).map(|it| it.then_some(row)).transpose());
     match &fragment.reduction {
         Reduction::Rows { is_wanted } => {
             let wanted = |(value, is_wanted): (&Datum, &bool)| if *is_wanted { value.clone() } else { Datum::Null };

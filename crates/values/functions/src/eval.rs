@@ -42,6 +42,23 @@ impl Expr {
         self.operand(row, ctx).map(Operand::into_datum)
     }
 
+    /// Whether a row passes a filter. Unlike the value of an AND, that is decided by the first term that is NULL.
+    #[inline]
+    pub fn holds(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<bool> {
+        for term in self.filter_terms() {
+            if term.eval_bool(row, ctx)? != Some(true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The operands of an AND, or else the condition itself.
+    #[inline]
+    pub fn filter_terms(&self) -> &[Expr] {
+        if let Expr::And(terms) = self { &terms[..] } else { std::slice::from_ref(self) }
+    }
+
     /// The truth of a condition; `None` is unknown (NULL).
     #[inline]
     pub fn eval_bool(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Option<bool>> {

@@ -70,14 +70,19 @@ pub trait Definitions: Send + Sync {
         Some(definition.attributes().iter().map(column).collect())
     }
 
-    /// The subtype of a range type; `None` for any other type.
+    /// The subtype of a range type, with a domain erased; `None` for any other type.
     fn range_subtype(&self, range: SqlType) -> Option<SqlType> {
+        self.declared_subtype(range).map(|subtype| self.erase_domain(subtype))
+    }
+
+    /// The same with its domain, which new bounds must satisfy.
+    fn declared_subtype(&self, range: SqlType) -> Option<SqlType> {
         range.multirange()?;
         if let Some(entry) = RANGE_TYPES.iter().find(|entry| entry.range == range.oid) {
             return Some(entry.subtype);
         }
         match self.user_type(range.oid)?.shape {
-            TypeShape::Range { subtype, .. } => Some(self.erase_domain(subtype)),
+            TypeShape::Range { subtype, .. } => Some(subtype),
             _ => None,
         }
     }

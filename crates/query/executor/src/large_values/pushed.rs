@@ -149,7 +149,7 @@ fn passes(program: &Program, row: &Row) -> SqlResult<bool> {
     let context = EvalContext::new(&program.settings, &PushedDown)
         .with_params(&program.params)
         .with_times(program.statement_time, program.transaction_time);
-    Ok(filter.eval_bool(row, &context)? == Some(true))
+    filter.holds(row, &context)
 }
 
 /// The results of a fragment over the first rows of `spec`, and the rest of its span.

@@ -1,34 +1,69 @@
-//! Computes a value once, and runs a plan that has it as a parameter.
+//! Computes a value once, and runs a plan that has it as a parameter. An error of the value is raised only if a row needs it.
 
-use crate::{BoxOperator, Context, NextBatch, Operator};
+use planner::plan::Plan;
+use sqlstate::{SqlError, SqlResult};
+
+use crate::deferred_error::is_caused_by_row;
+use crate::scope::Opener;
+use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct InitPlan {
+    plan: PlanRef,
     slot: usize,
+    scope: Scope,
+    open: Opener,
+    demand: Demand,
     value: BoxOperator,
     body: BoxOperator,
     /// The context with the slot filled.
     body_ctx: Option<Context>,
+    /// The error of `value`.
+    failure: Option<SqlError>,
 }
 
 impl InitPlan {
-    pub fn new(slot: usize, value: BoxOperator, body: BoxOperator) -> InitPlan {
-        InitPlan { slot, value, body, body_ctx: None }
+    pub fn open(plan: &PlanRef, slot: usize, scope: &Scope, open: Opener, demand: &Demand) -> SqlResult<InitPlan> {
+        Ok(InitPlan {
+            plan: plan.clone(),
+            slot,
+            scope: scope.clone(),
+            open,
+            demand: demand.clone(),
+            value: open(&plan.input(0), scope, &Demand::default())?,
+            body: open(&plan.input(1), scope, demand)?,
+            body_ctx: None,
+            failure: None,
+        })
+    }
+
+    /// Replaces the body by one that fails where it needs the value.
+    fn defer(&mut self, error: SqlError) -> SqlResult<()> {
+        let (value, body) = (self.plan.input(0), self.plan.input(1));
+        if !is_caused_by_row(&error) || !value.is_repeatable() || body.has_effects() {
+            return Err(error);
+        }
+        let mut failing = Plan::clone(&body);
+        failing.fail_at_slot(self.slot, value.fields[0].ty);
+        self.body = (self.open)(&PlanRef::new(failing), &self.scope, &self.demand)?;
+        self.failure = Some(error);
+        Ok(())
     }
 }
 
 impl Operator for InitPlan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            let ctx = match &mut self.body_ctx {
-                Some(ctx) => ctx,
-                none => {
-                    let batch = self.value.next(ctx).await?.expect("the plan returns one row");
-                    let ctx = none.insert(ctx.clone());
-                    ctx.bind(self.slot, batch.row(0)[0].clone());
-                    ctx
+            if self.body_ctx.is_none() {
+                let outcome = self.value.next(ctx).await;
+                let mut body_ctx = ctx.clone();
+                match outcome {
+                    Ok(batch) => body_ctx.bind(self.slot, batch.expect("the plan returns one row").row(0)[0].clone()),
+                    Err(error) => self.defer(error)?,
                 }
-            };
-            self.body.next(ctx).await
+                self.body_ctx = Some(body_ctx);
+            }
+            let outcome = self.body.next(self.body_ctx.as_ref().unwrap_or(ctx)).await;
+            outcome.map_err(|error| self.failure.clone().filter(|_| is_caused_by_row(&error)).unwrap_or(error))
         })
     }
 }

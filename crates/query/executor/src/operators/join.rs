@@ -26,7 +26,7 @@ use self::spooled::SpooledTable;
 use self::table::JoinTable;
 use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
 use super::virtual_scan;
-use crate::deferred_error::DeferredError;
+use crate::deferred_error::{DeferredError, is_caused_by_row};
 use crate::expressions::Evaluator;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
@@ -135,10 +135,23 @@ impl Join {
         let mut table = JoinTable::new(spec.key_types(), spec.returns_unmatched());
         let mut collector =
             if is_whole_input { KeyCollector::for_left(ctx, &spec.node) } else { KeyCollector::default() };
-        while let Some(batch) = self.right.next(ctx).await? {
+        loop {
+            let (batch, keys) = match next_with_keys(ctx, spec, &mut *self.right).await {
+                Ok(Some(read)) => read,
+                Ok(None) => break,
+                // Without a left row, the join needs no right row.
+                Err(error)
+                    if is_whole_input
+                        && !spec.returns_unmatched()
+                        && is_caused_by_row(&error)
+                        && spec.node.right.is_repeatable() =>
+                {
+                    return if self.left.next(ctx, 1).await?.is_none() { Ok(State::Done) } else { Err(error) };
+                }
+                Err(error) => return Err(error),
+            };
             // One batch is always accepted, so that a partition of that size needs no further division.
             let is_first = table.rows().is_empty();
-            let keys = spec.evaluator.batch(ctx, &spec.right_keys, &batch).await?;
             table.append(batch, &keys);
             collector.add(&keys);
             if !memory.fits(table.bytes()) && !is_first {
@@ -213,6 +226,12 @@ impl Join {
         }
         Ok(())
     }
+}
+
+async fn next_with_keys(ctx: &Context, spec: &JoinSpec, right: &mut dyn Operator) -> SqlResult<Option<(Batch, Batch)>> {
+    let Some(batch) = right.next(ctx).await? else { return Ok(None) };
+    let keys = spec.evaluator.batch(ctx, &spec.right_keys, &batch).await?;
+    Ok(Some((batch, keys)))
 }
 
 impl Operator for Join {

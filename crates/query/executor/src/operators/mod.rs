@@ -112,9 +112,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::WorkingTable { id } => Box::new(recursive::WorkingTable::new(scope.working_table(*id))),
         Node::With { .. } => Box::new(cte::With::open(plan, scope, open_for, demand)?),
         Node::CteScan { id } => Box::new(cte::CteScan::new(scope.cte(*id), demand)),
-        Node::InitPlan { slot, .. } => {
-            Box::new(init_plan::InitPlan::new(*slot, whole()?, open_for(&plan.input(1), scope, demand)?))
-        }
+        Node::InitPlan { slot, .. } => Box::new(init_plan::InitPlan::open(plan, *slot, scope, open_for, demand)?),
         Node::LockRows { .. } => Box::new(lock_rows::LockRows::open(plan, scope, open_for, demand)?),
         Node::Modify(_) => write::open_modify(plan, write::Subplans::new(scope, open_for))?,
     })

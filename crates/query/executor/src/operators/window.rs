@@ -49,7 +49,8 @@ pub fn open(mut input: BoxOperator, plan: &PlanRef, is_ordered: bool, meter: &Me
         };
         let partition = Partition::new(&keys, call.partition_by.len(), width, &meter);
         let progress = Progress::new(&meter);
-        input = Box::new(Window { input: keyed, call, evaluator, width, partition, progress, position: 0 });
+        input =
+            Box::new(Window { input: keyed, call, evaluator, width, partition, progress, offsets: None, position: 0 });
     }
     input
 }
@@ -109,6 +110,8 @@ struct Window {
     width: usize,
     partition: Partition,
     progress: Progress,
+    /// Of the frame, once they have been evaluated.
+    offsets: Option<(Datum, Datum)>,
     /// The next row to return.
     position: usize,
 }
@@ -116,6 +119,11 @@ struct Window {
 impl Window {
     /// Takes more rows of the input, and computes the values that they decide. Returns false at the end.
     async fn advance(&mut self, ctx: &Context) -> SqlResult<bool> {
+        let offsets = match self.offsets.clone() {
+            Some(offsets) => offsets,
+            None => frame::offsets(ctx, &self.call).await?,
+        };
+        self.offsets = Some(offsets.clone());
         if self.partition.is_complete() {
             debug_assert_eq!(self.position, self.partition.len(), "each row of a partition is returned");
             self.position = 0;
@@ -127,7 +135,7 @@ impl Window {
             return Ok(false);
         }
         let (call, partition) = (&*self.call, &self.partition);
-        let frames = Frames::new(ctx, call, partition).await?;
+        let frames = Frames::new(ctx, call, offsets, partition)?;
         let functions = Functions { ctx, evaluator: self.evaluator, call, partition, frames };
         functions.compute(&mut self.progress).await.map(|()| true)
     }

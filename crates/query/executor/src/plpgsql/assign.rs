@@ -151,7 +151,12 @@ impl<R: Runtime> Interpreter<'_, R> {
         let name = &self.program.function().variables[id].name;
         let whole = self.frame.types()[id];
         let (mut steps, mut declared, mut ty) = (Vec::with_capacity(path.len()), whole, whole);
+        // The length of the path to each enclosing part that has a domain, and that domain.
+        let mut domains = Vec::new();
         for step in path {
+            if declared.oid != ty.oid {
+                domains.push((steps.len(), declared));
+            }
             let resolved;
             (resolved, declared) = match step {
                 PathStep::Field(field) => {
@@ -164,7 +169,8 @@ impl<R: Runtime> Interpreter<'_, R> {
             steps.push((resolved, ty));
         }
         let mut datum = self.evaluator.convert(value, declared).await?;
-        if let Some(parts) = parts_of(whole, &steps)
+        if domains.is_empty()
+            && let Some(parts) = parts_of(whole, &steps)
             && self.set_part(id, &parts, &datum)?
         {
             return Ok(());
@@ -173,6 +179,11 @@ impl<R: Runtime> Interpreter<'_, R> {
         let container = constant(self.frame.get(id));
         let replaced = replace(container, &steps, constant(Value { datum, ty }));
         datum = replaced.eval(&[], &self.evaluator.context()?.eval())?;
+        for (length, domain) in domains {
+            let part = steps[..length].iter().fold(constant(Value { datum: datum.clone(), ty: whole }), select);
+            let part = Value { datum: part.eval(&[], &self.evaluator.context()?.eval())?, ty: part.ty() };
+            self.evaluator.convert(part, domain).await?;
+        }
         self.assign(id, Value { datum, ty: whole }).await
     }
 
@@ -181,6 +192,12 @@ impl<R: Runtime> Interpreter<'_, R> {
         let (index_type, part) = match ty.element().or(element_type(ty)) {
             Some(element) => (SqlType::INT4, element),
             None if ty.base() == SqlType::JSONB => (SqlType::TEXT, ty),
+            None if ty.base() == SqlType::HSTORE => {
+                let [Subscript::Index(key)] = *subscripts else {
+                    return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "hstore allows only one subscript"));
+                };
+                return Ok((Step::Element(vec![self.evaluate_as(key, SqlType::TEXT).await?]), SqlType::TEXT));
+            }
             None => {
                 let name = self.evaluator.definitions()?.describe_type(ty.oid);
                 let message = format!("cannot subscript type {name} because it does not support subscripting");
@@ -243,28 +260,30 @@ fn constant(value: Value) -> Expr {
     Expr::Const { value: value.datum, ty: value.ty }
 }
 
+fn slice_bounds(bounds: &[(Option<Datum>, Option<Datum>)]) -> Vec<(Option<Expr>, Option<Expr>)> {
+    bounds.iter().map(|(lower, upper)| (lower.as_ref().map(subscript), upper.as_ref().map(subscript))).collect()
+}
+
+/// An expression for the part of `container` that a step leads to.
+fn select(container: Expr, (step, ty): &(Step, SqlType)) -> Expr {
+    let (array, ty) = (Box::new(container), *ty);
+    match step {
+        &Step::Field { index, .. } => Expr::Field { arg: array, index, ty },
+        Step::Element(indexes) => Expr::Subscript { array, indexes: indexes.iter().map(subscript).collect(), ty },
+        Step::Slice(bounds) => Expr::Slice { array, bounds: slice_bounds(bounds), ty },
+    }
+}
+
 /// An expression for `container` with the part that `steps` lead to replaced by `value`.
 fn replace(container: Expr, steps: &[(Step, SqlType)], value: Expr) -> Expr {
-    let Some((&(ref step, ty), rest)) = steps.split_first() else { return value };
+    let Some((first, rest)) = steps.split_first() else { return value };
+    let value = Box::new(replace(select(container.clone(), first), rest, value));
     let container = Box::new(container);
-    let inner = |part| Box::new(replace(part, rest, value));
-    match step {
-        &Step::Field { index, width } => {
-            let value = inner(Expr::Field { arg: container.clone(), index, ty });
-            Expr::SetField { row: container, index, width, value }
-        }
+    match &first.0 {
+        &Step::Field { index, width } => Expr::SetField { row: container, index, width, value },
         Step::Element(indexes) => {
-            let indexes: Vec<Expr> = indexes.iter().map(subscript).collect();
-            let value = inner(Expr::Subscript { array: container.clone(), indexes: indexes.clone(), ty });
-            Expr::SetElement { container, indexes, value }
+            Expr::SetElement { container, indexes: indexes.iter().map(subscript).collect(), value }
         }
-        Step::Slice(bounds) => {
-            let bounds: Vec<_> = bounds
-                .iter()
-                .map(|(lower, upper)| (lower.as_ref().map(subscript), upper.as_ref().map(subscript)))
-                .collect();
-            let value = inner(Expr::Slice { array: container.clone(), bounds: bounds.clone(), ty });
-            Expr::SetSlice { array: container, bounds, value }
-        }
+        Step::Slice(bounds) => Expr::SetSlice { array: container, bounds: slice_bounds(bounds), value },
     }
 }

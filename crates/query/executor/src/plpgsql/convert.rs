@@ -126,7 +126,7 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
 }
 
 /// Like [`Definitions::columns`], but domains are not erased.
-fn declared_columns(definitions: &dyn Definitions, ty: SqlType) -> Option<RecordColumns> {
+pub(super) fn declared_columns(definitions: &dyn Definitions, ty: SqlType) -> Option<RecordColumns> {
     if !ty.is_composite() {
         return ty.record_columns();
     }

@@ -7,6 +7,7 @@ use syntax::plpgsql::ast::{FragmentId, Query, VariableId};
 use types::{Datum, SqlType};
 
 use super::call_stack::Position;
+use super::convert::declared_columns;
 use super::flow::Flow;
 use super::interpreter::Interpreter;
 use super::result_spec::ResultKind;
@@ -140,9 +141,17 @@ impl<R: Runtime> Interpreter<'_, R> {
             SqlType::RECORD => SqlType::record_of(columns.iter().cloned()),
             declared => declared,
         })?;
+        let narrowed = self.narrowed_columns(&columns, &query.rows)?;
         while let Some(rows) = self.next_rows(&mut query, BATCH_ROWS).await? {
             count += rows.len() as u64;
             for mut row in rows {
+                for &(index, declared) in &narrowed {
+                    // A NULL may come from an outer join, where it has the domain in spite of NOT NULL.
+                    if !row[index].is_null() {
+                        let value = Value { datum: std::mem::take(&mut row[index]), ty: columns[index].1 };
+                        row[index] = self.evaluator.convert(value, declared).await?;
+                    }
+                }
                 let row =
                     if returns_rows { Datum::record(row_type.clone(), row) } else { row.pop().unwrap_or_default() };
                 self.add_result_row(row)?;
@@ -151,6 +160,31 @@ impl<R: Runtime> Interpreter<'_, R> {
         self.row_count = count;
         self.set_found(self.row_count > 0);
         Ok(())
+    }
+
+    /// The position and declared type of each result column whose modifier or domain the query does not guarantee. The caller
+    /// relies on both, and would store the values unchecked.
+    fn narrowed_columns(
+        &mut self,
+        columns: &[(Arc<str>, SqlType)],
+        rows: &R::Rows,
+    ) -> SqlResult<Vec<(usize, SqlType)>> {
+        let (catalog, definitions) = (self.runtime.catalog(), self.evaluator.definitions()?);
+        let ty = definitions.erase_domain(self.result.ty);
+        let declared: Vec<SqlType> = match declared_columns(definitions, ty) {
+            Some(declared) => declared.iter().map(|column| column.1).collect(),
+            None if ty.is_row() => Vec::new(),
+            None => vec![self.result.ty],
+        };
+        let stored_domain = |index: usize| {
+            let (table, attnum) = rows.origin(index)?;
+            catalog.table(table)?.visible_columns().find(|column| column.attnum == attnum)?.domain
+        };
+        let is_narrower = |&(index, declared): &(usize, SqlType)| match declared.element().unwrap_or(declared) {
+            scalar if scalar.is_domain() => stored_domain(index) != Some(declared.oid),
+            scalar => !scalar.is_row() && declared.typmod >= 0 && declared.typmod != columns[index].1.typmod,
+        };
+        Ok(declared.into_iter().enumerate().filter(is_narrower).collect())
     }
 
     fn add_result_row(&mut self, row: Datum) -> SqlResult<()> {

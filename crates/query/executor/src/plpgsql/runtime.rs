@@ -94,6 +94,9 @@ pub trait Rows: Send {
     /// The name and type of each column. `None` if the statement returns no rows.
     fn columns(&self) -> Option<Vec<(Arc<str>, SqlType)>>;
 
+    /// The table and the attribute number of a column whose values come straight from a table.
+    fn origin(&self, column: usize) -> Option<(types::Oid, i16)>;
+
     fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>>;
 
     /// The number of rows returned or changed so far.

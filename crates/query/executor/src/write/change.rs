@@ -22,13 +22,24 @@ pub(super) struct Change {
     pub rest: Row,
     /// It is one half of an update that moves a row to another partition.
     pub is_move: bool,
+    /// It is the deleting half of a move, and was stored before the triggers of the other half ran.
+    pub is_stored: bool,
     /// For the deleting half of a move, the row that the other half inserts, in the layout of `plan`.
     pub moved_to: Option<Row>,
 }
 
 impl Change {
     pub fn new(plan: &Arc<WritePlan>, old: Option<Row>, new: Option<Row>) -> Change {
-        Change { plan: plan.clone(), old, new, old_key: None, rest: Row::new(), is_move: false, moved_to: None }
+        Change {
+            plan: plan.clone(),
+            old,
+            new,
+            old_key: None,
+            rest: Row::new(),
+            is_move: false,
+            is_stored: false,
+            moved_to: None,
+        }
     }
 
     /// The event for which row triggers fire.

@@ -185,7 +185,10 @@ impl Upsert<'_> {
             };
             // A row that WHERE rejects may still be updated for a later proposed row.
             if let Some(new) = new {
-                let update = Change::new(&plan, Some(old.clone()), Some(plan.convert_from(&self.writer.root, new)));
+                let mut new = plan.convert_from(&self.writer.root, new);
+                // A partitioned table of an earlier release may have no place for the hidden row id.
+                new.iter_mut().zip(old).skip(plan.visible).for_each(|(new, old)| new.clone_from(old));
+                let update = Change::new(&plan, Some(old.clone()), Some(new));
                 let update = Change { old_key: Some(holder), rest: vec![Datum::Bool(true)], ..update };
                 self.update(ctx, update, keys, changes).await?;
             }

@@ -153,7 +153,10 @@ impl Modification {
     pub async fn begin(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
         let root = WritePlan::of(ctx, &node.table)?;
         node.operation.events().into_iter().try_for_each(|event| root.check_replica_identity(event))?;
-        let stages = root.stages.for_statement(&node);
+        // An update computes its new rows here, so RETURNING would see the sequence values of later rows.
+        let observes_updates = matches!(node.operation, Operation::Update(_) | Operation::Merge(_))
+            && node.returning.iter().any(observes_sequences);
+        let stages = root.stages.for_statement(&node) | Stage::NestedStatements.when(observes_updates);
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
         let policies = Policies::of(&node, &subplans);
         let writer =

@@ -85,7 +85,15 @@ impl WritePlan {
         if self.table.is_hierarchy() {
             return self.member_row(ctx, &row);
         }
-        if self.routes_by_routine { Box::pin(self.search(ctx, row)).await } else { self.route(ctx, row).await }
+        let (partition, row) =
+            if self.routes_by_routine { Box::pin(self.search(ctx, row)).await? } else { self.route(ctx, row).await? };
+        // In a descriptor of an earlier release, a table with a primary key never has the row id of its partitions.
+        if row.get(partition.visible).is_some_and(Datum::is_null) {
+            let message = format!("partition \"{}\" lacks the primary key of its table", partition.table.name);
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .with_hint("Add the primary key to the partition."));
+        }
+        Ok((partition, row))
     }
 
     /// A user function in a partition key may have given another result when the row was stored, so the route is verified.

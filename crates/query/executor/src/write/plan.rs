@@ -120,6 +120,11 @@ impl WritePlan {
         self.format().primary().key_of(row)
     }
 
+    /// Whether queries can reach a row both through this index and through another.
+    pub(super) fn must_agree_with_others(&self, index: usize) -> bool {
+        self.indexes.len() > 1 && self.table.indexes[index].state == catalog::IndexState::Public
+    }
+
     pub fn column(&self, position: usize) -> &ColumnDescriptor {
         self.table.row_columns().nth(position).expect("the position is within a table row")
     }

@@ -19,7 +19,7 @@ use crate::Context;
 /// The keys under which the catalog keeps facts about all partitions of a table.
 #[derive(PartialEq)]
 enum TreeProperty {
-    BeforeTriggers,
+    RunsStatements,
     RoutesByRoutine,
 }
 
@@ -47,14 +47,11 @@ impl WritePlan {
         let rewrite = format.as_ref().zip(table.rewrite.as_deref());
         let rewrite = rewrite.map(|(format, rewrite)| RewritePlan::new(ctx, format, rewrite)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
-        let has_before_triggers = |table: &Table| {
-            table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
-        };
+
         let triggers = Triggers::of(ctx, table)?;
-        let is_row_at_a_time =
-            ctx.shared.catalog.any_partition(table, TreeProperty::BeforeTriggers, has_before_triggers)
-                || triggers.0.iter().flatten().any(may_run_statements)
-                || checks.iter().any(|check| may_run_statements(&check.condition));
+        let is_row_at_a_time = *ctx.shared.catalog.derived(table, TreeProperty::RunsStatements, |catalog| {
+            catalog.partition_tree(table).into_iter().any(|it| runs_statements(catalog, it))
+        });
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null && !column.is_virtual);
         let types = table.visible_columns().map(|column| column.ty).enumerate();
         Ok(WritePlan {
@@ -93,11 +90,12 @@ impl WritePlan {
         })
     }
 
-    /// The table's own foreign keys, without the copies that it has for each partition of a referenced table.
+    /// The foreign keys that the table's writes check, without the copies for each partition of a referenced table.
     pub(super) fn declared_keys(&self, ctx: &Context) -> SqlResult<&[Arc<ForeignKey>]> {
         resolve_once(&self.declared_keys, || {
-            let declared =
-                self.table.foreign_keys.iter().filter(|key| !key.not_enforced && !self.table.is_derived_key(key));
+            let enabled =
+                self.table.foreign_keys.iter().filter(|key| !self.table.foreign_keys_disabled || key.enabled_on_table);
+            let declared = enabled.filter(|key| !key.not_enforced && !self.table.is_derived_key(key));
             declared.map(|key| ForeignKey::new(ctx, &self.table, key)).collect()
         })
     }
@@ -114,6 +112,14 @@ impl WritePlan {
             keys.into_iter().map(|(child, key)| ForeignKey::new(ctx, child, key)).collect()
         })
     }
+}
+
+/// Whether a trigger or a condition of the table may run statements between two rows.
+fn runs_statements(catalog: &Catalog, table: &Table) -> bool {
+    let checks = table.listed_checks().filter(|check| !check.not_enforced).map(|check| &check.condition);
+    let mut conditions = checks.chain(table.triggers.iter().filter_map(|trigger| trigger.condition.as_ref()));
+    table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
+        || conditions.any(|stored| evaluable_in(catalog, table, stored).is_ok_and(|expr| may_run_statements(&expr)))
 }
 
 /// Whether a stored row may have had another partition key: from a user function, or under an earlier release.
@@ -169,8 +175,12 @@ fn generated_columns(ctx: &Context, table: &Table) -> SqlResult<Vec<(usize, Expr
 
 /// A stored expression over a table row, with the current definitions of the domains and functions that it uses.
 pub(super) fn evaluable(ctx: &Context, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
+    evaluable_in(&ctx.shared.catalog, table, stored)
+}
+
+fn evaluable_in(catalog: &Catalog, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
     let mut expr = stored.over_row(table)?;
-    expr.refresh(&ctx.shared.catalog.definitions(&SearchPath::empty(table.database)));
-    ctx.shared.catalog.guard_builtin_calls(table.database, &mut expr);
+    expr.refresh(&catalog.definitions(&SearchPath::empty(table.database)));
+    catalog.guard_builtin_calls(table.database, &mut expr);
     Ok(expr)
 }

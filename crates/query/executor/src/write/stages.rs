@@ -256,6 +256,8 @@ impl Stages {
             | Stage::Policies.when(!policy_checks.is_empty())
             | Stage::Returning.when(!returning.is_empty());
         node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(may_run_statements(expr)));
+        let mut subplans = node.inputs().skip(1);
+        stages = stages | Stage::NestedStatements.when(subplans.any(|plan| plan.any_expr(may_run_statements)));
         match operation {
             Operation::Insert(Some(_)) => stages | Stage::OnConflict,
             Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => stages,
@@ -269,7 +271,11 @@ impl Stages {
 
 /// Whether the expression calls a user function that may write, or see the writes of the running statement.
 pub(super) fn may_run_statements(expr: &Expr) -> bool {
-    expr.any(&mut |part| matches!(part, Expr::Routine { routine, .. } if routine.volatility == Volatility::Volatile))
+    expr.any(&mut |part| match part {
+        Expr::Routine { routine, .. } => routine.volatility == Volatility::Volatile,
+        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_run_statements(&check.condition)),
+        _ => false,
+    })
 }
 
 impl Stage {

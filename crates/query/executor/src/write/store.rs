@@ -31,6 +31,8 @@ pub(super) struct StoreOptions<'a> {
     pub known_absent: &'a [Key],
     /// The transaction commits right after this batch, so its commit may do the uniqueness check.
     pub is_last_write: bool,
+    /// Queries may read the table at the transaction's snapshot. It is false for storage that is being filled.
+    pub may_be_read: bool,
 }
 
 /// A write of one index entry.
@@ -111,6 +113,15 @@ pub(super) async fn store(
         let change = &changes[write.change];
         let row = change.new.as_ref().expect("a new row claims the key");
         return Err(Box::pin(change.plan.indexes[write.index].duplicate(ctx, row)).await);
+    }
+    if !is_checked_later && options.may_be_read && !claims.is_empty() && ctx.txn().has_checked_above_snapshot() {
+        let mut keys = Vec::new();
+        for claim in &claims {
+            if changes[claim.change].plan.must_agree_with_others(claim.index) {
+                keys.push(Key::from(writes.key(claim)));
+            }
+        }
+        Box::pin(latest::check_reused(ctx, keys)).await?;
     }
     let packed = writes.removed.iter().chain(&writes.written).map(|write| {
         let value = write.value.as_ref().map(|value| writes.bytes.get(value));

@@ -1,5 +1,6 @@
 //! The stages that each change passes through, in PostgreSQL's order.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,11 +10,12 @@ use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Snapshot, WrittenBy};
-use types::Datum;
+use types::{Datum, Oid};
 
 use super::after::AfterQueue;
 use super::change::{Change, differ};
 use super::exclusion::{ExclusionRead, check_exclusion};
+use super::foreign_key::unplanned;
 use super::plan::WritePlan;
 use super::policy::Policies;
 use super::published::note_changes;
@@ -146,8 +148,15 @@ impl Writer {
             if prepared.len() == count {
                 return Ok(());
             }
+            if self.root.is_row_at_a_time() && count == 0 && plan.rewrite.is_none() {
+                self.store_changes(ctx, prepared, StoreOptions::default()).await?;
+                prepared[0].is_stored = true;
+            }
             let new = new.map(|row| plan.to_ancestor(&self.root, row));
             self.prepare(ctx, Change { rest, is_move: true, ..Change::new(&self.root, None, new) }, prepared).await?;
+            if let Some(insertion) = prepared.get(count + 1) {
+                check_referenced_ancestors(ctx, &plan, &insertion.plan)?;
+            }
             // The triggers of the new partition may have changed the row, or skipped it.
             let inserted =
                 prepared.get(count + 1).and_then(|it| Some(it.plan.to_ancestor(&self.root, it.new.clone()?)));
@@ -217,6 +226,17 @@ impl Writer {
         ctx.txn().snapshot().command != self.snapshot.command
     }
 
+    async fn store_changes(&self, ctx: &Context, changes: &[Change], options: StoreOptions<'_>) -> SqlResult<()> {
+        if changes.iter().any(|change| change.old.is_some()) && self.has_nested_commands(ctx) {
+            for change in changes {
+                self.check_unmodified(ctx, change, if change.new.is_some() { "updated" } else { "deleted" })?;
+            }
+        }
+        changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
+        note_changes(ctx, changes)?;
+        store(ctx, self.snapshot, changes, StoreOptions { may_be_read: !self.is_load, ..options }).await
+    }
+
     /// Stores prepared changes and queues their AFTER events.
     pub async fn apply(
         &self,
@@ -225,21 +245,15 @@ impl Writer {
         options: StoreOptions<'_>,
         queue: &mut AfterQueue,
     ) -> SqlResult<()> {
-        if changes.iter().any(|change| change.old.is_some()) && self.has_nested_commands(ctx) {
-            for change in changes {
-                self.check_unmodified(ctx, change, if change.new.is_some() { "updated" } else { "deleted" })?;
-            }
+        let stored = changes.iter().take_while(|change| change.is_stored).count();
+        self.store_changes(ctx, &changes[stored..], options).await?;
+        if changes.iter().any(|change| change.plan.rewrite.is_some()) {
+            Box::pin(self.follow_rewrites(ctx, changes)).await?;
         }
-        changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
-        note_changes(ctx, changes)?;
-        store(ctx, self.snapshot, changes, options).await?;
         for changes in changes.chunk_by(|a, b| Arc::ptr_eq(&a.plan, &b.plan)) {
             let plan = &changes[0].plan;
             if plan.stages.has_any(Stage::Exclusion) {
                 Box::pin(self.check_exclusions(ctx, changes, queue)).await?;
-            }
-            if let Some(rewrite) = &plan.rewrite {
-                rewrite.follow(ctx, self.snapshot, changes).await?;
             }
             let table = &plan.table;
             if plan.stores_rows() {
@@ -248,10 +262,29 @@ impl Writer {
                     [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete].map(count);
                 ctx.shared.host.count_writes(ctx, table, inserted, updated, deleted);
             }
+            if changes.iter().any(|change| change.old.is_some())
+                && let Some(catalog) = ctx.changed_catalog()
+            {
+                Box::pin(unplanned::check(ctx, catalog, changes)).await?;
+            }
             let has_keys = plan.stages.has_any(Stage::References | Stage::Referenced);
             let has_triggers = (plan.stages | self.root.stages).has_any(Stage::Triggers);
             if !self.is_load && (has_keys || has_triggers) {
                 Box::pin(queue.record(ctx, &self.root, &self.assigned, changes)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes each rewrite all changes of its table at once, because a row may have taken the key that a later one has freed.
+    async fn follow_rewrites(&self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+        let mut by_table = BTreeMap::<Oid, Vec<&Change>>::new();
+        for change in changes {
+            by_table.entry(change.plan.table.oid).or_default().push(change);
+        }
+        for changes in by_table.into_values() {
+            if let Some(rewrite) = &changes[0].plan.rewrite {
+                rewrite.follow(ctx, self.snapshot, &changes).await?;
             }
         }
         Ok(())
@@ -284,6 +317,20 @@ fn assign_row_id(ctx: &Context, Change { plan, old, new, .. }: &mut Change) {
     if let Some(row) = new.as_mut().filter(|_| old.is_none() && plan.stores_rows() && plan.width > plan.visible) {
         row[plan.visible] = row_id(ctx.txn().id(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
     }
+}
+
+/// A move is an update for a foreign key to a partitioned table, which is wrong if the row leaves that table.
+fn check_referenced_ancestors(ctx: &Context, from: &WritePlan, to: &WritePlan) -> SqlResult<()> {
+    for key in from.referencing_keys(ctx)?.iter().filter_map(|key| key.declared.as_ref()) {
+        let referenced = &key.parent.table;
+        if ctx.shared.catalog.ancestors(&to.table).iter().all(|table| table.oid != referenced.oid) {
+            let message = "cannot move tuple across partitions when a non-root ancestor of the source partition is \
+                directly referenced in a foreign key";
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .with_detail(format!("A foreign key points to ancestor \"{}\".", referenced.name)));
+        }
+    }
+    Ok(())
 }
 
 fn moved_by_trigger(ctx: &Context, partition: &WritePlan, trigger: usize) -> SqlError {

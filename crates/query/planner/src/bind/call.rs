@@ -95,14 +95,17 @@ impl Binder<'_> {
         let is_exact =
             |found: &FunctionMatch| args.iter().map(|arg| arg.ty().oid).eq(found.function.args().iter().copied());
         if args.len() == 1 && call.arg_names.is_empty() && !found.as_ref().is_ok_and(is_exact) {
-            let field = self.named_field(&args[0], name.name).filter(|_| found.is_err() && name.schema.is_none());
+            let attribute =
+                (found.is_err() && name.schema.is_none()).then(|| self.attribute_name(args[0].ty(), &call.name[0]));
+            let field = attribute.and_then(|attribute| self.named_field(&args[0], &attribute));
             if let Some(expr) = field.map(Ok).or_else(|| self.function_style_cast(name, &mut args, at)) {
                 self.refuse_aggregate_syntax(call, name.name, at)?;
                 return expr.map(Called::Other);
             }
         }
-        if found.is_err()
-            && let Some(range) = self.range_constructor(name, &args, at)?
+        let overload = found.as_ref().ok().map(|found| &found.function);
+        if overload.is_none_or(|function| matches!(function, Function::User(_)) && call.arg_names.is_empty())
+            && let Some(range) = self.range_constructor(name, &args, overload, at)?
         {
             return Ok(Called::Other(range));
         }
@@ -183,7 +186,7 @@ impl Binder<'_> {
             return None;
         }
         let to = self.find_called_type(name, at)?;
-        let arg = args.pop_if(|arg| Resolver::new(&self.definitions()).is_function_style_cast(arg.ty().oid, to))?;
+        let arg = args.pop_if(|arg| Resolver::new(&self.casts()).is_function_style_cast(arg.ty().oid, to))?;
         self.record(at, ObjectId::of_type(to), || Referent::Type(to));
         Some(self.coerce(arg, to.into(), CastContext::Explicit, at))
     }
@@ -267,6 +270,7 @@ impl Binder<'_> {
                 wanted => self.argument(arg, wanted, at)?,
             });
         }
+        self.impose_explicit_collation(&mut args);
         if let Some(first) = found.variadic_from {
             let elements = args.split_off(first);
             let ty = self.array_type(elements.first().map_or(SqlType::TEXT, |element| element.ty().base()), at)?;
@@ -307,11 +311,15 @@ impl Binder<'_> {
         self.inline(&call).unwrap_or_else(|| call.found.function.call(call.args, call.ty))
     }
 
-    /// Calls a known scalar function, such as that of a cast or an aggregate's transition function.
+    /// Calls a known function, such as that of a cast or an aggregate's transition function.
     pub(super) fn call_function(&mut self, function: Function, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
-        let found = self.match_positional(function.name(), std::slice::from_ref(&function), &args, at)?;
+        let types: Vec<Oid> = args.iter().map(|arg| arg.ty().oid).collect();
+        // An argument that has the type of a VARIADIC parameter is the whole array.
+        let variadic = function.args().len() == types.len() && function.args().last() == types.last();
+        let shape = CallShape { types: &types, names: &[], variadic };
+        let found = self.choose_overload(function.name().into(), std::slice::from_ref(&function), shape, at)?;
         let call = self.function_call(found, args, at)?;
-        Ok(self.scalar(call))
+        self.function_value(call, at)
     }
 
     /// Calls a built-in scalar function on behalf of some SQL syntax.

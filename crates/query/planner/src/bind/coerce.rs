@@ -26,6 +26,15 @@ impl Binder<'_> {
     }
 
     fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> sqlstate::SqlError {
+        let of_elements = from
+            .element()
+            .zip(to.element())
+            .and_then(|(from, to)| Resolver::new(&self.casts()).coercion(from.oid, to.oid, CastContext::Explicit));
+        if matches!(of_elements, Some(Coercion::Call(_))) {
+            let message = "applying the function of a user-defined cast to the elements of an array is not supported";
+            let error = self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
+            return error.with_hint("Create a cast between the array types, or cast the results of unnest.");
+        }
         let message = format!("cannot cast type {} to {}", self.type_text(from), self.type_text(to));
         self.error_at(at, sqlstate::CANNOT_COERCE, message)
     }
@@ -67,7 +76,14 @@ impl Binder<'_> {
         if from.oid == to.oid {
             return Ok(Ok(with_modifier(expr, to, context)));
         }
-        Ok(match Resolver::new(&self.definitions()).coercion(from.oid, to.oid, context) {
+        let mut coercion = Resolver::new(&self.casts()).coercion(from.oid, to.oid, context);
+        if coercion.is_some() {
+            self.record_cast(from, to);
+        } else if self.is_of_earlier_release() {
+            // That release converted the elements of an array without the function of their cast.
+            coercion = Resolver::new(&types::BuiltIn).coercion(from.oid, to.oid, context);
+        }
+        Ok(match coercion {
             // The elements keep their composite type, which output needs.
             Some(_) if to.oid == SqlType::RECORD_ARRAY.oid && from.element().is_some_and(SqlType::is_row) => Ok(expr),
             Some(Coercion::Cast(_)) if self.fields_of_ancestor(from, to).is_some() => {
@@ -111,7 +127,10 @@ impl Binder<'_> {
             _ => None,
         };
         let untyped = untyped.filter(|parameter| self.params[*parameter].is_none_or(|ty| ty == SqlType::UNKNOWN));
-        let converted = self.try_coerce(expr, base, context, at)?;
+        // The input function of a domain reads the elements of a literal, and never truncates them.
+        let reads_elements = !to.is_domain() && base.typmod >= 0 && expr.ty() == SqlType::UNKNOWN;
+        let converted =
+            self.try_coerce(expr, base, if reads_elements { CastContext::Assignment } else { context }, at)?;
         if let Some(parameter) = untyped {
             self.params[parameter] = Some(to.base());
         }
@@ -133,7 +152,10 @@ impl Binder<'_> {
             (None, None) => return Ok(row),
         };
         let Some(given) = self.row_columns_of(from) else { return Ok(cast(row, CastMethod::InOut, to, context)) };
-        let sources = self.fields_of_ancestor(from, to).unwrap_or_else(|| (0..given.len()).collect());
+        let sources: Vec<Option<usize>> = match self.fields_of_ancestor(from, to) {
+            Some(sources) => sources.into_iter().map(Some).collect(),
+            None => self.field_sources(given.len(), to, at),
+        };
         if sources.len() != wanted.len() {
             let amount = if given.len() < wanted.len() { "few" } else { "many" };
             return Err(self.cannot_cast(from, to, at).with_detail(format!("Input has too {amount} columns.")));
@@ -141,6 +163,10 @@ impl Binder<'_> {
         let build = |binder: &mut Self, row: &Expr| -> SqlResult<Expr> {
             let mut fields = Vec::with_capacity(wanted.len());
             for (&index, wanted) in sources.iter().zip(&wanted) {
+                let Some(index) = index else {
+                    fields.push(Expr::Const { value: Datum::Null, ty: binder.erase_domain(*wanted) });
+                    continue;
+                };
                 fields.push(binder.try_coerce(field_of(row, index, given[index].1), *wanted, context, at)?.map_err(
                     |field| {
                         let (given, wanted) = (binder.type_text(field.ty()), binder.type_text(*wanted));
@@ -223,7 +249,7 @@ impl Binder<'_> {
         construct: &str,
         place: impl Fn(usize) -> ast::At,
     ) -> SqlResult<SqlType> {
-        let definitions = self.definitions();
+        let definitions = self.casts();
         let resolver = Resolver::new(&definitions);
         let oids: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
         let common = resolver.common_type(&oids, construct).map_err(|error| {

@@ -81,6 +81,24 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// The type of a column of VALUES or of a set operation, with the collation that one of its `values` states.
+    pub(super) fn with_explicit_collation(&self, ty: SqlType, values: Vec<&Expr>, at: ast::At) -> SqlResult<SqlType> {
+        if !self.findings.has_explicit_collation || !ty.is_collatable() {
+            return Ok(ty);
+        }
+        let stated = self.input_collation(values.into_iter().filter(|value| is_explicit(value)), at)?;
+        Ok(stated.map_or(ty, |collation| ty.with_collation(collation)))
+    }
+
+    /// Lets COLLATE on one argument of a call override the collations of the others. A function uses the first that it finds.
+    pub(super) fn impose_explicit_collation(&self, args: &mut [Expr]) {
+        let explicit = args.iter().find(|arg| self.findings.has_explicit_collation && is_explicit(arg));
+        let Some(collation) = explicit.map(|arg| arg.ty().collation) else { return };
+        for arg in args.iter_mut().filter(|arg| arg.ty().collation != Collation::DEFAULT && !is_explicit(arg)) {
+            *arg = under_collation(std::mem::replace(arg, literal::null()), collation);
+        }
+    }
+
     /// Whether no later step can put a column into `operand`. Such an operand without a collation defers to the others
     /// by itself. Decorrelation and inlining fill the slots that follow the statement's parameters with columns.
     fn stays_constant(&self, operand: &Expr) -> bool {

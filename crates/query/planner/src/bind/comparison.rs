@@ -268,7 +268,7 @@ impl Binder<'_> {
             }
         }
         let mut terms = Vec::new();
-        match (self.list_type(&left, &constants, at), &left) {
+        match (self.list_type(&left, &constants, negated, at), &left) {
             (Some(common), Operand::Value(value)) => {
                 terms.push(self.in_constants(value.clone(), constants, common, negated, at)?);
             }
@@ -290,15 +290,29 @@ impl Binder<'_> {
     }
 
     /// The type in which the operand of IN can be compared with all the items at once, by a built-in operator.
-    fn list_type(&self, left: &Operand, items: &[(Expr, &ast::Expr)], at: ast::At) -> Option<SqlType> {
+    fn list_type(&self, left: &Operand, items: &[(Expr, &ast::Expr)], negated: bool, at: ast::At) -> Option<SqlType> {
         let (Operand::Value(left), [_, _, ..]) = (left, items) else { return None };
         let values = std::iter::once(left).chain(items.iter().map(|(item, _)| item));
         let mut oids: Vec<_> = values.map(|value| value.ty().oid).collect();
         oids.dedup();
-        let definitions = self.definitions();
+        let definitions = self.casts();
         let resolver = Resolver::new(&definitions);
         let common = SqlType::from(resolver.common_type(&oids, "IN").ok()?);
         let equals = self.find_operator("=".into(), Some(common), common, at).ok()?;
+        let is_user_defined = |symbol: &str, ty: SqlType| {
+            let found = self.find_operator(symbol.into(), Some(ty), ty, at);
+            found.is_ok_and(|found| types::operators::by_oid(found.operator.oid).is_none())
+        };
+        // A user's `<>` need not be the negation of `=`.
+        if negated && (is_user_defined("<>", common) || is_user_defined("=", common)) {
+            return None;
+        }
+        let declared = self.declared_type(left);
+        let share_domain =
+            declared.is_domain() && items.iter().all(|(item, _)| self.declared_type(item).oid == declared.oid);
+        if share_domain && is_user_defined(if negated { "<>" } else { "=" }, declared) {
+            return None;
+        }
         let all_coerce = oids.iter().all(|oid| resolver.can_coerce(*oid, common.oid, CastContext::Implicit));
         (all_coerce && !common.is_row() && functions::by_id(equals.operator.function).is_some()).then_some(common)
     }
@@ -315,8 +329,7 @@ impl Binder<'_> {
         let is_exact =
             [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC].map(|ty| ty.oid).contains(&left.ty().oid);
         let compared = if is_exact && common == SqlType::FLOAT4 { SqlType::FLOAT8 } else { common };
-        let found = self.find_operator("=".into(), Some(compared), compared, at)?;
-        self.calls_operator(found.operator.function);
+        let found = self.use_operator("=".into(), Some(compared), compared, at)?;
         let mut left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
         let mut list = Vec::with_capacity(items.len());
         let is_short = items.len() <= lift::IN_LIST_MAX;

@@ -10,6 +10,7 @@ use types::{Oid, SqlType};
 
 use super::Binder;
 use super::placeholder::Placeholder;
+use super::scope::Level;
 use crate::plan::{ApplyKind, Node, Plan};
 
 /// The most plan nodes that are visited for one value. Nested expressions that repeat a column multiply the paths.
@@ -35,10 +36,7 @@ impl Binder<'_> {
         let level = self.scopes.levels.last()?;
         match input {
             Expr::Column { index, .. } => match Placeholder::of(*index) {
-                None => {
-                    let column = level.scope.column_by_id(*index)?;
-                    column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
-                }
+                None => self.domain_in(level, *index),
                 Some(Placeholder::Subquery(number)) => {
                     let subquery = level.pending.subqueries.get(number)?;
                     matches!(subquery.kind, ApplyKind::Scalar)
@@ -46,9 +44,25 @@ impl Binder<'_> {
                 }
                 Some(_) => None,
             },
-            Expr::Param { index, .. } => self.findings.variables_read.get(index).copied(),
+            Expr::Param { index, .. } => {
+                self.findings.variables_read.get(index).copied().or_else(|| self.outer_domain(*index))
+            }
             _ => None,
         }
+    }
+
+    fn domain_in(&self, level: &Level, id: usize) -> Option<SqlType> {
+        let column = level.scope.column_by_id(id)?;
+        column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
+    }
+
+    /// The domain of the outer query's column that fills a slot. Earlier releases chose overloads without it.
+    fn outer_domain(&self, slot: usize) -> Option<SqlType> {
+        let of_level = |level: &Level| match level.bindings.iter().find(|(known, _)| *known == slot)? {
+            (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => self.domain_in(level, *index),
+            _ => None,
+        };
+        self.scopes.levels.iter().find_map(of_level).filter(|_| !self.is_of_earlier_release())
     }
 }
 

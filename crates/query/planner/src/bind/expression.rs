@@ -3,8 +3,9 @@
 use functions::Expr;
 use functions::resolve::{self, Resolver};
 use types::casts::CastContext;
-use types::{Datum, EvalContext, SqlType};
+use types::{CastMethod, Datum, EvalContext, SqlType};
 
+use super::coerce::cast;
 use super::row::anonymous_row;
 use super::scope::Clause;
 use super::{Binder, literal};
@@ -131,7 +132,19 @@ impl Binder<'_> {
         {
             return Ok(bound);
         }
+        if self.is_narrower(&bound, to) {
+            return Ok(cast(bound, CastMethod::Relabel, to, CastContext::Explicit));
+        }
         self.coerce(bound, to, CastContext::Explicit, at)
+    }
+
+    /// Whether `value` has the type `to`, but with a modifier or a domain that a cast to `to` removes.
+    fn is_narrower(&self, value: &Expr, to: SqlType) -> bool {
+        let from = value.ty();
+        from.oid == to.oid
+            && !self.is_of_earlier_release()
+            && !from.element().unwrap_or(from).is_row()
+            && (from.typmod >= 0 && to.typmod < 0 || self.declared_type(value).oid != from.oid)
     }
 
     /// `B'101'` or `X'1F'`. `digits` starts with the letter.

@@ -246,16 +246,8 @@ impl Binder<'_> {
         let width = table.visible_columns().count();
         columns.iter_mut().skip(width).for_each(|column| column.hidden = true);
         match (self.referent(name.at()), alias) {
-            // A stored query sees the columns that existed when it was created, under the names that they had.
             (Some(Referent::Relation(stored)), _) => {
-                for (column, descriptor) in columns.iter_mut().zip(table.visible_columns()) {
-                    let position = stored.columns.iter().position(|(id, _)| *id == descriptor.id);
-                    column.hidden = position.is_none();
-                    if let Some(position) = position {
-                        let renamed = alias.and_then(|alias| alias.columns.get(position));
-                        column.name.clone_from(renamed.map_or(&stored.columns[position].1, |name| &name.text));
-                    }
-                }
+                restore_names(&mut columns, table, stored, alias.map_or(&[][..], |alias| &alias.columns[..]));
             }
             (_, Some(alias)) => self.rename_columns(&mut columns, alias)?,
             (_, None) => {}
@@ -333,6 +325,22 @@ impl Binder<'_> {
         let result = bind(self);
         let level = self.scopes.levels.pop().expect("it was pushed above");
         Ok((result?, level))
+    }
+}
+
+/// Lets a stored query see the columns that existed when it was created, under their aliases or the names that they had.
+pub(super) fn restore_names(
+    columns: &mut [Column],
+    table: &TableDescriptor,
+    stored: &catalog::RelationReference,
+    aliases: &[ast::Name],
+) {
+    for (column, descriptor) in columns.iter_mut().zip(table.visible_columns()) {
+        let position = stored.columns.iter().position(|(id, _)| *id == descriptor.id);
+        column.hidden = position.is_none();
+        if let Some(position) = position {
+            column.name.clone_from(aliases.get(position).map_or(&stored.columns[position].1, |name| &name.text));
+        }
     }
 }
 

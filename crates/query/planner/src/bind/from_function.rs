@@ -106,6 +106,7 @@ impl Binder<'_> {
         written: &ast::FunctionRef,
     ) -> SqlResult<TableFunction> {
         let defined = self.column_definitions(&called, written)?;
+        let parses_fields = matches!(&called, Called::Function(call) if matches!(call.found.function, Function::BuiltIn(_)) && adapts_to_definition(call));
         let mut name = name.to_owned();
         if let Called::Function(call) = &mut called {
             call.ty = defined.filter(|_| adapts_to_definition(call)).unwrap_or(call.ty);
@@ -120,7 +121,7 @@ impl Binder<'_> {
             value = self.with_definition(value, defined)?;
         }
         let is_scalar = !value.ty().is_row();
-        let columns = match self.row_columns_of(value.ty()) {
+        let mut columns = match self.row_columns_of(value.ty()) {
             Some(_) => self.expand_row(&value, written.at)?,
             None if is_scalar => vec![(name, value)],
             None => {
@@ -128,6 +129,18 @@ impl Binder<'_> {
                 return Err(self.error_at(written.at, sqlstate::SYNTAX_ERROR, message));
             }
         };
+        // The function sees only the base types. ROWS FROM pads its rows with NULLs, which no domain forbids.
+        for ((_, field), column) in columns.iter_mut().zip(&written.columns).filter(|_| parses_fields) {
+            let declared = self.type_name(&column.ty)?;
+            if declared.element().unwrap_or(declared).is_domain() {
+                let row = Expr::Column { index: 0, ty: call.columns[0] };
+                let whens = vec![(
+                    self.is_null_value(row, true, written.at)?,
+                    self.implicit(field.clone(), declared, column.name.at)?,
+                )];
+                *field = Expr::Case { whens, otherwise: None, ty: field.ty() };
+            }
+        }
         Ok(TableFunction { call, columns, is_scalar })
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use functions::Expr;
-use types::SqlType;
+use functions::{Aggregate, Expr};
+use types::{AggregateKind, SqlType};
 
 use super::columns::ColumnIds;
 use super::pending::{Pending, same_value};
@@ -73,12 +73,13 @@ impl Grouping {
 
 impl Binder<'_> {
     pub(super) fn group_by(&mut self, select: &ast::Select, targets: &mut [BoundTarget]) -> SqlResult<Grouping> {
-        let mut grouping = Grouping::default();
+        let has_sets = !select.group_by.iter().all(|item| matches!(item, GroupItem::Expr(_)));
+        let mut grouping = Grouping { sets: has_sets.then(Vec::new), ..Grouping::default() };
         let mut products: Vec<Vec<Vec<usize>>> = Vec::new();
         for item in &select.group_by {
             products.push(self.group_item(item, targets, &mut grouping)?);
         }
-        if select.group_by.iter().all(|item| matches!(item, GroupItem::Expr(_))) {
+        if !has_sets {
             return Ok(grouping);
         }
         if products.iter().map(Vec::len).fold(1, usize::saturating_mul) > SETS_MAX {
@@ -144,7 +145,11 @@ impl Binder<'_> {
         targets: &mut [BoundTarget],
         grouping: &mut Grouping,
     ) -> SqlResult<Vec<usize>> {
+        // `ROW(…)` is one key, which is NULL as a whole in the sets that leave it out.
+        let text = self.environment.source.get(written.at as usize..).unwrap_or_default();
+        let may_split = grouping.sets.is_none() || !text.starts_with(['r', 'R']);
         if let ExprKind::Row(fields) = &written.kind
+            && may_split
             && !fields.iter().any(super::row::is_star)
         {
             let keys = fields.iter().map(|field| self.group_keys(field, targets, grouping));
@@ -249,11 +254,22 @@ impl Binder<'_> {
             }
             Some(Placeholder::Grouping(number)) => *expr = self.grouping_bits(number, grouping, pending)?,
             None if self.depends_on_keys(index, &grouping.common_keys()) => {
-                *expr = grouping.add_dependent(expr.clone(), None, &self.ids);
+                *expr = match self.is_of_parent(index) {
+                    true => of_first_row(expr.clone(), pending),
+                    false => grouping.add_dependent(expr.clone(), None, &self.ids),
+                };
             }
             None => return Err(self.ungrouped(index, start)),
         }
         Ok(())
+    }
+
+    /// Whether the column's table may have inheritance children, whose rows can repeat its primary key.
+    fn is_of_parent(&mut self, column: usize) -> bool {
+        let catalog = self.catalog();
+        let mut relations = self.level().scope.relations.iter();
+        let relation = relations.find(|relation| relation.columns.iter().any(|other| other.id == column));
+        relation.and_then(|relation| catalog.table(relation.table?)).is_some_and(|table| table.had_children)
     }
 
     /// Whether the column is functionally dependent on the keys, because they include its table's primary key.
@@ -304,6 +320,23 @@ impl Binder<'_> {
             format!("column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function"),
         )
     }
+}
+
+/// `(any_value(ROW(column))).f1`. The row keeps the aggregate from skipping a NULL.
+fn of_first_row(column: Expr, pending: &mut Pending) -> Expr {
+    const ANY_VALUE: AggregateKind = AggregateKind(6291);
+    let ty = column.ty();
+    let call = Aggregate {
+        function: ANY_VALUE,
+        args: vec![Expr::Row { fields: vec![column], ty: SqlType::RECORD }],
+        distinct: false,
+        filter: None,
+        order_by: Vec::new(),
+        ty: SqlType::RECORD,
+        user: None,
+    };
+    let row = Placeholder::Aggregate(pending.add_aggregate(call, Clause::SelectList)).expr(SqlType::RECORD);
+    Expr::Field { arg: Box::new(row), index: 0, ty }
 }
 
 fn holds_window(expr: &Expr, pending: &Pending) -> bool {

@@ -53,10 +53,11 @@ impl Arguments<'_> {
     /// Replaces the slots of the arguments by their values.
     pub fn fill(&self, expr: &mut Expr) {
         expr.walk_mut(&mut |node| {
-            if let Expr::Param { index, .. } = node
+            if let Expr::Param { index, ty } = node
                 && let Some(value) = index.checked_sub(self.first_slot).and_then(|position| self.values.get(position))
             {
-                *node = value.clone();
+                // The domain of a parameter can have a collation that its value lacks.
+                *node = super::collation::under_collation(value.clone(), ty.collation);
             }
         });
     }
@@ -187,6 +188,8 @@ impl<'a> Binder<'a> {
         let bound = binder.in_level(Scope::default(), Clause::SelectList, |binder| {
             let value = binder.expr(written)?;
             let value = binder.settle(value, written.at)?;
+            // The conversion of the result is not part of the stored body, and uses the current casts.
+            binder.expansion.stored = None;
             binder.coerce(value, result, CastContext::Assignment, written.at)
         });
         self.findings.needs.routines.append(&mut binder.findings.needs.routines);

@@ -59,6 +59,10 @@ impl Binder<'_> {
         if let Some(alias) = &join.alias {
             let mut columns = item.scope.visible.clone();
             self.rename_columns(&mut columns, alias)?;
+            // The aliases of a stored query would move to other columns if one of these were dropped.
+            for column in columns.iter().filter(|column| !column.hidden).take(alias.columns.len()) {
+                self.depend_on_column(column);
+            }
             item.scope = Scope::of(Relation::derived(alias.name.as_str(), columns));
         }
         item.bindings.extend(bindings);

@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use catalog::quote::split_name;
-use catalog::{Referent, StoredExpr};
+use catalog::{Referent, StoredExpr, StoredQuery};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
@@ -67,10 +67,15 @@ impl Binder<'_> {
         let own_position = self.literals.positions.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
         // The modifier of an interval affects how its text is parsed. Other modifiers apply to the parsed value.
         let ty = if to.oid == SqlType::INTERVAL.oid { to } else { to.base() };
-        let value = match own_position.and_then(|at| self.referent(at)) {
-            Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => stored.value().cloned(),
-            _ => self.read_literal(&text, ty).map_err(self.placed(own_position.unwrap_or(at)))?,
+        let stored_at = |at: ast::At| match self.referent(at) {
+            Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => Some(stored),
+            _ => None,
         };
+        let value =
+            match own_position.and_then(|at| stored_at(at).or_else(|| stored_at(StoredQuery::second_position(at)))) {
+                Some(stored) => stored.value().cloned(),
+                None => self.read_literal(&text, ty).map_err(self.placed(own_position.unwrap_or(at)))?,
+            };
         let Some(value) = value else {
             return Ok(cast(
                 Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN },

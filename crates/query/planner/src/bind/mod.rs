@@ -22,6 +22,7 @@
 
 mod aggregate;
 mod call;
+mod choices;
 mod circuit;
 mod clause;
 mod coerce;
@@ -94,7 +95,7 @@ pub use self::environment::{Environment, NamedRelation};
 pub use self::inline::is_immutable_when_inlined;
 use self::late_columns::LateColumns;
 pub use self::lift::{Lifted, LiftedLiteral};
-pub use self::lookup::{bind_collation, bind_type};
+pub use self::lookup::{bind_collation, bind_existing_type, bind_type};
 pub use self::policy::bind_policy;
 pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;

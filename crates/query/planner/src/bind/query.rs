@@ -89,6 +89,8 @@ impl Binder<'_> {
         let mut cells: Vec<std::vec::IntoIter<Expr>> = Vec::with_capacity(width);
         for column in columns {
             let (exprs, ty) = self.unify(column, "VALUES")?;
+            let ty = self.with_explicit_collation(ty, exprs.iter().collect(), at)?;
+            let exprs: Vec<Expr> = exprs.into_iter().map(|value| under_collation(value, ty.collation)).collect();
             types.push(ty);
             cells.push(exprs.into_iter());
         }
@@ -136,7 +138,8 @@ impl Binder<'_> {
             if kind != SetKind::Union || !all {
                 self.require_equality(common, place(column))?;
             }
-            types.push(common);
+            let values = [&left, &right].into_iter().filter_map(|operand| selected(operand, column)).collect();
+            types.push(self.with_explicit_collation(common, values, place(column))?);
         }
         let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
         let named = left.result_fields().iter().zip(&types);
@@ -144,13 +147,12 @@ impl Binder<'_> {
         Ok(self.ids.define(Node::SetOperation { kind, all, left: Box::new(left), right: Box::new(right) }, fields))
     }
 
-    /// The plan with its columns converted to `types`.
+    /// The plan with its columns converted to `types` and their collations, so that conditions on the result can move into it.
     pub(super) fn convert(&mut self, mut plan: Plan, types: &[SqlType], at: ast::At) -> SqlResult<Plan> {
         for (column, ty) in types.iter().enumerate() {
             self.type_literals(&mut plan, column, ty.base(), at)?;
         }
-        let needs_collation =
-            |from: SqlType, to: &SqlType| to.collation.is_linguistic() && from.collation != to.collation;
+        let needs_collation = |from: SqlType, to: &SqlType| to.is_collatable() && from.collation != to.collation;
         if plan
             .result_fields()
             .iter()
@@ -248,6 +250,11 @@ impl Binder<'_> {
         let plan = apply_subqueries(plan, exprs, &level.pending.subqueries, &mut Applied::new(&self.ids));
         Ok((plan.under_sort(keys.clone()), keys))
     }
+}
+
+/// The entry of the select list that computes a result column.
+fn selected(plan: &Plan, column: usize) -> Option<&Expr> {
+    if let Node::Project { exprs, .. } = &plan.result_node().node { exprs.get(column) } else { None }
 }
 
 /// The rows of a VALUES list, each of which has a plan of its own.

@@ -2,7 +2,7 @@
 //! constructors work for any subtype.
 
 use catalog::{ObjectId, Referent};
-use functions::Expr;
+use functions::{Expr, Function};
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
@@ -17,15 +17,17 @@ const RANGE_WITH_BOUNDS: FunctionId = FunctionId(3841);
 const MULTIRANGE: FunctionId = FunctionId(4282);
 
 impl Binder<'_> {
-    /// Returns `None` unless `name` is such a type and the arguments fit its constructor.
+    /// Returns `None` unless `name` is such a type and the arguments fit its constructor. If a function `overload` accepts them
+    /// too, the constructor must match more of their types exactly.
     pub(super) fn range_constructor(
         &mut self,
         name: QualifiedName<'_>,
         args: &[Expr],
+        overload: Option<&Function>,
         at: ast::At,
     ) -> SqlResult<Option<Expr>> {
         let Some(ty) = self.find_called_type(name, at).map(SqlType::from) else { return Ok(None) };
-        let subtype = self.definitions().range_subtype(ty);
+        let subtype = self.definitions().declared_subtype(ty);
         let (function, wanted) = match (ty.user_id().filter(|id| !id.is_array), subtype, args.len()) {
             (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
             (Some(_), Some(subtype), 3) => (RANGE_WITH_BOUNDS, vec![subtype, subtype, SqlType::TEXT]),
@@ -34,8 +36,16 @@ impl Binder<'_> {
             }
             _ => return Ok(None),
         };
+        if let Some(overload) = overload {
+            let given = || args.iter().map(|arg| self.declared_type(arg).oid);
+            let own = given().zip(&wanted).filter(|(given, wanted)| *given == wanted.oid).count();
+            if own <= given().zip(overload.args()).filter(|(given, wanted)| given == *wanted).count() {
+                return Ok(None);
+            }
+        }
         let mut converted = Vec::with_capacity(args.len());
         for (arg, wanted) in args.iter().zip(wanted) {
+            let wanted = if self.declared_type(arg).oid == wanted.oid { self.erase_domain(wanted) } else { wanted };
             let Ok(arg) = self.try_coerce(arg.clone(), wanted, CastContext::Implicit, at)? else { return Ok(None) };
             converted.push(arg);
         }

@@ -429,7 +429,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Vec<(String, Expr, Option<(Oid, i16)>)>> {
         if let Some(record) = self.star_variable(qualifier, at)? {
-            return Ok(self.fields_of(&record, at)?.into_iter().map(|(name, expr)| (name, expr, None)).collect());
+            return Ok(self.expand_row(&record, at)?.into_iter().map(|(name, expr)| (name, expr, None)).collect());
         }
         let (depth, columns) = if qualifier.is_empty() {
             if self.level().scope.relations.is_empty() {

@@ -1,11 +1,13 @@
 //! Binds one SELECT, stage by stage.
 
 mod locking;
+mod shared_values;
 
 use functions::{Expr, SortKey};
 use types::Datum;
 
 pub(super) use self::locking::Locked;
+use self::shared_values::{share_aggregate_inputs, share_window_keys, window_sequence};
 use super::Binder;
 use super::columns::ColumnIds;
 use super::cursor::TableKey;
@@ -14,7 +16,7 @@ use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::placeholder::Placeholder;
 use super::scope::{Clause, Level};
 use super::sets::{needs_sets, project_sets};
-use super::stage::{Applied, apply_filter_subqueries, apply_subqueries, substitute};
+use super::stage::{Applied, apply_filter_subqueries, apply_subqueries, has_subquery, substitute};
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
 use super::upfront::Upfront;
@@ -127,6 +129,7 @@ impl Binder<'_> {
             let (subqueries, sets) = (pending.subqueries.clone(), pending.sets.clone());
             self.regroup_all(upper.written(select, around), &mut grouping, &mut pending)?;
             plan = below_groups(plan, &mut grouping, &mut pending, subqueries, &sets, &self.ids);
+            plan = share_aggregate_inputs(plan, &mut pending.aggregates, grouping.sets.is_some(), &self.ids);
             plan = aggregated(plan, grouping, &mut upper, &mut pending, &self.ids);
         }
         let mut applied = Applied::new(&self.ids);
@@ -137,6 +140,9 @@ impl Binder<'_> {
         plan = self.windows(plan, &mut upper, &mut pending, &mut applied);
         plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
         plan = project_sets(plan, upper.exprs().collect(), &pending.sets, &mut pending.subqueries, &mut applied);
+        if select.from.is_empty() && upper.order_by.is_empty() && upper.distinct_on.is_empty() {
+            plan = effects_before_subqueries(plan, &mut upper.targets, &pending.subqueries, &mut applied);
+        }
         plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
         self.output(plan, select, around, upper, locks, cursor_keys)
     }
@@ -238,10 +244,13 @@ impl Binder<'_> {
             }
         }
         plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
+        plan = share_window_keys(plan, &mut calls, upper.exprs().collect(), &self.ids);
+        let sequence = window_sequence(&calls, upper.order_by.iter().map(|(key, _)| key.expr.clone()).collect());
+        calls = sequence.iter().map(|number| calls[*number].clone()).collect();
         let fields = calls.iter().map(|call| Field::unnamed(call.ty)).collect();
         let plan = self.ids.define(Node::Window { input: Box::new(plan), calls, ordered: false }, fields);
         replace_placeholders(upper, pending, |placeholder| match placeholder {
-            Placeholder::Window(number) => Some(own_column(&plan, number)),
+            Placeholder::Window(number) => Some(own_column(&plan, sequence.iter().position(|it| *it == number)?)),
             _ => None,
         });
         upfront.around(plan)
@@ -367,6 +376,24 @@ impl Binder<'_> {
         }));
         Ok(distinct_rows(plan.under_sort(keys), Some(on)))
     }
+}
+
+/// Computes volatile entries before the subqueries that follow them, as in `SELECT set_config(…), (SELECT …)`. Several rows
+/// would pass each step as a batch, so this gives the written order only for one.
+fn effects_before_subqueries(
+    mut plan: Plan,
+    targets: &mut [BoundTarget],
+    subqueries: &[PendingSubquery],
+    applied: &mut Applied,
+) -> Plan {
+    let last = targets.iter().rposition(|target| has_subquery(&target.expr)).unwrap_or(0);
+    for target in &mut targets[..last] {
+        plan = apply_subqueries(plan, [&mut target.expr], subqueries, applied);
+        if is_volatile(&target.expr) {
+            (plan, target.expr) = applied.ids.extend(plan, target.expr.clone());
+        }
+    }
+    plan
 }
 
 /// The position of `expr` in a projection, unless it is `known`. Appends `expr` if it is missing.

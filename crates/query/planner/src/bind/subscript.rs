@@ -100,7 +100,7 @@ impl Binder<'_> {
     fn jsonb_index(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
         let index = self.expr(written)?;
         let from = index.ty().oid;
-        let fits = |to: &SqlType| Resolver::new(&self.definitions()).can_coerce(from, to.oid, CastContext::Implicit);
+        let fits = |to: &SqlType| Resolver::new(&self.casts()).can_coerce(from, to.oid, CastContext::Implicit);
         let Some(to) = [SqlType::TEXT, SqlType::INT4].into_iter().find(fits) else {
             let message = format!("subscript type {} is not supported", self.type_text(from.into()));
             let hint = "jsonb subscript must be coercible to either integer or text.";

@@ -125,7 +125,8 @@ impl Binder<'_> {
             Some((variable, [])) => Ok(Some(self.read_variable(variable))),
             Some((variable, [field])) if self.row_columns_of(variable.ty).is_some() => {
                 let record = self.read_variable(variable);
-                let value = self.named_field(&record, field.as_str()).ok_or_else(|| {
+                let attribute = self.attribute_name(record.ty(), field);
+                let value = self.named_field(&record, &attribute).ok_or_else(|| {
                     let message = format!("record \"{}\" has no field \"{field}\"", names[names.len() - 2]);
                     self.error_at(at, sqlstate::UNDEFINED_COLUMN, message)
                 });

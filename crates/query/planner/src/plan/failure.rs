@@ -5,7 +5,7 @@
 //! are exhaustive, so a new kind of expression or node does not compile until it is classified.
 
 use functions::{Aggregate, Expr, Volatility};
-use types::{CastMethod, Collation, FunctionId, SqlType, TypeCategory, operators};
+use types::{CastMethod, Collation, Datum, FunctionId, SqlType, TypeCategory, operators};
 
 use super::expression::{conjunction, is_row_free, is_volatile};
 use super::{ApplyKind, Callee, FrameBound, KeyRanges, Node, Plan, SetCall, WindowCall, WindowFunction};
@@ -112,6 +112,7 @@ fn always_succeeds(expr: &Expr) -> bool {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => true,
         Expr::Cast { arg, .. } if matches!(**arg, Expr::Const { .. }) => true,
         Expr::Cast { arg, ty, .. } => keeps_value(expr) || ty.base() == SqlType::TEXT && arg.ty().is_string(),
+        Expr::Call { function, args, .. } if is_total_for(*function, args) => true,
         Expr::Call { function, .. }
         | Expr::AnyAll { operator: function, .. }
         | Expr::InList { equals: function, .. }
@@ -221,9 +222,36 @@ pub fn keeps_value(expr: &Expr) -> bool {
         && sort_alike(arg.ty().collation, ty.collation)
 }
 
+/// Removes a written cast that only drops a modifier or a domain. It matters to the binder alone, and would keep an expression
+/// from matching the key of an index.
+pub fn remove_neutral_cast(expr: &mut Expr) {
+    if let Expr::Cast { arg, method: CastMethod::Relabel, ty, explicit: true } = expr
+        && [arg.argument_type(), arg.argument_type().with_typmod(-1)].contains(ty)
+    {
+        *expr = Expr::clone(arg);
+    }
+}
+
 /// Whether two collations are known to order strings the same way.
 pub fn sort_alike(a: Collation, b: Collation) -> bool {
     a == b || !a.is_linguistic() && !b.is_linguistic()
+}
+
+/// Whether operands of this form rule out the errors of a function, or of its namesakes.
+fn is_total_for(function: FunctionId, args: &[Expr]) -> bool {
+    let name = || functions::by_id(function).map_or("", |entry| entry.name);
+    match args {
+        [text] if text.ty().is_string() => matches!(name(), "length" | "char_length" | "octet_length" | "btrim"),
+        [_, Expr::Const { value: Datum::Int4(1..) | Datum::Int8(1..), .. }] => matches!(name(), "int4mod" | "int8mod"),
+        // An invalid pattern fails for all rows alike.
+        [_, Expr::Const { .. }] => is_regex_match(function),
+        _ => false,
+    }
+}
+
+fn is_regex_match(function: FunctionId) -> bool {
+    operators::by_function(function)
+        .is_some_and(|it| it.right == SqlType::TEXT.oid && matches!(it.name, "~" | "!~" | "~*" | "!~*"))
 }
 
 fn is_total(function: FunctionId) -> bool {
@@ -239,6 +267,7 @@ fn is_total(function: FunctionId) -> bool {
     // A stale ctid is an error wherever the statement meets it, so its check may run for any row.
     functions::by_id(function).is_some_and(|entry| {
         entry.volatility != Volatility::Volatile
-            && (entry.leakproof || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "checked_ctid"))
+            && (entry.leakproof
+                || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "jsonb_typeof" | "checked_ctid"))
     })
 }

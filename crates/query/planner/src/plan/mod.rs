@@ -11,6 +11,7 @@ mod deparse;
 mod depth;
 pub mod explain;
 pub mod expression;
+mod failed_slot;
 pub mod failure;
 pub mod index;
 mod key_range;
@@ -320,7 +321,10 @@ impl JoinKey {
                 left == operator.right
                     || Conversion::between(left.into(), operator.right.into()) == Some(Conversion::None)
             };
-            operator.name == "=" && operator.can_hash && operator.left.is_some_and(is_one_family)
+            // PostgreSQL joins these types by sorting.
+            let can_hash = operator.can_hash
+                || matches!(SqlType::from(operator.right), SqlType::MONEY | SqlType::BIT | SqlType::VARBIT);
+            operator.name == "=" && can_hash && operator.left.is_some_and(is_one_family)
         })
     }
 }

@@ -132,5 +132,5 @@ fn put_rows(block: &Block, rows: &[RowIndex], is_wanted: &[bool], out: &mut Vec<
 }
 
 fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<bool> {
-    condition.map_or(Ok(true), |condition| Ok(condition.eval_bool(row, ctx)? == Some(true)))
+    condition.map_or(Ok(true), |condition| condition.holds(row, ctx))
 }

@@ -57,11 +57,16 @@ const AGGREGATES: AggregateTable = &[("avg", SqlType::VECTOR, average), ("avg", 
 
 fn average(values: &[Datum], _: SqlType) -> SqlResult<Datum> {
     let first = <&Vector>::from_datum(&values[0])?;
-    let mut sum = Vector(first.0.clone(), Precision::Single);
+    let mut sums: Vec<f64> = first.0.iter().copied().map(f64::from).collect();
     for value in &values[1..] {
-        sum = sum.combine(FromDatum::from_datum(value)?, |a, b| a + b)?;
+        let elements = &<&Vector>::from_datum(value)?.0;
+        if elements.len() != sums.len() {
+            return Err(data_error(format!("expected {} dimensions, not {}", sums.len(), elements.len())));
+        }
+        sums.iter_mut().zip(elements).for_each(|(sum, element)| *sum += f64::from(*element));
     }
-    Vector::new(sum.divided(values.len() as f64)?.0, first.1).map(Datum::custom)
+    let means = sums.into_iter().map(|sum| (sum / values.len() as f64) as f32);
+    Vector::new(means.collect(), first.1).map(Datum::custom)
 }
 
 fn count_pairs(a: &Bits, b: &Bits, counts: impl Fn(bool, bool) -> bool) -> SqlResult<f64> {

@@ -1,7 +1,7 @@
 //! Whether and how one type converts to another.
 
 use types::casts::CastContext;
-use types::{CastMethod, FunctionId, Oid, SqlType, procs};
+use types::{CastMethod, FunctionId, Oid, SqlType};
 
 use super::{Resolver, UNKNOWN, is_polymorphic};
 
@@ -34,8 +34,9 @@ impl Resolver<'_> {
         if let (Some(from), Some(to), false) = (from.element(), to.element(), to_vector) {
             return match self.coercion(from.oid, to.oid, context)? {
                 Coercion::Cast(CastMethod::Relabel) => Some(Coercion::Cast(CastMethod::Relabel)),
-                Coercion::Call(function) if procs::by_id(function).is_none() => None,
-                _ => Some(Coercion::Cast(CastMethod::Array)),
+                // The elements are converted without the catalog, which has the function.
+                Coercion::Call(_) => None,
+                Coercion::Cast(_) => Some(Coercion::Cast(CastMethod::Array)),
             };
         }
         let through_text = from == SqlType::RECORD && to.is_composite()

@@ -162,7 +162,7 @@ fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
 fn bind(ctx: &Context, subquery: &Subquery, outer: &[Datum], memo: Option<&mut Memo>) -> SqlResult<Option<Context>> {
     let (node, eval) = (&subquery.node, ctx.eval());
     if let Some(guard) = &node.guard
-        && guard.eval_bool(outer, &eval)? != Some(true)
+        && !guard.holds(outer, &eval)?
     {
         return Ok(None);
     }

@@ -12,8 +12,11 @@ use super::outer_rows::OuterRows;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
-use crate::spill::Meter;
+use crate::spill::{LastBlock, Meter, Spool};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
+
+/// ANY and ALL ask for so many rows at first. One of these often decides the result.
+const FIRST_COMPARED_ROWS: usize = 64;
 
 pub struct SubqueryValue {
     outer: OuterRows,
@@ -24,14 +27,47 @@ pub struct SubqueryValue {
     is_started: bool,
     /// The rows of an uncorrelated IN or NOT IN subquery.
     members: Option<Box<Membership>>,
+    compared: Option<Box<Compared>>,
     meter: Meter,
     error: DeferredError,
+}
+
+/// The rows of any other ANY or ALL subquery, which is read only as far as the comparisons need.
+struct Compared {
+    rows: Spool,
+    /// `None` after the last row.
+    rest: Option<BoxOperator>,
+    demand: Demand,
+}
+
+impl Compared {
+    /// Returns false at the end.
+    async fn read_more(&mut self, ctx: &Context) -> SqlResult<bool> {
+        let Some(rest) = &mut self.rest else { return Ok(false) };
+        let Some(batch) = rest.next(ctx).await? else {
+            self.rest = None;
+            return Ok(false);
+        };
+        self.demand.set(usize::MAX);
+        self.rows.append(ctx, batch)?;
+        Ok(true)
+    }
 }
 
 impl SubqueryValue {
     pub fn new(outer: BoxOperator, subquery: Subquery, meter: Meter, demand: &Demand) -> SubqueryValue {
         let (outer, error) = (OuterRows::new(outer, demand), DeferredError::default());
-        SubqueryValue { outer, subquery, cached: None, memo: None, is_started: false, members: None, meter, error }
+        SubqueryValue {
+            outer,
+            subquery,
+            cached: None,
+            memo: None,
+            is_started: false,
+            members: None,
+            compared: None,
+            meter,
+            error,
+        }
     }
 
     /// Starts no subquery once the demand is met.
@@ -119,16 +155,27 @@ impl SubqueryValue {
         let mut is_unknown = false;
         let (comparison, mut both) =
             (row_comparison(operands, operators, &self.subquery.node.inner.fields), left.to_vec());
-        for right in self.subquery.rows(ctx, outer).await?.rows() {
-            both.truncate(left.len());
-            both.extend_from_slice(right);
-            ctx.step().await?;
-            match comparison.eval_bool(&both, &ctx.eval())? {
-                None => is_unknown = true,
-                // The first TRUE decides ANY, the first FALSE decides ALL.
-                Some(result) if result != all => return Ok(Some(result)),
-                Some(_) => {}
+        if self.compared.is_none() || self.subquery.is_correlated() {
+            self.compared = None;
+            let demand = Demand::at_most(FIRST_COMPARED_ROWS);
+            let rest = Some(self.subquery.open(ctx, outer, &demand).await?);
+            self.compared = Some(Box::new(Compared { rows: Spool::new(&self.meter), rest, demand }));
+        }
+        let (compared, mut tested) = (self.compared.as_mut().expect("the subquery has been opened"), 0);
+        while tested < compared.rows.len() || compared.read_more(self.subquery.context()).await? {
+            let mut last_block = LastBlock::default();
+            for position in tested..compared.rows.len() {
+                both.truncate(left.len());
+                both.extend_from_slice(compared.rows.row_near(position, &mut last_block)?);
+                ctx.step().await?;
+                match comparison.eval_bool(&both, &ctx.eval())? {
+                    None => is_unknown = true,
+                    // The first TRUE decides ANY, the first FALSE decides ALL.
+                    Some(result) if result != all => return Ok(Some(result)),
+                    Some(_) => {}
+                }
             }
+            tested = compared.rows.len();
         }
         Ok((!is_unknown).then_some(all))
     }

@@ -34,9 +34,13 @@ impl Edge {
 }
 
 impl<'c> Frames<'c> {
-    pub async fn new(ctx: &Context, call: &'c WindowCall, partition: &'c Partition) -> SqlResult<Frames<'c>> {
-        let start_offset = offset(ctx, call.frame.unit, &call.frame.start, "starting").await?;
-        let end_offset = offset(ctx, call.frame.unit, &call.frame.end, "ending").await?;
+    pub fn new(
+        ctx: &Context,
+        call: &'c WindowCall,
+        offsets: (Datum, Datum),
+        partition: &'c Partition,
+    ) -> SqlResult<Frames<'c>> {
+        let (start_offset, end_offset) = offsets;
         let has_offset = !start_offset.is_null() || !end_offset.is_null();
         let range_keys = match &call.order_by[..] {
             [key] if call.frame.unit == FrameUnit::Range && has_offset => Some(RangeKeys::new(ctx, key, partition)?),
@@ -54,13 +58,15 @@ impl<'c> Frames<'c> {
 
     /// The rows of `frame`, which is the frame of `row`, that the EXCLUDE clause keeps.
     pub fn members(&self, row: usize, frame: Range<usize>) -> SqlResult<impl DoubleEndedIterator<Item = usize> + Send> {
-        let (exclude, peers) = (self.call.frame.exclude, self.partition.peers(row)?);
-        Ok(frame.filter(move |member| match exclude {
-            FrameExclude::NoOthers => true,
-            FrameExclude::CurrentRow => *member != row,
-            FrameExclude::Group => !peers.contains(member),
-            FrameExclude::Ties => !peers.contains(member) || *member == row,
-        }))
+        let (excluded, kept) = match self.call.frame.exclude {
+            FrameExclude::NoOthers => (row..row, row..row),
+            FrameExclude::CurrentRow => (row..row + 1, row..row),
+            FrameExclude::Group => (self.partition.peers(row)?, row..row),
+            FrameExclude::Ties => (self.partition.peers(row)?, row..row + 1),
+        };
+        // A chain of ranges finds its nth element in constant time.
+        let within = |rows: Range<usize>| rows.start.max(frame.start)..rows.end.min(frame.end);
+        Ok(within(0..excluded.start).chain(within(kept)).chain(within(excluded.end..usize::MAX)))
     }
 
     fn edge(&self, ctx: &Context, row: usize, bound: &FrameBound, offset: &Datum, edge: Edge) -> SqlResult<usize> {
@@ -87,6 +93,12 @@ impl<'c> Frames<'c> {
             _ => partition.group_start(shifted(partition.group(row)?, partition.group_count()))?,
         })
     }
+}
+
+/// The offsets of a frame's start and end, which hold for all partitions.
+pub async fn offsets(ctx: &Context, call: &WindowCall) -> SqlResult<(Datum, Datum)> {
+    let start = offset(ctx, call.frame.unit, &call.frame.start, "starting").await?;
+    Ok((start, offset(ctx, call.frame.unit, &call.frame.end, "ending").await?))
 }
 
 /// The value of a bound's offset; NULL if the bound has none.

@@ -35,18 +35,26 @@ pub struct Progress {
     /// For an aggregate: the arguments of each row that has been read, and the state after the last value.
     args: Spool,
     state: Option<FrameState>,
+    buckets: Option<Buckets>,
 }
 
 impl Progress {
     pub fn new(meter: &Meter) -> Progress {
-        Progress { values: Spool::new(meter), args: Spool::new(meter), state: None }
+        Progress { values: Spool::new(meter), args: Spool::new(meter), state: None, buckets: None }
     }
 
     pub fn clear(&mut self) {
         self.values.clear();
         self.args.clear();
-        self.state = None;
+        (self.state, self.buckets) = (None, None);
     }
+}
+
+/// `ntile` takes its argument from the first row of a partition in which it is not NULL, and counts from that row.
+#[derive(Clone, Copy)]
+struct Buckets {
+    first_row: usize,
+    count: usize,
 }
 
 enum FrameState {
@@ -70,14 +78,14 @@ impl Functions<'_> {
         };
         for row in progress.values.len()..self.partition.len() {
             self.ctx.step().await?;
-            let Some(value) = self.builtin(name, row).await? else { break };
+            let Some(value) = self.builtin(name, row, &mut progress.buckets).await? else { break };
             progress.values.push(self.ctx, [value])?;
         }
         Ok(())
     }
 
     async fn aggregate(&self, aggregate: &Aggregate, progress: &mut Progress) -> SqlResult<()> {
-        let Progress { values, args, state } = progress;
+        let Progress { values, args, state, .. } = progress;
         self.aggregate_args(aggregate, args).await?;
         let state = match state {
             Some(state) => state,
@@ -150,7 +158,7 @@ impl Functions<'_> {
     }
 
     /// `None` if the value depends on an unread row.
-    async fn builtin(&self, name: &str, row: usize) -> SqlResult<Option<Datum>> {
+    async fn builtin(&self, name: &str, row: usize, buckets: &mut Option<Buckets>) -> SqlResult<Option<Datum>> {
         let (count, peers) = (self.partition.len(), || self.partition.peers(row));
         Ok(Some(match name {
             "row_number" => Datum::Int8(row as i64 + 1),
@@ -160,8 +168,11 @@ impl Functions<'_> {
             "percent_rank" => Datum::Float8(peers()?.start as f64 / (count - 1).max(1) as f64),
             "cume_dist" => Datum::Float8(peers()?.end as f64 / count as f64),
             "ntile" => {
-                let buckets = self.positive_arg(0, row, sqlstate::INVALID_ARGUMENT_FOR_NTILE_FUNCTION, name).await?;
-                buckets.map_or(Datum::Null, |buckets| Datum::Int4(bucket(row, count, buckets)))
+                if buckets.is_none() {
+                    let wanted = self.positive_arg(0, row, sqlstate::INVALID_ARGUMENT_FOR_NTILE_FUNCTION, name).await?;
+                    *buckets = wanted.map(|count| Buckets { first_row: row, count });
+                }
+                buckets.map_or(Datum::Null, |it| Datum::Int4(bucket(row - it.first_row, count, it.count)))
             }
             "lag" => return self.at_offset(row, -1).await,
             "lead" => return self.at_offset(row, 1).await,

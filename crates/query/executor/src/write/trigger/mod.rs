@@ -49,7 +49,15 @@ impl<'a> Firing<'a> {
     pub fn candidates(&self, ctx: &Context, timing: TriggerTiming, assigned: &AssignedColumns) -> TriggerNumbers {
         let table = &self.plan.table;
         let for_each_row = self.old.is_some() || self.new.is_some();
-        let is_assigned = |id: &catalog::ColumnId| table.column(*id).is_some_and(|it| assigned.contains(&it.name));
+        // A BEFORE trigger may change what a generated column is computed from.
+        let changes_row = |it: &TriggerDescriptor| {
+            it.for_each_row && it.timing == TriggerTiming::Before && it.events.contains(&TriggerEvent::Update)
+        };
+        let is_assigned = |id: &catalog::ColumnId| {
+            table.column(*id).is_some_and(|it| {
+                assigned.contains(&it.name) || it.generated.is_some() && table.triggers.iter().any(changes_row)
+            })
+        };
         let applies = |trigger: &TriggerDescriptor| {
             (trigger.timing, trigger.for_each_row) == (timing, for_each_row)
                 && trigger.events.contains(&self.event)

@@ -108,6 +108,10 @@ impl Binder<'_> {
             None => None,
         };
         match &mut plan.node {
+            Node::Scan(scan) if scan.table.query().is_some() && !self.is_definition => {
+                let message = format!("cannot lock rows in materialized view \"{}\"", scan.table.name);
+                Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message))
+            }
             Node::Scan(scan) => {
                 let key = key_of_scan(scan)?.into_iter().map(|position| plan.ids[position]).collect();
                 Ok(vec![self.lock_target(&scan.table, key, locking)])

@@ -43,7 +43,14 @@ impl Binder<'_> {
     /// The ordinal of a visible column of the relation that the statement names.
     pub(super) fn assigned_ordinal(&self, target: &Target, name: &ast::Name) -> SqlResult<usize> {
         let relation = target.relation();
-        relation.visible_columns().position(|column| column.name == name.text).ok_or_else(|| {
+        let is_meant = |column: &catalog::ColumnDescriptor| match self.referent(target.at) {
+            // A stored statement knows the columns by the names that they had.
+            Some(catalog::Referent::Relation(stored)) => {
+                stored.columns.iter().any(|(id, then)| *id == column.id && *then == name.text)
+            }
+            _ => column.name == name.text,
+        };
+        relation.visible_columns().position(is_meant).ok_or_else(|| {
             let message = format!("column \"{name}\" of relation \"{}\" does not exist", relation.name);
             self.error_at(name.at, sqlstate::UNDEFINED_COLUMN, message)
         })
@@ -58,6 +65,8 @@ impl Binder<'_> {
                 ast::Assignment::Many(left, values) => self.set_many(target, left, values, &mut assignments)?,
             }
         }
+        // As in PostgreSQL, the values are computed in the order of the columns.
+        assignments.0.sort_by_key(|it| it.column.position);
         self.finish_assignments(assignments)
     }
 
@@ -307,8 +316,8 @@ impl Binder<'_> {
             let message = format!("{cannot} its type {type_name} is not a composite type");
             return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
         };
-        let attributes = definition.attributes();
-        let Some(index) = attributes.iter().position(|attribute| *attribute.name == field.text) else {
+        let (attributes, current) = (definition.attributes(), self.attribute_name(row.ty(), field));
+        let Some(index) = attributes.iter().position(|attribute| *attribute.name == current) else {
             let message = format!("{cannot} there is no such column in data type {type_name}");
             return Err(self.error_at(at, sqlstate::UNDEFINED_COLUMN, message));
         };

@@ -45,7 +45,10 @@ impl Binder<'_> {
             Some(ConflictTarget::Constraint(name)) => {
                 let arbiter = self.named_arbiter(name, &target.table)?;
                 self.reads_key(target, arbiter);
-                vec![arbiter.id]
+                if let Some(constraint) = arbiter.constraint {
+                    self.record_constraint(target.table.oid, constraint, name.at);
+                }
+                at_least_one(Vec::from_iter((arbiter.state != IndexState::WriteOnly).then_some(arbiter.id)))?
             }
             Some(ConflictTarget::Columns { items, filter, at }) => {
                 let arbiters;
@@ -118,7 +121,10 @@ impl Binder<'_> {
     }
 
     fn named_arbiter<'t>(&self, name: &ast::Name, table: &'t Table) -> SqlResult<&'t IndexDescriptor> {
-        if let Some(index) = table.indexes.iter().find(|index| index.constraint.is_some() && index.name == name.text) {
+        let bound = self.expansion.stored.as_ref().and_then(|query| query.constraint(name.at));
+        let keys = || table.indexes.iter().filter(|index| index.constraint.is_some());
+        let named = || keys().find(|index| index.name == name.text);
+        if let Some(index) = keys().find(|index| index.constraint == bound).or_else(named) {
             return Ok(index);
         }
         if table.constraints().any(|(_, other)| other == name.text) {
@@ -151,6 +157,7 @@ impl Binder<'_> {
             Ok((keys, conjuncts(binder.condition(condition, "WHERE", written.at)?)))
         })?;
         positions.resolve(keys.iter_mut().chain(&mut known));
+        keys.iter_mut().chain(&mut known).for_each(|it| it.walk_mut(&mut crate::plan::failure::remove_neutral_cast));
         let (mut arbiters, mut has_parameters) = (Vec::new(), false);
         for term in &mut known {
             term.walk_mut(&mut |part| {
@@ -207,7 +214,14 @@ fn has_keys(table: &Table, index: &IndexDescriptor, keys: &[Expr]) -> SqlResult<
     let parts = index.columns.iter().map(as_expr).collect::<SqlResult<Vec<_>>>()?;
     let is_in =
         |list: &[Expr], expr: &Expr| list.iter().any(|other| without_collation(other).same_as(without_collation(expr)));
-    Ok(parts.iter().all(|part| is_in(keys, part)) && keys.iter().all(|key| is_in(&parts, key)))
+    let is_part = |key: &Expr| {
+        parts.iter().zip(&index.columns).any(|(value, part)| {
+            let collation = part.collation.unwrap_or_else(|| value.ty().collation.oid());
+            let collates_alike = !matches!(key, Expr::Collate { ty, .. } if ty.collation.oid() != collation);
+            collates_alike && is_in(std::slice::from_ref(value), key)
+        })
+    };
+    Ok(parts.iter().all(|part| is_in(keys, part)) && keys.iter().all(is_part))
 }
 
 fn without_collation(expr: &Expr) -> &Expr {

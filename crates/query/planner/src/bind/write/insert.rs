@@ -79,7 +79,7 @@ impl Binder<'_> {
         let on_conflict = insert.on_conflict.as_ref().map(|it| self.on_conflict(it, &mut target, alias)).transpose()?;
         let may_update = on_conflict.as_ref().is_some_and(|it| !matches!(it.action, ConflictAction::DoNothing));
         let returning = self.returning_of_insert(insert, &target, may_update)?;
-        let node = self.modify(&target, input, Operation::Insert(on_conflict))?;
+        let node = self.modify(&target, input, Operation::Insert(on_conflict), returning.is_present())?;
         Ok(self.with_returning(node, returning))
     }
 

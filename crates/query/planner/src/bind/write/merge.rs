@@ -60,7 +60,7 @@ impl Binder<'_> {
 
             Positions::in_output_of(&input).resolve(actions.iter_mut().flat_map(values_of));
             let input = binder.ids.extend(input, chosen).0;
-            let node = binder.modify(&target, input, Operation::Merge(actions))?;
+            let node = binder.modify(&target, input, Operation::Merge(actions), returning.is_present())?;
             Ok(binder.with_returning(node, returning))
         })
     }
@@ -160,7 +160,13 @@ impl Binder<'_> {
         let matches = joined.test(clause.matched);
         let Some(written) = &clause.condition else { return Ok(matches) };
         let condition = self.in_clause(Clause::MergeWhen, |binder| binder.expr(written))?;
-        Ok(guarded(matches, self.condition(condition, "WHEN", written.at)?))
+        // As in a filter, a term that is NULL spares the later ones.
+        let is_true = |term: Expr| Expr::IsBool { arg: Box::new(term), value: Some(true), negated: false };
+        let condition = match self.condition(condition, "WHEN", written.at)? {
+            Expr::And(terms) => Expr::And(terms.into_iter().map(is_true).collect()),
+            other => other,
+        };
+        Ok(guarded(matches, condition))
     }
 
     /// `None` for DO NOTHING.

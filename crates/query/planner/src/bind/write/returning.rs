@@ -37,6 +37,12 @@ pub(super) struct Returning {
     above: Option<QueryAbove>,
 }
 
+impl Returning {
+    pub fn is_present(&self) -> bool {
+        !self.fields.is_empty() || self.above.is_some()
+    }
+}
+
 /// A query over the CTE `id`, which is the `Modify` node.
 struct QueryAbove {
     id: usize,

@@ -17,6 +17,8 @@ use crate::plan::{Node, Plan, deeper};
 impl Binder<'_> {
     /// Notes an assignment to a visible column of the relation that the statement names.
     pub(super) fn assigns_column(&mut self, target: &Target, mut ordinal: usize, privilege: Privileges) {
+        let (table, named) = (target.relation().oid, target.relation().visible_columns().nth(ordinal));
+        self.depend_on(named.map(|column| catalog::ObjectId::Column { table, column: column.id }));
         let relations = target.views.iter().map(|view| &view.view).chain([&target.table]);
         for (depth, (relation, mention)) in relations.zip(&target.mentions).enumerate() {
             let Some(column) = relation.visible_columns().nth(ordinal) else { return };
@@ -75,13 +77,16 @@ impl Binder<'_> {
         &mut self,
         target: &Target,
         operation: &Operation,
+        has_returning: bool,
     ) -> SqlResult<Vec<PolicyCheck>> {
         use {CheckedRow as Row, PolicyCommand as Command};
         let is_read = self.findings.needs.is_read(target.mentions[0]);
         let mut kinds = Vec::new();
         for event in operation.events() {
             match (event, operation) {
-                (TriggerEvent::Insert, Operation::Merge(_)) => kinds.push((Row::Inserted, Command::Insert, false)),
+                (TriggerEvent::Insert, Operation::Merge(_)) => {
+                    kinds.push((Row::Inserted, Command::Insert, is_read && has_returning))
+                }
                 (TriggerEvent::Insert, _) => kinds.push((Row::Inserted, Command::Insert, is_read)),
                 (TriggerEvent::Update, Operation::Insert(_)) => {
                     kinds.push((Row::Conflicting, Command::Update, is_read))

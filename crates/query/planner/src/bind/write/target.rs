@@ -22,6 +22,8 @@ pub(super) struct Target {
     pub event: TriggerEvent,
     /// One for each of `views`, and the last for `table`.
     pub mentions: Vec<Mention>,
+    /// The relation's name as it is written, which in a stored statement may be a former one.
+    pub name: ast::ObjectName,
     /// The position of the relation's name.
     pub at: ast::At,
     /// The ids of the existing table row, once the statement has one.
@@ -109,7 +111,15 @@ impl Binder<'_> {
     pub(super) fn write_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
         let table = self.resolve_table(name)?;
         let mentions = vec![self.findings.needs.mention(&table, self.expansion.role, Privileges::NONE)];
-        let mut target = Target { table, views: Vec::new(), event, mentions, at: name.at(), old_row: Vec::new() };
+        let mut target = Target {
+            table,
+            views: Vec::new(),
+            event,
+            mentions,
+            name: name.clone(),
+            at: name.at(),
+            old_row: Vec::new(),
+        };
         loop {
             check_writable(&target.table)?;
             self.uses(&target.table, TableUse::Write);
@@ -162,16 +172,31 @@ impl Binder<'_> {
 
     /// The names of the relation that the statement names, whose columns have the values `columns`.
     pub(super) fn target_scope(&self, target: &Target, alias: Option<&ast::Name>, columns: &[Expr]) -> Scope {
-        computed_scope(self.insert_scope(target.relation(), alias).needing_select(target.mentions[0]), columns)
+        let mut scope = self.insert_scope(target.relation(), alias);
+        if let Some(catalog::Referent::Relation(stored)) = self.referent(target.at) {
+            let relation = &mut scope.relations[0];
+            crate::bind::from::restore_names(&mut relation.columns, target.relation(), stored, &[]);
+            relation.name.clone_from(&alias.unwrap_or(&target.name.name).text);
+            if let (Some(schema), Some(written)) = (&mut relation.schema, &target.name.schema) {
+                schema.clone_from(&written.text);
+            }
+        }
+        computed_scope(scope.needing_select(target.mentions[0]), columns)
     }
 
     /// The node that writes to `target`, without RETURNING. The expressions of `operation` refer to positions.
-    pub(super) fn modify(&mut self, target: &Target, mut input: Plan, operation: Operation) -> SqlResult<Modify> {
+    pub(super) fn modify(
+        &mut self,
+        target: &Target,
+        mut input: Plan,
+        operation: Operation,
+        has_returning: bool,
+    ) -> SqlResult<Modify> {
         let view_checks = if target.event == TriggerEvent::Delete { Vec::new() } else { self.view_checks(target)? };
         let conflict_checks = self.conflict_checks(target, &operation)?;
         self.require_write_privileges(target, &operation);
         self.apply_select_policies(target, &mut input, &operation)?;
-        let mut policy_checks = self.write_policy_checks(target, &operation)?;
+        let mut policy_checks = self.write_policy_checks(target, &operation, has_returning)?;
         policy_checks.extend(conflict_checks);
         let node = Modify { view_checks, policy_checks, ..Modify::new(target.table.clone(), input, operation) };
         self.use_affected_tables(&node);

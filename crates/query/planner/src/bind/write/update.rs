@@ -81,7 +81,7 @@ impl Binder<'_> {
         if let Operation::Update(assignments) = &mut operation {
             Positions::in_output_of(&input).resolve(assignments.iter_mut().map(|it| &mut it.value));
         }
-        let node = self.modify(target, input, operation)?;
+        let node = self.modify(target, input, operation, returning.is_present())?;
         Ok(self.with_returning(node, returning))
     }
 }

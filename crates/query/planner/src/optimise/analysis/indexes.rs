@@ -44,7 +44,12 @@ impl<'p> TableScan<'p> {
     /// Recognises the key parts of an index.
     pub fn keys_of(self, index: &'p IndexDescriptor) -> Keys<'p> {
         let limits = self.scan.key_limits.iter().find(|(id, _)| *id == index.id).map(|(_, limits)| limits);
-        let keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
+        let mut keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
+        if index.columns.iter().any(|part| part.collation.is_some())
+            && inverted_classes(&self.scan.table, index).is_empty()
+        {
+            keys = keys.with_collations(&index.columns);
+        }
         keys.with_range_parts(self.scan.table.range_parts(index))
             .with_spatial_parts(self.scan.table.spatial_parts(index))
     }
@@ -97,6 +102,7 @@ pub fn is_key(table: &TableDescriptor, column: ColumnId) -> bool {
 /// Whether a column comes unchanged from a table that has an index on it, and conditions on it reach that table.
 pub fn is_indexed(plan: &Plan, id: usize) -> bool {
     let own = plan.own_position(id);
+    let is_among = |keys: &[Expr]| keys.iter().any(|key| plain_column(key) == Some(id));
     match &plan.node {
         Node::Scan(scan) => own.is_some_and(|position| {
             let column = scan.columns[position];
@@ -110,11 +116,16 @@ pub fn is_indexed(plan: &Plan, id: usize) -> bool {
         | Node::Barrier { input }
         | Node::Sort { input, limit: None, .. }
         | Node::InitPlan { body: input, .. } => is_indexed(input, id),
-        Node::Project { input, exprs } => {
-            own.and_then(|position| plain_column(&exprs[position])).is_some_and(|id| is_indexed(input, id))
+        Node::Project { input, exprs } | Node::Aggregate { input, keys: exprs, .. } => {
+            own.and_then(|position| plain_column(exprs.get(position)?)).is_some_and(|id| is_indexed(input, id))
         }
         Node::Append(append) => own
             .is_some_and(|position| append.inputs.iter().any(|input| is_indexed(input, input.outputs()[position].id))),
+        Node::SetOperation { left, .. } => own.is_some_and(|position| is_indexed(left, left.outputs()[position].id)),
+        Node::Distinct { input, on, .. } => on.as_deref().is_none_or(is_among) && is_indexed(input, id),
+        Node::Window { input, calls, .. } => {
+            calls.iter().all(|call| is_among(&call.partition_by)) && is_indexed(input, id)
+        }
         Node::Apply(apply) => is_indexed(&apply.outer, id),
         Node::Join(join) => join.kind != JoinKind::Full && (is_indexed(&join.right, id) || is_indexed(&join.left, id)),
         _ => false,

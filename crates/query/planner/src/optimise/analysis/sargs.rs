@@ -50,6 +50,8 @@ pub struct Keys<'t> {
     range_parts: Vec<ColumnId>,
     /// Those that are stored as [`types::spatial_keys`], and have no search arguments.
     spatial_parts: Vec<ColumnId>,
+    /// The parts that stand for `value COLLATE collation`, and not for the value itself.
+    collated_parts: Vec<(ColumnId, Collation)>,
 }
 
 impl<'t> Keys<'t> {
@@ -63,6 +65,7 @@ impl<'t> Keys<'t> {
             limits: None,
             range_parts: Vec::new(),
             spatial_parts: Vec::new(),
+            collated_parts: Vec::new(),
         }
     }
 
@@ -76,6 +79,25 @@ impl<'t> Keys<'t> {
 
     pub fn with_spatial_parts(self, spatial_parts: Vec<ColumnId>) -> Keys<'t> {
         Keys { spatial_parts, ..self }
+    }
+
+    /// Recognises the text parts of an ordered index that it gives another collation. Equal values must have equal keys, and
+    /// the entries must not have the part a second time.
+    pub fn with_collations(mut self, key: &[IndexColumn]) -> Keys<'t> {
+        let table = self.table;
+        let primary = table.primary().map_or(&[][..], |primary| &primary.columns[..]);
+        for part in key {
+            if let Some(collation) = part.collation.map(Collation::from_oid)
+                && let Some(ty) = self.type_of(part.column)
+                && matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR)
+                && !sort_alike(collation, ty.collation)
+                && ty.collation.is_deterministic()
+                && key.iter().chain(primary).filter(|other| other.column == part.column).count() == 1
+            {
+                self.collated_parts.push((part.column, collation));
+            }
+        }
+        self
     }
 
     /// Whether the keys of a part preserve that much of its values.
@@ -100,21 +122,41 @@ impl<'t> Keys<'t> {
 
     /// The key expression or the column that `expr` is, perhaps as a value of a wider type.
     pub fn key_part(&self, expr: &Expr) -> Option<ColumnId> {
+        if let Some(part) = self.uncollated_part(expr) {
+            return self.collation_of(part).is_none().then_some(part);
+        }
+        let (Expr::Collate { arg, ty } | Expr::Cast { arg, ty, method: types::CastMethod::Relabel, .. }) =
+            without_widening(expr)
+        else {
+            return None;
+        };
+        let part = self.uncollated_part(arg).filter(|_| (arg.ty().oid, arg.ty().typmod) == (ty.oid, ty.typmod))?;
+        sort_alike(self.collation_of(part)?, ty.collation).then_some(part)
+    }
+
+    fn collation_of(&self, part: ColumnId) -> Option<Collation> {
+        self.collated_parts.iter().find(|(own, _)| *own == part).map(|(_, collation)| *collation)
+    }
+
+    fn uncollated_part(&self, expr: &Expr) -> Option<ColumnId> {
         let is_same = |key: &Option<Expr>| key.as_ref().is_some_and(|key| key.same_as(expr));
         match (self.expressions.iter().position(is_same), expr) {
             (Some(position), _) => Some(ColumnId::of_expression(position)),
             (None, Expr::Column { index, .. }) => Some(self.columns[self.ids.iter().position(|id| id == index)?]),
-            (None, Expr::Cast { arg, .. } | Expr::Collate { arg, .. }) if keeps_value(expr) => self.key_part(arg),
+            (None, Expr::Cast { arg, .. } | Expr::Collate { arg, .. }) if keeps_value(expr) => {
+                self.uncollated_part(arg)
+            }
             (None, _) => None,
         }
     }
 
     pub fn type_of(&self, part: ColumnId) -> Option<SqlType> {
-        match part.expression_position() {
+        let ty = match part.expression_position() {
             _ if part == SystemColumn::Ctid.id() => Some(SqlType::TID),
             Some(position) => self.expressions[position].as_ref().map(Expr::ty),
             None => self.table.column(part).map(|column| column.ty),
-        }
+        }?;
+        Some(self.collation_of(part).map_or(ty, |collation| ty.with_collation(collation)))
     }
 
     /// Whether the key is reliable, and orders each part as the part's own collation does.

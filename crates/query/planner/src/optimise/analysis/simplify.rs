@@ -7,7 +7,7 @@ use super::nulls::is_strict;
 use super::sargs::conditions_of;
 use crate::plan::deeper;
 use crate::plan::expression::{boolean, conjuncts, constant, is_row_free, is_volatile};
-use crate::plan::failure::can_fail;
+use crate::plan::failure::{can_fail, remove_neutral_cast};
 
 pub fn simplify_expr(expr: &mut Expr) {
     if matches!(expr, Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. }) {
@@ -42,6 +42,7 @@ pub fn simplify_expr(expr: &mut Expr) {
             None => fold(expr),
         },
     }
+    remove_neutral_cast(expr);
 }
 
 /// The operand that is the value of the expression for every row, if there is one.

@@ -124,9 +124,20 @@ fn lateral_join(apply: &mut Apply, cx: &mut PassContext<'_>) -> Option<Plan> {
     if !matches!(apply.kind, ApplyKind::Lateral { .. }) || apply.guard.is_some() || !may_run_once(apply) {
         return None;
     }
+    // A join would not keep the order of the rows that belong to one outer row.
+    if !apply.bindings.is_empty() && is_sorted(&apply.inner) {
+        return None;
+    }
     let mut conditions = pull_join_conditions(apply, cx)?;
     let ApplyKind::Lateral { left_join, condition } = &mut apply.kind else { unreachable!("the subquery is lateral") };
     conditions.extend(condition.take().into_iter().flat_map(conjuncts));
     let kind = if *left_join { JoinKind::Left } else { JoinKind::Inner };
     Some(apply.outer.take().joined(kind, apply.inner.take(), conditions))
+}
+
+fn is_sorted(mut plan: &Plan) -> bool {
+    while let Node::Project { input, .. } | Node::Filter { input, .. } | Node::Distinct { input, .. } = &plan.node {
+        plan = input;
+    }
+    matches!(plan.node, Node::Sort { .. })
 }

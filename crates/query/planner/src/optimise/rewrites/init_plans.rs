@@ -1,4 +1,5 @@
-//! Runs an uncorrelated subquery first if its value can be an index key, or decides by itself whether any row passes.
+//! Runs an uncorrelated subquery first if its value can be an index key, guards a condition that can fail, or decides by itself
+//! whether any row passes.
 //!
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
 //! `InitPlan` fills before the scan starts. So does the operand in `ORDER BY place <-> (SELECT …)`. Other subqueries stay as they
@@ -15,6 +16,7 @@ use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
 use crate::optimise::analysis::uniqueness::is_unique_on;
 use crate::optimise::logical::{ColumnSet, Definitions, PassContext, refers_to};
 use crate::plan::expression::conjunction;
+use crate::plan::failure::{can_fail, can_fail_by_row};
 use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 
 pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
@@ -40,7 +42,8 @@ fn hoist(input: &mut Plan, cx: &mut PassContext<'_>) -> (usize, Plan) {
     let parameter = Expr::Param { index: slot, ty: value.fields[0].ty };
     let rows = std::mem::replace(value.node.inputs_mut().swap_remove(0), Plan::one_row());
     if let Node::Apply(apply) = &mut value.node {
-        apply.guard = conjunction(one_time_conditions(&rows).cloned());
+        let own = apply.guard.take().filter(is_scan_constant);
+        apply.guard = conjunction(one_time_conditions(&rows).cloned().chain(own));
     }
     *input = rows.forwarding(|_| true).with_column(value.ids[0], parameter);
     (slot, value)
@@ -64,32 +67,47 @@ fn neighbour_target<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> 
     neighbour_target(input, &key)
 }
 
-/// Whether `input` is an uncorrelated subquery whose value `condition` tests alone, or compares with an indexed column.
+/// Whether `input` is an uncorrelated subquery whose value `condition` tests alone, or needs in a scan.
 fn limits_reads(input: &Plan, condition: &Expr) -> bool {
     let Node::Apply(apply) = &input.node else { return false };
     let is_exists = matches!(apply.kind, ApplyKind::Exists);
     let limits = |term: &Expr| match refers_to(term, |id| id != input.ids[0]) {
-        true => !is_exists && refers_to(term, |id| is_indexed(&apply.outer, id)),
+        true => !is_exists && (refers_to(term, |id| is_indexed(&apply.outer, id)) || may_be_guard(term, apply)),
         false => apply.outer.nodes().any(|node| node.scan().is_some()),
     };
     apply.bindings.is_empty()
-        && apply.guard.as_ref().is_none_or(|guard| only_saves_work(guard, apply))
+        && apply
+            .guard
+            .as_ref()
+            .is_none_or(|guard| is_scan_constant(guard) && !can_fail(guard) || only_saves_work(guard, apply))
         && (is_exists || matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array))
         && conditions_of(condition).iter().any(|term| refers_to(term, |id| id == input.ids[0]) && limits(term))
+}
+
+/// Whether `term` must be tested before a condition that has moved into a scan: `kind = (SELECT …) AND value::int > 0`.
+fn may_be_guard(term: &Expr, apply: &Apply) -> bool {
+    let mut scans = apply.outer.nodes().filter_map(Node::scan);
+    !can_fail(term)
+        && apply.inner.is_repeatable()
+        && scans.any(|scan| scan.filter.as_ref().is_some_and(can_fail_by_row))
 }
 
 /// Whether a guard merely skips a harmless subquery for the rows that another operand of AND or OR has decided.
 fn only_saves_work(guard: &Expr, apply: &Apply) -> bool {
     let is_undecided = |term: &Expr| matches!(term, Expr::IsBool { negated: true, .. }) && !is_scan_constant(term);
-    let has_valid_result = match apply.kind {
+    conditions_of(guard).iter().all(is_undecided)
+        && has_valid_result(apply)
+        && !apply.inner.can_fail()
+        && apply.inner.is_repeatable()
+}
+
+/// Whether the rows of a subquery always make a value.
+pub(super) fn has_valid_result(apply: &Apply) -> bool {
+    match apply.kind {
         ApplyKind::Scalar => is_unique_on(&apply.inner, &ColumnSet::default()),
         ApplyKind::Array => apply.inner.outputs().iter().all(|column| column.field.ty.element().is_none()),
         ApplyKind::Exists | ApplyKind::Compare { .. } | ApplyKind::Lateral { .. } => false,
-    };
-    conditions_of(guard).iter().all(is_undecided)
-        && has_valid_result
-        && !apply.inner.can_fail()
-        && apply.inner.is_repeatable()
+    }
 }
 
 /// Conditions without columns that hold if the plan has any row. They have moved to its leftmost scan.

@@ -1,6 +1,7 @@
-//! Runs a subquery that depends on no enclosing query once, even inside a subquery that runs for each row.
+//! Runs a subquery that depends on no enclosing query once, even inside a subquery that runs for each row, or in the
+//! step of a recursive query.
 //!
-//! It becomes a CTE above the correlated subquery. Like the subquery, a CTE is computed only when a row needs it.
+//! It becomes a CTE above the node that repeats it. Like the subquery, a CTE is computed only when a row needs it.
 
 use sqlstate::SqlResult;
 
@@ -9,7 +10,7 @@ use crate::optimise::logical::PassContext;
 use crate::plan::{ApplyKind, Cte, Node, Plan};
 
 pub fn share_invariant_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    Sharing { next_id: usize::MAX, varying: Vec::new(), ctes: Vec::new() }.outside(plan, cx)
+    Sharing { next_id: usize::MAX, varying: Vec::new(), visible: Vec::new(), ctes: Vec::new() }.outside(plan, cx)
 }
 
 struct Sharing {
@@ -17,13 +18,27 @@ struct Sharing {
     next_id: usize,
     /// The slots that get a new value for each outer row.
     varying: Vec<usize>,
+    /// The CTEs that are defined outside of everything that repeats.
+    visible: Vec<usize>,
     ctes: Vec<Cte>,
 }
 
 impl Sharing {
     /// Visits a plan that runs once.
     fn outside(&mut self, plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+        if let Node::With { ctes, .. } = &plan.node {
+            let depth = self.visible.len();
+            self.visible.extend(ctes.iter().map(|cte| cte.id));
+            cx.each_input(plan, |input, cx| self.outside(input, cx))?;
+            self.visible.truncate(depth);
+            return Ok(());
+        }
         match &mut plan.node {
+            Node::Recursive { base, step, .. } => {
+                cx.step(|cx| self.outside(base, cx))?;
+                self.varying.clear();
+                self.inside(step, cx)?;
+            }
             Node::Apply(apply) if !apply.bindings.is_empty() => {
                 cx.step(|cx| self.outside(&mut apply.outer, cx))?;
                 self.varying = bound_by(apply);
@@ -45,6 +60,7 @@ impl Sharing {
                 self.share(&mut apply.inner);
             }
             Node::Apply(apply) => self.varying.extend(bound_by(apply)),
+            Node::With { ctes, .. } => ctes.iter_mut().for_each(|cte| self.share(&mut cte.plan)),
             Node::InitPlan { slot, .. } => self.varying.push(*slot),
             _ => {}
         }
@@ -54,9 +70,11 @@ impl Sharing {
     }
 
     fn share(&mut self, subquery: &mut Plan) {
-        // A CTE that it reads may be defined inside the correlated subquery.
-        let reads_cte = subquery.nodes().any(|node| matches!(node, Node::CteScan { .. } | Node::WorkingTable { .. }));
-        if reads_cte || refers_to_slots(subquery, &self.varying) {
+        let may_vary = |node: &Node| match node {
+            Node::CteScan { id } => !self.visible.contains(id),
+            _ => matches!(node, Node::WorkingTable { .. }),
+        };
+        if subquery.nodes().any(may_vary) || refers_to_slots(subquery, &self.varying) {
             return;
         }
         let id = self.next_id;

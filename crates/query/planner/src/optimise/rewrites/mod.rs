@@ -10,6 +10,7 @@
 //! expressions and nodes must not see additional rows.
 
 mod barriers;
+mod cross_products;
 mod decorrelate;
 mod duplicates;
 mod implied_conditions;
@@ -53,6 +54,7 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("pull up", pull_up::pull_up),
     ("outer joins", outer_joins::reduce_outer_joins),
     ("push filters", push_filters),
+    ("cross products", cross_products::join_by_subqueries),
     ("implied conditions", implied_conditions::add_implied_conditions),
     ("security barriers", barriers::remove_scan_barriers),
     ("window limits", window_limits::limit_ranked_rows),

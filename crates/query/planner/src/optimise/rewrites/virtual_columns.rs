@@ -65,6 +65,8 @@ fn in_write(node: &mut Modify, cx: &mut PassContext<'_>) -> SqlResult<()> {
     let of_views = node.view_checks.iter_mut().map(|check| &mut check.visible);
     for RowQuery { id, plan } in of_views.chain(node.policy_checks.iter_mut().map(|check| &mut check.passing)) {
         above_working_table(plan, *id, &table, &[0], cx)?;
+        // Only the number of its rows matters.
+        as_stored(plan, &table, cx);
     }
     // RETURNING finds the old row after the two `tableoid`s of OLD and NEW.
     let rows: Vec<usize> = [0].into_iter().chain(node.location.versions.map(|first| first + 2)).collect();
@@ -93,7 +95,7 @@ fn above_working_table(
         .try_for_each(|input| deeper(|| above_working_table(input, id, table, offsets, cx)))
 }
 
-/// Restores the NULLs in the old row with which the input of a write begins.
+/// Restores the NULLs in the table row with which the result of a plan begins.
 fn as_stored(input: &mut Plan, table: &Table, cx: &mut PassContext<'_>) {
     let (mut ids, mut exprs, mut fields) = (Vec::new(), Vec::new(), Vec::new());
     let mut columns = table.visible_columns();

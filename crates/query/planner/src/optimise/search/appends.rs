@@ -121,7 +121,7 @@ fn combined_cost(inputs: &[Rc<Path>], rows: f64, is_merge: bool) -> Cost {
 }
 
 /// The share of the inputs that run. Conditions that give the partition key leave one.
-fn share_read(node: &Node, ids: &[usize], conditions: &[Expr]) -> f64 {
+pub fn share_read(node: &Node, ids: &[usize], conditions: &[Expr]) -> f64 {
     let Node::Append(append) = node else { return 1.0 };
     let Some(partitioning) =
         append.partitioning.as_ref().filter(|it| !conditions.is_empty() && matches!(it.ranges, KeyRanges::All))

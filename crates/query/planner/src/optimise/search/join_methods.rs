@@ -8,6 +8,7 @@ use std::rc::Rc;
 use columnar::fragment::KeyFilter;
 use functions::Expr;
 
+use super::appends::share_read;
 use super::cost::{BUILD, Cost, MERGE, OUTPUT, PAIR, PROBE, SPAN, SUBPLAN};
 use super::dispatch::Search;
 use super::goal::{Goal, common_prefix, translate_order, within};
@@ -19,7 +20,7 @@ use super::relation_set::RelationSet;
 use crate::optimise::logical::refers_to;
 use crate::plan::expression::{ascending, is_row_free, is_volatile};
 use crate::plan::failure::sort_alike;
-use crate::plan::{JoinKind, Node};
+use crate::plan::{JoinKind, Node, deeper};
 
 /// A smaller input is hashed rather than merged, since that takes little memory.
 const MERGE_ROWS_MIN: f64 = 2000.0;
@@ -287,18 +288,37 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let may_stop = self.graph.dependency(sides.inner.set).is_some_and(|it| !it.kind.returns_right());
         let goal = Goal { order: Vec::new(), conditions: [input.conditions.clone(), conditions].concat(), may_stop };
         let (path, cost) = self.search.paths(input.group, &goal).first_rows(if may_stop { 1.0 } else { f64::MAX });
+        let slots: Vec<usize> = bindings.iter().map(|(slot, _)| *slot).collect();
         let is_narrowed = match &path.step {
             Step::Scan { access, .. } if is_table => {
-                let is_keyed = access.is_keyed_by(&bindings.iter().map(|(slot, _)| *slot).collect::<Vec<_>>());
+                let is_keyed = access.is_keyed_by(&slots);
                 if is_keyed && access.serves_lookup_join() {
                     let span = if access.is_points || self.lacks_statistics(relation) { 0.0 } else { SPAN };
                     return Some(Probe { path, method: JoinMethod::Lookup, cost: cost.upfront(span) });
                 }
                 is_keyed && !has_effects
             }
-            _ => path.cost.total * 2.0 <= input.whole.cost.total && !path.generates_whole_view(),
+            _ => {
+                path.cost.total * 2.0 <= input.whole.cost.total
+                    && !path.generates_whole_view()
+                    && self.is_keyed_by(&path, &slots)
+            }
         };
         is_narrowed.then(|| Probe { path, method: JoinMethod::Apply, cost: cost.upfront(SUBPLAN) })
+    }
+
+    /// Whether the parameters choose keys or partitions. A lower cost does not prove that: a filter below a sort lowers it too.
+    fn is_keyed_by(&self, path: &Path, slots: &[usize]) -> bool {
+        let is_keyed = match &path.step {
+            Step::Scan { access, .. } => access.is_keyed_by(slots),
+            Step::View { is_keyed, .. } => *is_keyed,
+            Step::Append { group, conditions, .. } => {
+                let append = &self.search.memo.nodes[*group];
+                share_read(&append.node, &append.ids, conditions) < 1.0
+            }
+            Step::Node { .. } | Step::Join { .. } | Step::Sort { .. } | Step::Filter(_) | Step::Unique(_) => false,
+        };
+        is_keyed || path.inputs.iter().any(|input| deeper(|| self.is_keyed_by(input, slots)))
     }
 
     fn lacks_statistics(&self, relation: usize) -> bool {

@@ -12,7 +12,29 @@
 //!
 //! A group translates a goal into goals for its inputs, and keeps the paths that no other dominates. Results are cached by
 //! group and goal. The paths are those of PostgreSQL's planner; as in Volcano they are made on demand, so an order or a
-//! parameter reaches through any operator that can pass it on. `docs/internals/planner.md` walks through an example.
+//! parameter reaches through any operator that can pass it on.
+//!
+//! # Example
+//!
+//! `orders` has 10,000 rows and an index on `placed`, and `customer` has 2,000 rows.
+//!
+//! ```text
+//! SELECT o.id, c.name FROM orders o JOIN customer c ON c.id = o.customer_id ORDER BY o.placed DESC, o.total LIMIT 20
+//!
+//! group          goals, flowing down                 paths, coming up
+//! Limit          all rows                            A
+//! └ Sort         may stop                            A and B with an incremental sort, C with a full sort
+//!   └ Joins      placed DESC, total; may stop        A: 1, with lookups by 4     B: 1, with a hash table of 3
+//!     │          all rows                            C: 2, with a hash table of 3
+//!     ├ orders   placed DESC, total; may stop        1: the index backwards, which has the first key
+//!     │          all rows                            2: the whole table
+//!     └ customer all rows                            3: the whole table
+//!                id = $n                             4: one row by its primary key
+//! ```
+//!
+//! The sort keeps all three paths, because each that starts sooner costs more in total: A costs 90 before its first row and
+//! 112,000 for all, B 4,100 and 70,000, and C 27,000 and 61,000. Only the limit knows that 20 of the 10,000 rows are read. They
+//! cost 310, 4,200 and 27,000, so A wins. Without the limit the goal would not say "may stop", and only C would be kept.
 //!
 //! The search does not move aggregates across joins, and does not sort in order to merge or to group.
 

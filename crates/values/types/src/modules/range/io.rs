@@ -20,6 +20,12 @@ fn types_of(ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<(SqlType, SqlType)>
     Ok((range, ctx.definitions_for(range).range_subtype(range).ok_or_else(missing)?))
 }
 
+/// Like [`types_of`], but a domain is kept, so that reading a bound checks it.
+fn input_types(ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<(SqlType, SqlType)> {
+    let (range, subtype) = types_of(ty, ctx)?;
+    Ok((range, ctx.definitions_for(range).declared_subtype(range).unwrap_or(subtype)))
+}
+
 struct Reader<'a> {
     text: &'a str,
     rest: &'a str,
@@ -27,7 +33,7 @@ struct Reader<'a> {
 }
 
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let (range, subtype) = types_of(ty, ctx)?;
+    let (range, subtype) = input_types(ty, ctx)?;
     let mut reader = Reader { text, rest: text, is_multirange: range != ty };
     let mut spans = Vec::new();
     if !reader.is_multirange {
@@ -155,7 +161,7 @@ pub(super) fn send(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut Vec<u8>) ->
 }
 
 pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let (range, subtype) = types_of(ty, ctx)?;
+    let (range, subtype) = input_types(ty, ctx)?;
     let mut spans = Vec::new();
     if range != ty {
         for _ in 0..input.count(5)? {

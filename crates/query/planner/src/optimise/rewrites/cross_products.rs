@@ -1,0 +1,152 @@
+//! Moves a subquery into one side of a cross product if its result is the key that joins the other side.
+//!
+//! ```text
+//! Filter b.id = newest                            Join b.id = newest ┬ Apply newest = (SELECT … a.id …)
+//!   Apply newest = (SELECT … a.id …)        →                        │   Scan a
+//!     Join ┬ Scan a                                                  └ Scan b
+//!          └ Scan b
+//! ```
+//!
+//! The same holds for a lateral item, as in `FROM a, b, unnest(a.ids) id WHERE b.id = id`. Above a join that has a condition
+//! of its own, the subquery stays, and runs only for the rows that the join keeps. One that can fail stays above any
+//! condition that may spare it rows.
+//!
+//! A semi join that links both sides, as in `(a.id, b.id) IN (SELECT …)`, becomes an inner join with the distinct rows of its
+//! subquery. The search can then join these before the second side.
+
+use functions::Expr;
+use sqlstate::SqlResult;
+use types::operators;
+
+use super::init_plans::has_valid_result;
+use super::pull_up::{input_of, put_above, take_top};
+use super::push_filters::push_filters;
+use crate::optimise::analysis::sargs::{conditions_of, plain_column};
+use crate::optimise::analysis::sides::join_key;
+use crate::optimise::logical::{ColumnSet, PassContext, refers_to};
+use crate::plan::expression::columns;
+use crate::plan::failure::can_fail;
+use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
+
+pub fn join_by_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.each_input(plan, join_by_subqueries)?;
+    if let Node::Join(join) = &mut plan.node
+        && let Some(keys) = linking_keys(join)
+    {
+        let input = Box::new(join.right.take().forwarding(|id| keys.contains(id)));
+        *join.right = Plan::passing(Node::Distinct { input, on: None, ordered: false });
+        join.kind = JoinKind::Inner;
+    }
+    let Some(route) = destination(plan).filter(|_| plan.is_repeatable()) else { return Ok(()) };
+    if let Node::Apply(Apply { kind: ApplyKind::Lateral { condition, .. }, .. }) = &mut plan.node {
+        let condition = condition.take();
+        *plan = plan.take().filtered(condition);
+    }
+    let mut rows = input_of(plan, 0);
+    let subquery = take_top(rows);
+    for index in route {
+        rows = input_of(rows, index);
+    }
+    put_above(rows, subquery);
+    push_filters(plan, cx)
+}
+
+/// The columns of the right side of a semi join, if it only equates them with both sides of a cross product.
+fn linking_keys(join: &Join) -> Option<ColumnSet> {
+    let terms = conditions_of(join.condition.as_ref()?);
+    if join.kind != JoinKind::Semi || terms.len() < 2 {
+        return None;
+    }
+    let (right, mut keys) = (join.right.output_set(), ColumnSet::default());
+    let mut operands: Vec<Vec<usize>> = Vec::new();
+    for term in terms {
+        let (key, mut read) = (join_key(term, &right)?, Vec::new());
+        keys.insert(plain_column(&key.right)?);
+        columns(&key.left, &mut |id| read.push(id));
+        operands.push(read);
+    }
+    operands[1..].iter().any(|other| route_to_side(&join.left, &operands[0], other).is_some()).then_some(keys)
+}
+
+/// For a subquery with a condition on its result: the inputs that lead from its outer rows to where it belongs.
+fn destination(plan: &Plan) -> Option<Vec<usize>> {
+    let (apply, results, condition): (&Apply, ColumnSet, &Expr) = match &plan.node {
+        Node::Filter { input, condition } => match &input.node {
+            Node::Apply(apply) if matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array) => {
+                (apply, input.ids.iter().copied().collect(), condition)
+            }
+            _ => return None,
+        },
+        Node::Apply(apply) => match &apply.kind {
+            ApplyKind::Lateral { left_join: false, condition: Some(condition) } => {
+                (apply, apply.inner.output_set(), condition)
+            }
+            _ => return None,
+        },
+        _ => return None,
+    };
+    let operands = conditions_of(condition).iter().filter_map(equated).flat_map(|(a, b)| [(a, b), (b, a)]);
+    operands.filter(|(key, _)| refers_to(key, |id| results.contains(id))).find_map(|(key, other)| {
+        let (mut needed, mut joined) = (Vec::new(), Vec::new());
+        for expr in apply.bindings.iter().map(|(_, value)| value).chain(&apply.guard).chain([key]) {
+            columns(expr, &mut |id| needed.push(id));
+        }
+        needed.retain(|id| !results.contains(*id));
+        columns(other, &mut |id| joined.push(id));
+        let route = route_to_side(&apply.outer, &needed, &joined)?;
+        (keeps_all_rows(&apply.outer, &route) || !(may_fail(apply) || can_fail(key))).then_some(route)
+    })
+}
+
+fn may_fail(apply: &Apply) -> bool {
+    let is_total = matches!(apply.kind, ApplyKind::Lateral { .. }) || has_valid_result(apply);
+    let mut operands = apply.bindings.iter().map(|(_, value)| value).chain(&apply.guard);
+    !is_total || apply.inner.can_fail() || operands.any(can_fail)
+}
+
+/// Whether no condition of the joins on a route, or of their other sides, removes rows of its end.
+fn keeps_all_rows(mut plan: &Plan, route: &[usize]) -> bool {
+    for side in route {
+        let Node::Join(join) = &plan.node else { return false };
+        let (own, other) = if *side == 0 { (&*join.left, &*join.right) } else { (&*join.right, &*join.left) };
+        let is_whole_table = other.node.scan().is_some_and(|scan| scan.filter.is_none());
+        match join.kind {
+            JoinKind::Left => {}
+            JoinKind::Inner if join.condition.is_none() && is_whole_table => {}
+            _ => return false,
+        }
+        plan = own;
+    }
+    true
+}
+
+/// The operands of `=` or `= ANY`.
+fn equated(condition: &Expr) -> Option<(&Expr, &Expr)> {
+    operators::conventional(condition.builtin_function()?).filter(|operator| operator.name == "=")?;
+    match condition {
+        Expr::Call { args, .. } => args.first().zip(args.get(1)),
+        Expr::AnyAll { left, array, .. } => Some((&**left, &**array)),
+        _ => None,
+    }
+}
+
+/// The inputs that lead to the side of a cross product that has the columns `needed`, if its other side has `joined`.
+fn route_to_side(mut plan: &Plan, needed: &[usize], joined: &[usize]) -> Option<Vec<usize>> {
+    let mut route = Vec::new();
+    while let Node::Join(join) = &plan.node {
+        let sides = [join.left.output_set(), join.right.output_set()];
+        let side_with =
+            |ids: &[usize]| sides.iter().position(|side| !ids.is_empty() && ids.iter().all(|id| side.contains(*id)));
+        let side = side_with(needed)?;
+        route.push(side);
+        if side_with(joined)? != side {
+            return (join.kind == JoinKind::Inner && join.condition.is_none()).then_some(route);
+        }
+        plan = match (join.kind, side) {
+            (JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti, 0) => &join.left,
+            (JoinKind::Inner, _) => &join.right,
+            _ => break,
+        };
+    }
+    None
+}
