@@ -239,7 +239,8 @@ struct Progress {
 
 /// Open sessions, which may include this command's own, are reported but not waited for.
 fn is_drained(progress: &Progress) -> bool {
-    let refuses_sessions = progress.state == "drained" || progress.remaining.ends_with(" sessions");
+    let refuses_sessions =
+        matches!(progress.state.as_str(), "drained" | "decommissioned") || progress.remaining.ends_with(" sessions");
     progress.leaders == 0 && refuses_sessions
 }
 

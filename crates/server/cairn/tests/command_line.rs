@@ -345,6 +345,7 @@ fn nodes_and_ranges_can_be_listed_and_moved() {
     fails_with(&["range", "split", "1", url], 1, "the system range");
     fails_with(&["range", "split", "77", url], 1, "r77 does not exist");
     fails_with(&["range", "move", "2", "1", "3", url], 1, "n3 has a replica of r2 already");
+    fails_with(&["range", "move", "2", "9", "3", url], 1, "n9 has no replica of r2 that votes");
     // One of the two is a move, wherever it was led from.
     stdout_of(&["range", "move-leader", "2", "1", url]);
     stdout_of(&["range", "move-leader", "2", "3", url]);

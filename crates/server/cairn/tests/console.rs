@@ -98,6 +98,8 @@ fn use_the_editor(browser: &Browser) {
     browser.sees("td", &format!("{MARKUP}1"));
     browser.sees("header", "The first 1,000 are shown");
     assert_eq!(browser.evaluate("return document.querySelectorAll('main img').length"), 0);
+    run(browser, "SELECT repeat('x ', 5000)::int");
+    browser.sees(".report", "…");
     run(browser, "BEGIN; CREATE TABLE unfinished ()");
     browser.sees(".report", "rolled back");
     run(browser, "TABLE unfinished");

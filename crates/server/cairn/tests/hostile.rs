@@ -31,6 +31,12 @@ fn resident(node: &Node) -> u64 {
     (pages * 4096) >> 20
 }
 
+/// The hundredths of a second for which the process has computed in user mode. Other programs do not add to them.
+fn processor_ticks(node: &Node) -> u64 {
+    let text = std::fs::read_to_string(format!("/proc/{}/stat", node.child.id())).expect("the process lives");
+    text.rsplit_once(") ").and_then(|(_, fields)| fields.split(' ').nth(11)?.parse().ok()).expect("stat has it")
+}
+
 /// The allocator returns pages to the system some seconds after they were freed.
 #[track_caller]
 fn assert_memory_returns_to(node: &Node, before: u64, slack: u64) {
@@ -294,13 +300,15 @@ fn memory_and_time_bombs_hit_a_limit() {
         ("sleep", "select pg_sleep(100000)", &["57014"]),
     ];
     for (what, text, states) in bombs {
-        // On a busy machine a short timeout would come before the limit that is under test.
-        let timeout = if states.contains(&"57014") { "1s" } else { "8s" };
+        // A timeout must not come before the limit that is under test. One that is ignored leaves the client without a
+        // response, and that fails the test.
+        let timeout = if states.contains(&"57014") { "1s" } else { "0" };
         assert!(wire.query(&format!("set statement_timeout = '{timeout}'")).errors.is_empty());
-        let begun = Instant::now();
+        let ticks = processor_ticks(&node);
         let said = wire.query(text);
         is_one_of(what, &said, states);
-        assert!(begun.elapsed() < Duration::from_secs(8), "{what} took {:?}: {said:?}", begun.elapsed());
+        let ticks = processor_ticks(&node) - ticks;
+        assert!(ticks < 800, "{what} computed for {ticks} ticks: {said:?}");
         let grown = resident(&node);
         assert!(grown < before + 1_200, "{what}: {before} MiB before, {grown} MiB after");
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::process::Node;
-use crate::wire::Wire;
+use crate::wire::{Wire, message, parse, sync};
 
 /// A small node reaches its limits quickly.
 fn small_node() -> (tempfile::TempDir, Node) {
@@ -42,6 +42,15 @@ fn what_grows_without_bound_gets_an_error() {
         ("54001", repeated("r record := ROW(1);", 2000, "r := ROW(r)")),
         ("53200", repeated("j jsonb := '[0]';", 24, "j := j || j")),
         ("53200", nested("(", "true", " BETWEEN SYMMETRIC false AND true)", 11)),
+        (
+            "53200",
+            format!(
+                "CREATE TABLE t (a int, v int GENERATED ALWAYS AS (least({}1)) CHECK (least({}1) > 0)); {}",
+                "a + 1, ".repeat(2000),
+                "v, ".repeat(2000),
+                "INSERT INTO t VALUES (1)"
+            ),
+        ),
         ("53200", "SELECT length(repeat('x', 200000000))".to_owned()),
         ("53200", "SELECT cardinality(string_to_array(repeat('x', 8000000), NULL))".to_owned()),
         ("53200", "SELECT g FROM generate_series(1, 32) g ORDER BY repeat('x', 10000000 + g)".to_owned()),
@@ -62,6 +71,17 @@ fn batches_of_large_values_end_early() {
     check(wire, "", "CREATE TABLE t (k int PRIMARY KEY, v text); BEGIN");
     check(wire, "", "INSERT INTO t SELECT g, repeat('x', 100000) FROM generate_series(1, 1000) g");
     assert_eq!(wire.query("SELECT sum(k) FROM t").first.as_deref(), Some("500500"));
+}
+
+#[test]
+fn the_result_formats_of_a_portal_end_with_it() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    let bind_binary = message(b'B', b"p\0\0\0\0\0\0\0\x01\0\x01");
+    assert_eq!(wire.exchange(&[parse("SELECT 1", &[]), bind_binary, sync()]), "1 2 Z:I");
+    check(wire, "", "BEGIN; DECLARE p CURSOR FOR SELECT 7");
+    let said = wire.exchange(&[message(b'E', b"p\0\0\0\0\0"), sync()]);
+    assert!(said.starts_with("D:7 "), "{said}");
 }
 
 #[test]
@@ -175,10 +195,18 @@ fn more_endless_calls_than_workers_leave_the_node_available() {
     check(other, "", "INSERT INTO t VALUES (1)");
     check(other, "", &format!("SELECT pg_cancel_backend(pid) {running}"));
     busy.iter_mut().for_each(|wire| assert_eq!(wire.until_ready().state(), "57014"));
+    check(other, "", "CREATE DOMAIN slow AS text CHECK (crypt(VALUE, VALUE) > '')");
+    assert_eq!(other.exchange(&[message(b'P', b"s\0SELECT $1::slow[]\0\0\0"), sync()]), "1 Z:I");
+    check(other, "", "SET statement_timeout = 200");
+    let bind = message(b'B', b"\0s\0\0\0\0\x01\0\0\0\x1f{$2a$31$abcdefghijklmnopqrstuu}\0\0");
+    assert_eq!(other.exchange(&[bind, sync()]), "E:57014 Z:I");
+    check(other, "", "RESET statement_timeout");
     // The range evaluates this filter, and knows nothing of the session. The stored value is small enough to be in its row.
     check(other, "", "CREATE TABLE letters AS SELECT 'a' v");
     let at_the_range = "v || repeat('a', 2000000) LIKE '%' || repeat('a_', 500000) || 'b%'";
     check(other, "57014", &format!("SET statement_timeout = 200; SELECT 1 FROM letters WHERE {at_the_range}"));
+    let rules = "SELECT 'a'::tsquery, ('a & a & ' || repeat('x', 2000))::tsquery FROM generate_series(1, 900)";
+    check(other, "57014", &format!("SET statement_timeout = 200; SELECT ts_rewrite('a', $${rules}$$)"));
     // For a large value, the gateway evaluates it in the range's place.
     check(other, "", "CREATE TABLE texts AS SELECT repeat('a', 2000000) v");
     check(
@@ -186,4 +214,46 @@ fn more_endless_calls_than_workers_leave_the_node_available() {
         "57014",
         "SET statement_timeout = 200; SELECT 1 FROM texts WHERE v LIKE '%' || repeat('a_', 500000) || 'b%'",
     );
+}
+
+#[test]
+fn an_endless_call_in_a_job_can_be_cancelled() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    let setup = "CREATE EXTENSION pgcrypto; CREATE TABLE t (salt text);
+        CREATE FUNCTION slow(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT crypt($1, $1)); END';
+        CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS SELECT slow(salt) FROM t";
+    check(wire, "", setup);
+    let wait_for = |wire: &mut Wire, query: &str| {
+        let attempt = |_| {
+            std::thread::sleep(Duration::from_millis(20));
+            wire.query(query).first
+        };
+        (0..6000).find_map(attempt).unwrap_or_else(|| panic!("no row of {query}"))
+    };
+    let job = wait_for(wire, "SELECT job_id FROM cairn.jobs WHERE node_id IS NOT NULL");
+    check(wire, "", "INSERT INTO t VALUES (gen_salt('bf', 31))");
+    // One of the two computes, and the other one waits for its lock.
+    check(wire, "57014", "SET statement_timeout = 1000; REFRESH MATERIALIZED VIEW v");
+    check(wire, "", &format!("PAUSE JOB {job}"));
+    wait_for(wire, "SELECT 1 FROM pg_stat_activity WHERE application_name = 'cairn job' HAVING count(*) = 0");
+    // After this change the view's session runs the whole query, as a statement with a cancellation of its own.
+    check(wire, "", "ALTER FUNCTION slow STRICT");
+    check(wire, "57014", "SET statement_timeout = 500; REFRESH MATERIALIZED VIEW v");
+}
+
+#[test]
+fn only_a_superuser_grows_the_catalog_beyond_its_limit() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    let create =
+        |name: &str| format!("CREATE TABLE {name} (); COMMENT ON TABLE {name} IS '{}';", "x".repeat(1_300_000));
+    check(wire, "", "CREATE ROLE plain; GRANT CREATE ON SCHEMA public TO plain; SET ROLE plain");
+    check(wire, "", &create("a"));
+    check(wire, "53200", &format!("{}{}", create("b"), create("c")));
+    check(wire, "", &format!("RESET ROLE; {}{} SET ROLE plain", create("b"), create("c")));
+    check(wire, "53200", "CREATE TABLE d ()");
+    check(wire, "", "TRUNCATE a; CREATE TEMP TABLE scratch ()");
+    check(wire, "", "DROP TABLE a");
+    check(wire, "", "CREATE TABLE d ()");
 }

@@ -40,6 +40,8 @@ struct Connection<'a, S> {
     out: SocketOutput<S>,
     /// Result formats of open portals by name, unless they are all text.
     formats: BTreeMap<String, Formats>,
+    /// The length of `formats` after the last removal of closed portals.
+    formats_kept: usize,
     /// An extended-protocol message failed: skip until Sync.
     skipping: bool,
 }
@@ -64,8 +66,16 @@ pub(crate) async fn run<S>(
 {
     let mut out = SocketOutput::new(wire.clone());
     out.greet(&session.parameters(), &greeting);
-    let mut connection =
-        Connection { front, wire, session, replication, out, formats: BTreeMap::new(), skipping: false };
+    let mut connection = Connection {
+        front,
+        wire,
+        session,
+        replication,
+        out,
+        formats: BTreeMap::new(),
+        formats_kept: 0,
+        skipping: false,
+    };
     backend::ready_for_query(connection.out.buffer(), TransactionStatus::Idle);
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
@@ -253,9 +263,18 @@ where
         if result_formats.iter().all(|format| *format == 0) {
             self.formats.remove(&portal);
         } else {
+            // Portals also end without a Close message, as in a rollback to a savepoint.
+            if self.formats.len() > 2 * self.formats_kept {
+                self.forget_closed_portals();
+            }
             self.formats.insert(portal, Formats(result_formats));
         }
         Ok(())
+    }
+
+    fn forget_closed_portals(&mut self) {
+        self.formats.retain(|name, _| self.session.has_portal(name));
+        self.formats_kept = self.formats.len();
     }
 
     async fn describe_statement(&mut self, name: &str) -> Next {
@@ -349,6 +368,7 @@ where
     async fn ready(&mut self) -> Next {
         let status = self.session.status();
         if status == TransactionStatus::Idle {
+            self.forget_closed_portals();
             self.session.wait_for_delivery().await;
             if let Err(error) = self.send_notifications() {
                 return self.end(error);

@@ -106,3 +106,20 @@ fn invalid_lines_are_skipped_and_markers_take_defaults() {
         assert_eq!(rows, [[Some("(1,2,z)(2,3,D)(7,1,\"\")(7,1,)".to_owned())]]);
     });
 }
+
+#[test]
+fn a_trigger_continues_after_it_has_waited_for_a_row() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut loader, mut other) = (connect(&server).await, connect(&server).await);
+        let schema = "SET default_transaction_isolation = 'read committed'; CREATE TABLE t (a int); CREATE TABLE total AS SELECT 0 n;
+            CREATE FUNCTION tally() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE total SET n = n + 1; RETURN NULL; END';
+            CREATE TRIGGER tally AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION tally()";
+        run(&mut loader, schema).await.unwrap();
+        run(&mut other, "BEGIN; UPDATE total SET n = 10").await.unwrap();
+        let (copied, committed) =
+            tokio::join!(copy_in(&mut loader, "t", "1\n2\n"), run(&mut other, "SELECT pg_sleep(1); COMMIT"));
+        copied.and(committed).unwrap();
+        assert_eq!(run(&mut loader, "TABLE total").await.unwrap().rows[0][0].as_deref(), Some("12"));
+    });
+}

@@ -56,14 +56,6 @@ impl Wire {
         let _closed = self.stream.write_all(bytes);
     }
 
-    /// As [`Wire::send`]; false when the other side takes no more for now, or is gone.
-    pub fn offer(&mut self, bytes: &[u8], limit: Duration) -> bool {
-        self.stream.set_write_timeout(Some(limit)).expect("a time-out can be set");
-        let sent = self.stream.write_all(bytes).is_ok();
-        self.stream.set_write_timeout(Some(TIMEOUT)).expect("a time-out can be set");
-        sent
-    }
-
     pub fn message(&mut self, kind: u8, body: &[u8]) {
         self.send(&message(kind, body));
     }

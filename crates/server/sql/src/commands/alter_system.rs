@@ -9,6 +9,9 @@ use crate::settings;
 use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
+    if variable.is_from_current {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "syntax error at or near \"FROM\""));
+    }
     transaction::forbid_block(cx, "ALTER SYSTEM")?;
     let name = Some(variable.name.as_str()).filter(|name| *name != "all" || variable.value.is_some());
     let catalog = cx.latest_catalog().await?;

@@ -115,7 +115,14 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
     let busy = |table: &Table, why: &str| {
         Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("cannot {what} \"{}\" because {why}", table.name)))
     };
-    let named: Vec<Table> = names.into_iter().filter_map(|name| cx.find_table(catalog, name).ok()).collect();
+    let mut named: Vec<Table> = names.into_iter().filter_map(|name| cx.find_table(catalog, name).ok()).collect();
+    if named.iter().any(|table| table.had_children) {
+        // The statement locks the inheritance children that it reaches.
+        let below: BTreeSet<Oid> =
+            named.iter().flat_map(|table| catalog.with_descendants(table)).map(|table| table.oid).collect();
+        let locked = ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
+        named.extend(locked.into_iter().map(|(table, _)| table).filter(|table| below.contains(&table.oid)));
+    }
     if cx.is_nested() {
         let locked = ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
         if let Some(table) =

@@ -18,7 +18,7 @@ use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
 use sqlstate::{Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
-use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
+use syntax::ast::{Access, Ddl, ObjectKind, SetVariable};
 use txn::{Isolation, Transaction};
 use types::{Datum, EvalContext, Oid, Row, SqlType, Volatility};
 
@@ -460,15 +460,16 @@ impl DdlHost for Host<'_> {
         crate::services::password::stored_form(password)
     }
 
-    fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {
-        let (name, text) = settings::stored_text(catalog, name, values)?;
+    fn stored_setting(&self, catalog: &Catalog, set: &SetVariable) -> SqlResult<Option<(String, String)>> {
+        let Some(text) = variable::assigned_text(self.cx, set)? else { return Ok(None) };
+        let name = settings::stored_name(catalog, &set.name, &text)?;
         // No error, so that a dump can be restored before its groups exist.
         if name == crate::services::resource_groups::MEMBERSHIP
             && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)
         {
             self.cx.notice(warning);
         }
-        Ok((name, text))
+        Ok(Some((name, text)))
     }
 
     fn is_setting(&self, name: &str) -> bool {

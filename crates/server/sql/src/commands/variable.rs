@@ -15,16 +15,24 @@ use crate::settings::{self, Definition, Value};
 use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
-    let SetVariable { local, name, value } = variable;
+    let SetVariable { local, name, .. } = variable;
     transaction::ensure_block(cx.session());
     if *local {
         transaction::warn_outside_block(cx, "SET LOCAL");
     }
-    match value {
+    match assigned_text(cx, variable)? {
         None => reset_one(cx, name, *local).await?,
-        Some(values) => set_text(cx, name, &settings::set_text(name, values)?, *local).await?,
+        Some(text) => set_text(cx, name, &text, *local).await?,
     }
     Ok(Execution::done("SET"))
+}
+
+/// `None` if the setting is reset.
+pub fn assigned_text(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Option<String>> {
+    if variable.is_from_current {
+        return value_of(cx, &variable.name).map(Some);
+    }
+    variable.value.as_deref().map(|values| settings::set_text(&variable.name, values)).transpose()
 }
 
 async fn set_text(cx: &StatementContext, name: &str, text: &str, local: bool) -> SqlResult<()> {

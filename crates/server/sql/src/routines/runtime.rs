@@ -228,6 +228,10 @@ impl Rows for StatementRows {
         self.0.fields().map(|fields| columns(fields).collect())
     }
 
+    fn origin(&self, column: usize) -> Option<(types::Oid, i16)> {
+        self.0.fields()?.get(column)?.origin
+    }
+
     fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>> {
         Box::pin(self.0.next(rows_max))
     }

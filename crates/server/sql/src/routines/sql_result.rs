@@ -19,6 +19,8 @@ pub(super) struct ResultConversion {
     casts: Vec<Option<Expr>>,
     /// Set if the result is a row of all columns, as opposed to the only column.
     row_type: Option<RowType>,
+    /// Checks that row, if the result is a domain over it.
+    row_check: Option<Expr>,
 }
 
 impl ResultConversion {
@@ -47,7 +49,7 @@ impl ResultConversion {
         let columns = match columns {
             None => return mismatch("Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING."),
             Some(&[only]) if fits(only, ty) && !is_procedure(routine) => {
-                return Ok(ResultConversion { casts: vec![cast(only, ty)?], row_type: None });
+                return Ok(ResultConversion { casts: vec![cast(only, ty)?], row_type: None, row_check: None });
             }
             Some(&[only]) if !base.is_row() => return mismatch(&format!("Actual return type is {}.", name(only))),
             Some(_) if !base.is_row() => return mismatch("Final statement must return exactly one column."),
@@ -59,7 +61,7 @@ impl ResultConversion {
             None => RowType::new(base, fields.iter().map(|(_, ty)| definitions.erase_domain(*ty))),
         });
         let Some(declared) = declared_columns(routine, base, &definitions) else {
-            return Ok(ResultConversion { casts: Vec::new(), row_type });
+            return Ok(ResultConversion { casts: Vec::new(), row_type, row_check: None });
         };
         let mut casts = Vec::new();
         for (index, (&from, &to)) in columns.iter().zip(declared.iter()).enumerate() {
@@ -75,7 +77,7 @@ impl ResultConversion {
         }
         match columns.len().cmp(&declared.len()) {
             std::cmp::Ordering::Less => mismatch("Final statement returns too few columns."),
-            std::cmp::Ordering::Equal => Ok(ResultConversion { casts, row_type }),
+            std::cmp::Ordering::Equal => Ok(ResultConversion { casts, row_type, row_check: cast(base, ty)? }),
             std::cmp::Ordering::Greater => mismatch("Final statement returns too many columns."),
         }
     }
@@ -87,7 +89,7 @@ impl ResultConversion {
         }
         let ty = SqlType::record_of(fields.iter().map(|field| (field.name.as_str().into(), field.ty)));
         let row_type = Some(RowType::new(ty, fields.iter().map(|field| field.ty)));
-        Arc::new(ResultConversion { casts: Vec::new(), row_type })
+        Arc::new(ResultConversion { casts: Vec::new(), row_type, row_check: None })
     }
 
     pub async fn apply(&self, cx: &StatementContext, mut row: Row) -> SqlResult<Datum> {
@@ -96,10 +98,12 @@ impl ResultConversion {
                 *value = cx.evaluator()?.value(cast, std::slice::from_ref(value)).await?;
             }
         }
-        Ok(match &self.row_type {
+        let result = match &self.row_type {
             Some(row_type) => Datum::record(row_type.clone(), row),
             None => row.pop().unwrap_or_default(),
-        })
+        };
+        let Some(check) = &self.row_check else { return Ok(result) };
+        cx.evaluator()?.value(check, &[result]).await
     }
 }
 

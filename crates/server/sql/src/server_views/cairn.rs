@@ -105,6 +105,9 @@ async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
     let mut listed = service.list().await?;
     if !cx.catalog.is_superuser(cx.user) {
+        for (job, _) in &mut listed {
+            Box::pin(service.identify_creator(job)).await?;
+        }
         listed.retain(|(job, _)| is_own_job(job, cx.catalog, cx.user));
     }
     let time = |unix_ms: u64| Datum::TimestampTz((unix_ms as i64 - EPOCH_MS as i64) * 1000);

@@ -34,6 +34,8 @@ pub(crate) struct SessionState {
     pub started_at: i64,
     /// A job has opened it, so it counts as no connection.
     pub is_job: bool,
+    /// The functions and triggers that the session's writes call run as the owners of their tables.
+    pub runs_code_as_owners: AtomicBool,
     txn: AtomicU64,
     /// Only a proxy session has it. It is set when a statement has needed the client's own session.
     misses_client: Option<AtomicBool>,
@@ -132,6 +134,7 @@ impl SessionState {
             client_address,
             started_at,
             is_job: false,
+            runs_code_as_owners: AtomicBool::new(false),
             txn: AtomicU64::new(0),
             misses_client: None,
             advisory: Arc::default(),
@@ -224,6 +227,11 @@ impl SessionState {
         let mut inner = self.inner.lock();
         inner.has_effects = true;
         inner.is_irreversible |= effect == Effect::Irreversible;
+    }
+
+    /// Sets what [`SessionState::may_retry_statement`] returns, and returns the previous value.
+    pub fn replace_may_retry(&self, may_retry: bool) -> bool {
+        !std::mem::replace(&mut self.inner.lock().is_irreversible, !may_retry)
     }
 
     /// True if there has been an [`Effect`] since the last call.

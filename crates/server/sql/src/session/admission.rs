@@ -17,7 +17,7 @@ use crate::services::resource_groups::{ResourceGroup, Slot};
 use crate::statement::{Prepared, SessionContext, StatementContext};
 
 pub(super) struct Admission {
-    /// A job shares its task with other work, and must keep its lease. It has neither a slot nor a priority.
+    /// Other sessions and the runners of all nodes wait for a job's locks. It has neither a slot nor a priority.
     is_job: bool,
     /// With the group to which it belongs.
     slot: Option<(Arc<ResourceGroup>, Slot)>,

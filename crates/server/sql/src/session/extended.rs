@@ -13,6 +13,7 @@ use super::record::Produced;
 use super::run::end_statement;
 use super::{Output, Session};
 use crate::commands;
+use crate::services::Effect;
 use crate::services::Phase;
 use crate::statement::commit;
 use crate::statement::describe::refresh_labels;
@@ -178,6 +179,9 @@ impl Session {
             portal.progress = Progress::Running(Box::new(execution));
         }
         transaction::resume_statement(cx.session());
+        if portal.may_write() {
+            cx.state().note_effect(Effect::Irreversible);
+        }
         let scope = cx.eval_scope();
         let execution = match (&mut portal.progress, &portal.described) {
             (Progress::Running(execution), _) => execution,
@@ -210,6 +214,10 @@ impl Session {
     /// Close for a statement. Closing one that does not exist is no error.
     pub fn close_statement(&mut self, name: &str) {
         self.context.statements.remove(name);
+    }
+
+    pub fn has_portal(&self, name: &str) -> bool {
+        self.context.portals.contains(name)
     }
 
     /// Close for a portal.

@@ -82,6 +82,7 @@ impl Server {
             let generation = settings.generation();
             let mut state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
             state.is_job = startup.is_job;
+            debug_assert!(!state.is_job || state.role().oid == role.oid, "no stored default changes the role of a job");
             let state = Arc::new(state);
             let cancel_key = self.config.env.random_u64() as u32;
             for error in warnings {

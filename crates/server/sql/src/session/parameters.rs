@@ -27,6 +27,11 @@ pub fn read_parameters(
     if params.is_empty() {
         return Ok(Vec::new());
     }
+    // The input of an array or a row runs the checks of the domains in it.
+    if let Some(timeout) = session.state.active().statement_timeout {
+        let env = &session.server.config.env;
+        session.state.cancel.set_deadline(env.now() + timeout, env);
+    }
     let scope = session.eval_scope();
     let read = |(at, (param, ty)): (usize, (&Option<Bytes>, &SqlType))| {
         let format = formats.get(at).or(formats.first()).copied().unwrap_or(0);

@@ -8,7 +8,7 @@ use super::{Functions, eval_error};
 
 impl Functions {
     pub(super) fn written_type(&self, name: &str) -> SqlResult<SqlType> {
-        bind::bind_type(&syntax::parse_type(name)?, bind::Environment::new(&self.catalog, self.path(), name))
+        bind::bind_existing_type(&syntax::parse_type(name)?, bind::Environment::new(&self.catalog, self.path(), name))
     }
 
     /// The reason why `text` is not a value of the type.

@@ -13,6 +13,7 @@ mod sequence;
 mod signal;
 mod statistics_import;
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Principal, Privileges, SearchPath, Securable};
@@ -155,6 +156,15 @@ impl Functions {
     }
 
     fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> SqlResult<Datum> {
+        // A default or a check would change the settings under which the tables of all other roles are written.
+        if self.state.runs_code_as_owners.load(Ordering::Relaxed)
+            && self.trigger_depth == 0
+            && self.state.role().oid == self.state.user.oid
+        {
+            return Err(SqlError::permission_denied(
+                "a table's expression cannot change the settings of a subscription",
+            ));
+        }
         self.state.keep_settings();
         let set = match self.state.transaction_setting(name) {
             Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),

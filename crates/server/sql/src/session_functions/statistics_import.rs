@@ -21,6 +21,10 @@ const CLEAR_RELATION: FunctionId = FunctionId(6397);
 const CLEAR_ATTRIBUTE: FunctionId = FunctionId(6398);
 
 const PAGE_BYTES: f64 = 8192.0;
+/// Sizes that are computed from the rows must fit into an integer.
+const ROWS_MAX: f64 = 1e13;
+/// A longer list is skipped, because each node keeps the statistics in memory.
+const LIST_BYTES_MAX: usize = 256 << 10;
 
 /// The names of arguments with their types. Those of the clearing functions come first, in order.
 type Parameters = &'static [(&'static str, SqlType)];
@@ -130,7 +134,7 @@ impl<'a> Import<'a> {
                 match self.number("reltuples", -1.0, f64::MAX) {
                     // PostgreSQL has never analyzed the table.
                     Some(rows) if rows < 0.0 => return Ok(()),
-                    rows => statistics.rows = rows.unwrap_or(statistics.rows),
+                    rows => statistics.rows = rows.unwrap_or(statistics.rows).min(ROWS_MAX),
                 }
                 let pages = self.number("relpages", -1.0, f64::MAX);
                 statistics.bytes = pages.map_or(statistics.bytes, |pages| pages.max(0.0) * PAGE_BYTES);
@@ -163,6 +167,7 @@ impl<'a> Import<'a> {
         let (schema, name) = (text(self.required("schemaname")?), text(self.required("relname")?));
         let missing =
             || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{schema}.{name}\" does not exist"));
+        catalog.check_schema_usage(self.session.path(), Some(schema))?;
         let named = catalog.resolve_name(self.session.path(), Some(schema), name).ok_or_else(missing)?;
         let (Named::Relation(oid) | Named::Index { table: oid, .. }) = named;
         let table = catalog.table(oid).ok_or_else(missing)?;
@@ -227,6 +232,10 @@ impl<'a> Import<'a> {
     /// The values in an argument that is the text of an array. The planner keeps none of a type without an order.
     fn list(&mut self, name: &str, ty: SqlType) -> Option<Vec<Datum>> {
         let (written, eval) = (*self.values.get(name).filter(|_| ty.capabilities().key.is_some())?, self.ctx.eval());
+        if text(written).len() > LIST_BYTES_MAX {
+            self.skip(format!("argument \"{name}\" is longer than {LIST_BYTES_MAX} bytes"));
+            return None;
+        }
         let parsed = Datum::parse(text(written), SqlType::TEXT.array()?, &eval).and_then(|texts| match &texts {
             Datum::Array(array) if !array.elements.iter().any(Datum::is_null) => {
                 array.texts().map(|value| Datum::parse(value, ty, &eval)).collect()

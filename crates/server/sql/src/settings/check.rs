@@ -123,11 +123,12 @@ fn clock_offset(text: &str) -> Option<i32> {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
-    let mut seconds = 0;
-    for (part, each) in rest.split(':').zip([3600, 60, 1]) {
-        seconds += part.parse::<i32>().ok()? * each;
+    let mut seconds = 0_i64;
+    for (part, each) in rest.split(':').zip([3600_i64, 60, 1]) {
+        seconds += i64::from(part.parse::<i32>().ok()?) * each;
     }
-    Some(sign * seconds)
+    // PostgreSQL's limit is a week.
+    (seconds.abs() < 168 * 3600).then(|| sign * seconds as i32)
 }
 
 /// PostgreSQL's `SplitIdentifierString`: a list of identifiers, quoted ones as they are, others in lower case. `None` where

@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::SettingValue;
 
 use super::ids::IDS;
-use super::{ClusterValues, Settings, Source, Value, definition, set_text};
+use super::{ClusterValues, Settings, Source, Value, definition};
 use crate::session_memory::SessionMemory;
 
 impl Settings {
@@ -49,10 +48,8 @@ impl Settings {
     }
 }
 
-/// Checks the assignment of an `ALTER ROLE … SET` or `ALTER DATABASE … SET`, and returns the name and text to store.
-pub(crate) fn stored_text(catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {
-    let text = set_text(name, values)?;
-    Settings::new(&[]).set(catalog, name, &text, false)?;
-    let name = definition::find(name).map_or(name, |id| id.definition().name);
-    Ok((name.to_owned(), text))
+/// Checks the assignment of an `ALTER ROLE … SET` or `ALTER DATABASE … SET`, and returns the name to store.
+pub(crate) fn stored_name(catalog: &Catalog, name: &str, text: &str) -> SqlResult<String> {
+    Settings::new(&[]).set(catalog, name, text, false)?;
+    Ok(definition::find(name).map_or(name, |id| id.definition().name).to_owned())
 }

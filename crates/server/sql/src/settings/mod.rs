@@ -23,7 +23,7 @@ pub(crate) use active::{Active, Tracking, isolation, rank};
 pub(crate) use check::split_identifiers;
 pub(crate) use cluster::{ClusterValues, cluster_setting, cluster_text};
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
-pub(crate) use login::stored_text;
+pub(crate) use login::stored_name;
 pub(crate) use overrides::{Hidden, Overridden};
 pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::{Identity, Value};

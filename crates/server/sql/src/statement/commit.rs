@@ -7,6 +7,7 @@ use sqlstate::SqlResult;
 use txn::{Conflict, Transaction, TxnError};
 
 use super::block::Block;
+use super::portal::Portal;
 use super::retry::{Attempt, Unit, needs_own_retry, retry, retry_alone};
 use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
 use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, snapshot};
@@ -54,7 +55,10 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
 /// The steps of a commit that run SQL, and so may fail like a statement.
 async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     check_deferred(cx, true).await?;
-    read_portals(cx, true).await?;
+    // The query of a holdable cursor may write, and a deferred trigger may declare another such cursor.
+    while read_portals(cx, Portal::is_holdable).await? {
+        check_deferred(cx, true).await?;
+    }
     latest_schema::check_commit(cx)?;
     let has_actions = |catalog: &catalog::Catalog| catalog.version().is_none() && ddl::has_commit_actions(catalog);
     let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());

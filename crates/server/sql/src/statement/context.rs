@@ -81,12 +81,14 @@ impl StatementContext {
             transaction.passed_points.clear();
         }
         (transaction.retries, transaction.beginning) = Default::default();
+        let started_at = server.now_micros();
+        transaction.next_block_time = transaction.block.is_none().then_some(started_at);
         let in_block = transaction.block.as_ref().is_some_and(|block| block.explicit);
         StatementContext {
             session: session.clone(),
             placement,
             deadline,
-            started_at: server.now_micros(),
+            started_at,
             depth: 0,
             trigger_depth: 0,
             is_read_only: false,

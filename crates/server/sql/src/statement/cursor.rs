@@ -68,6 +68,9 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
     if portal.cursor.is_none() {
         Box::pin(adopt(cx, portal)).await?;
     }
+    if !cx.is_nested() && portal.may_write() {
+        cx.state().note_effect(Effect::Irreversible);
+    }
     let (Some(cursor), Progress::Running(execution)) = (&mut portal.cursor, &mut portal.progress) else {
         return Err(SqlError::not_supported(format!(
             "fetching by SQL from portal \"{name}\", which has been run to its end,"

@@ -1,18 +1,24 @@
 //! Connects a running plan to its session.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Securable, TableDescriptor, TableUse};
+use catalog::{
+    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, Table, TableDescriptor,
+};
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, RoutineResult, SpillSpace, StoredRows};
 use functions::{Expr, Routine};
+use planner::plan::Node;
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::context::Caller;
+use super::restricted::Restriction;
 use super::snapshot::StatementSnapshot;
 use super::{Planned, RoutineCall, StatementContext};
 use crate::monitor::proto::Progress;
@@ -84,12 +90,39 @@ impl SessionHost {
         catalog.principal(state.database.oid, role).require(&Securable::Routine(routine.oid), Privileges::EXECUTE)
     }
 
-    /// The owner of the tables that the statement writes, or else of the routine.
-    fn owner_of_call(&self, routine: &Routine) -> Option<Oid> {
-        let tables = self.functions.planned.iter().flat_map(|planned| planned.tables.iter());
-        let mut owners = tables.filter(|(_, how)| *how == TableUse::Write).map(|(table, _)| table.owner);
-        let common = owners.next().filter(|first| owners.all(|other| other == *first));
-        common.or_else(|| Some(self.functions.catalog.routine(routine.oid)?.owner))
+    /// The table that the statement names for writing.
+    fn target(&self) -> Option<&Table> {
+        let mut nodes = self.functions.planned.as_ref()?.plan.nodes();
+        nodes.find_map(|node| if let Node::Modify(modify) = node { Some(&modify.table) } else { None })
+    }
+
+    /// The owner of any partition of the target may have written a call. It therefore runs as an owner whose privileges all
+    /// the others have, or else with those of PUBLIC.
+    fn owner_of_call(&self) -> Oid {
+        let (catalog, database) = (&*self.functions.catalog, self.cx.state().database.oid);
+        let Some(target) = self.target() else { return catalog::PUBLIC_ROLE };
+        let owners: BTreeSet<Oid> = catalog.partition_tree(target).into_iter().map(|table| table.owner).collect();
+        let is_common = |role: &Oid| owners.iter().all(|it| catalog.principal(database, *it).has_privileges_of(*role));
+        owners.iter().copied().find(is_common).unwrap_or(catalog::PUBLIC_ROLE)
+    }
+
+    fn restrict_call(&self) -> Option<Restriction> {
+        self.cx.restrict_call(|| self.owner_of_call())
+    }
+
+    /// True for `nextval` of one of the target's serial columns, on which the owners of its partitions need no privilege.
+    fn is_serial_default(&self, function: FunctionId, args: &[Datum]) -> bool {
+        let [argument] = args else { return false };
+        let relation = self.functions.catalog.table(Oid(session_functions::oid(argument)));
+        let Some(RelationKind::Sequence(sequence)) = relation.map(|it| &it.kind) else { return false };
+        functions::by_id(function).is_some_and(|entry| entry.source == "nextval_oid")
+            && sequence.owned_by.zip(self.target()).is_some_and(|((table, _), target)| table == target.oid)
+    }
+
+    /// Some built-in functions run queries, or read large objects and files.
+    async fn restrict_builtin(&self, call: BoxFuture<'_, SqlResult<Datum>>) -> SqlResult<Datum> {
+        let _as_owner = self.restrict_call();
+        call.await
     }
 
     /// The context that a routine gets as its caller's.
@@ -118,6 +151,10 @@ impl Host for SessionHost {
         self.cx.state().may_retry_statement()
     }
 
+    fn session_catalog(&self) -> Option<Arc<Catalog>> {
+        self.cx.session.catalog()
+    }
+
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
         Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
     }
@@ -131,10 +168,14 @@ impl Host for SessionHost {
         if let Err(error) = self.cx.state().require_client() {
             return Some(Box::pin(std::future::ready(Err(error))));
         }
-        session_functions::blocking::call(&self.functions, ctx, function, args)
+        let call = session_functions::blocking::call(&self.functions, ctx, function, args)
             .or_else(|| super::large_objects::call(&self.cx, ctx, function, args))
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
-            .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))
+            .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))?;
+        if self.cx.state().runs_code_as_owners.load(Ordering::Relaxed) && !self.is_serial_default(function, args) {
+            return Some(Box::pin(self.restrict_builtin(call)));
+        }
+        Some(call)
     }
 
     fn call_table_function<'a>(
@@ -168,7 +209,7 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
-            let _as_owner = self.cx.restrict_call(|| self.owner_of_call(routine));
+            let _as_owner = self.restrict_call();
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
@@ -187,7 +228,7 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<RoutineResult>> {
         Box::pin(async move {
-            let _as_owner = self.cx.restrict_call(|| self.owner_of_call(routine));
+            let _as_owner = self.restrict_call();
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result =
@@ -203,7 +244,7 @@ impl Host for SessionHost {
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
             self.cx.state().require_client()?;
-            let _as_owner = self.cx.restrict_call(|| Some(call.table.owner));
+            let _as_owner = self.cx.restrict_call(|| call.table.owner);
             let cx = self.caller(ctx, Some(call.table.oid));
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
             result.map_err(|error| cx.catalog().error_of_call(call.function, error))

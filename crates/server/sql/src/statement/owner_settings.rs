@@ -1,23 +1,19 @@
 //! The settings under which Cairn runs the functions of a relation on behalf of its owner.
 
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, SearchPath, TableDescriptor};
 use sqlstate::SqlResult;
 
 use super::StatementContext;
 use super::settings_guard::SettingsGuard;
 
-/// The table's functions may rely on the default search path, but the owner of the database controls that. It must not make
-/// a job run its functions with the privileges of another role.
-pub fn has_trusted_search_path(catalog: &Catalog, table: &TableDescriptor) -> bool {
-    let database = catalog.database_by_oid(table.database);
-    database.is_some_and(|database| catalog.principal(table.database, database.owner).has_privileges_of(table.owner))
-}
-
 /// Every session computes the rows of an incremental view under these settings. Even immutable expressions depend on them,
 /// such as a cast from `bytea` to `text`, and a row can be removed only if it is computed as when it was added.
 pub fn view_settings(catalog: &Catalog, view: &TableDescriptor) -> [(&'static str, &'static str); 8] {
     [
-        ("search_path", if has_trusted_search_path(catalog, view) { "public, pg_temp" } else { "pg_catalog, pg_temp" }),
+        (
+            "search_path",
+            if catalog.has_trusted_search_path(view) { "public, pg_temp" } else { SearchPath::BUILT_IN_ONLY },
+        ),
         ("timezone", "UTC"),
         ("datestyle", "ISO, MDY"),
         ("intervalstyle", "postgres"),

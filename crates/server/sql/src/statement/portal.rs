@@ -56,13 +56,27 @@ impl Portal {
         self.cursor.as_ref().map(|cursor| &cursor.fields[..]).or_else(|| self.described.as_ref()?.fields())
     }
 
-    fn is_holdable(&self) -> bool {
+    pub(super) fn is_holdable(&self) -> bool {
         self.cursor.as_ref().is_some_and(|cursor| cursor.options.hold)
     }
 
     /// True for a cursor that has outlived its transaction.
     pub(super) fn is_held(&self) -> bool {
         self.depth.is_none()
+    }
+
+    pub fn may_write(&self) -> bool {
+        self.has_plan(|planned| planned.calls_volatile_routine)
+    }
+
+    /// True if a rollback to a savepoint could undo what computing its remaining rows does.
+    pub(super) fn has_effects(&self) -> bool {
+        self.may_write() || self.has_plan(|planned| planned.locks)
+    }
+
+    fn has_plan(&self, test: fn(&Planned) -> bool) -> bool {
+        let Progress::Running(execution) = &self.progress else { return false };
+        execution.is_running() && execution.planned().is_some_and(|planned| test(planned))
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -227,8 +241,8 @@ impl Portals {
     }
 
     /// The names of the portals that still need their transaction.
-    pub(super) fn running(&self, only_holdable: bool) -> Vec<String> {
-        let is_meant = |portal: &Portal| portal.is_running() && (portal.is_holdable() || !only_holdable);
+    pub(super) fn running(&self, is_wanted: fn(&Portal) -> bool) -> Vec<String> {
+        let is_meant = |portal: &Portal| portal.is_running() && is_wanted(portal);
         self.0.lock().by_name.iter().filter(|(_, portal)| is_meant(portal)).map(|(name, _)| name.clone()).collect()
     }
 

@@ -17,9 +17,13 @@ impl SessionContext {
         catalog.principal(self.state.database.oid, self.state.role().oid)
     }
 
-    /// Removes the values from the DETAIL of a constraint violation if the current role could not have read them.
+    /// Removes the values from the DETAIL of a constraint violation if the current role could not have read them. It does
+    /// the same for a data exception that names its table.
     pub fn hide_values(&self, error: SqlError) -> SqlError {
-        if !error.state().starts_with("23") && error.state() != sqlstate::WITH_CHECK_OPTION_VIOLATION {
+        if !error.state().starts_with("22")
+            && !error.state().starts_with("23")
+            && error.state() != sqlstate::WITH_CHECK_OPTION_VIOLATION
+        {
             return error;
         }
         let catalog = self.catalog().or_else(|| self.server.catalogs.newest()).unwrap_or_default();
@@ -84,8 +88,10 @@ async fn catalog_of_privileges(cx: &StatementContext, open: &Open) -> txn::TxnRe
 }
 
 fn hide_values(principal: &Principal<'_>, mut error: SqlError) -> SqlError {
+    let is_data_exception = error.state().starts_with("22");
     let failure = &mut *error.0;
-    let (Some(schema), Some(table), Some(detail)) = (&failure.schema, &failure.table, &failure.detail) else {
+    let detail = failure.detail.as_deref().unwrap_or_default();
+    let (Some(schema), Some(table)) = (&failure.schema, &failure.table) else {
         return error;
     };
     let Principal { catalog, database, .. } = *principal;
@@ -105,6 +111,10 @@ fn hide_values(principal: &Principal<'_>, mut error: SqlError) -> SqlError {
     };
     if !may_see(principal, table, &columns) {
         failure.detail = key.and_then(|_| Some(format!("Key is {}", detail.rsplit_once(") is ")?.1)));
+        if is_data_exception {
+            failure.message = format!("a row does not fit the new definition of table \"{}\"", table.name);
+            (failure.hint, failure.context) = (None, None);
+        }
     }
     error
 }

@@ -7,14 +7,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::TableDescriptor;
+use catalog::{SearchPath, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Statement, Utility};
 use types::Oid;
 
 use super::settings_guard::SettingsGuard;
 use super::{SessionContext, StatementContext};
-use crate::settings::{Hidden, Layers};
+use crate::settings::{Hidden, Layers, SettingId, Value};
 
 /// Ends the operation when dropped.
 #[must_use]
@@ -81,11 +81,11 @@ impl StatementContext {
     }
 
     /// Restricts a call of user code to `owner` after [`SessionContext::run_code_as_owners`].
-    pub(super) fn restrict_call(&self, owner: impl FnOnce() -> Option<Oid>) -> Option<Restriction> {
-        if self.is_nested() || !self.session.runs_code_as_owners.load(Ordering::Relaxed) {
+    pub(super) fn restrict_call(&self, owner: impl FnOnce() -> Oid) -> Option<Restriction> {
+        if self.is_nested() || !self.state().runs_code_as_owners.load(Ordering::Relaxed) {
             return None;
         }
-        self.restrict_to(owner().filter(|_| self.catalog().is_superuser(self.state().role().oid))?)
+        self.restrict_to(self.catalog().is_superuser(self.state().role().oid).then(owner)?)
     }
 
     /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already,
@@ -93,11 +93,24 @@ impl StatementContext {
     pub fn restrict_to(&self, owner: Oid) -> Option<Restriction> {
         (owner != self.state().role().oid || owner != self.state().user.oid).then(|| Restriction {
             session: self.session.clone(),
-            _settings: self.preserve_settings(),
+            _settings: self.settings_for(owner),
             portals: self.session.portals.mark(),
             was_restricted: self.session.is_restricted.swap(true, Ordering::Relaxed),
             _role: self.act_as(owner),
         })
+    }
+
+    /// A role that may only maintain a table must not choose what the names in its owner's functions mean.
+    fn settings_for(&self, owner: Oid) -> PreservedSettings {
+        let (preserved, state, catalog) = (self.preserve_settings(), self.state(), self.catalog());
+        let is_trusted = |role: Oid| catalog.principal(state.database.oid, role).has_privileges_of(owner);
+        // A client's statement may already act as the owner of a parent. In a routine, the definer has chosen the path.
+        let is_from_trusted_client = !self.is_nested() && is_trusted(state.outer_role().oid);
+        if !is_trusted(state.role().oid) && !is_from_trusted_client {
+            let path = Value::Text(SearchPath::BUILT_IN_ONLY.into());
+            state.settings(|settings| settings.put(SettingId::of("search_path"), Some(path), true));
+        }
+        preserved
     }
 }
 
@@ -111,7 +124,7 @@ impl Drop for Restriction {
 impl SessionContext {
     /// For a session that writes to the tables of other roles as a superuser, and must not lend them its privileges.
     pub(crate) fn run_code_as_owners(&self) {
-        self.runs_code_as_owners.store(true, Ordering::Relaxed);
+        self.state.runs_code_as_owners.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn is_restricted(&self) -> bool {

@@ -31,8 +31,6 @@ pub struct SessionContext {
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
-    /// The functions and triggers that the session's writes call run as the owners of their tables.
-    pub(super) runs_code_as_owners: AtomicBool,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -40,6 +38,8 @@ pub struct SessionContext {
 #[derive(Default)]
 pub struct TransactionState {
     pub block: Option<Block>,
+    /// The start of the current statement, if it began outside a block and has not opened one yet.
+    pub(super) next_block_time: Option<i64>,
     /// The snapshot that the last statement used, with the transaction's own changes.
     pub catalog: Option<Arc<Catalog>>,
     pub prefetched: Option<Prefetched>,
@@ -105,7 +105,6 @@ impl SessionContext {
             server,
             state,
             is_restricted: AtomicBool::new(false),
-            runs_code_as_owners: AtomicBool::new(false),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,

@@ -174,14 +174,7 @@ pub fn keep_prepared_statements(cx: &StatementContext) {
 /// Exempts all work so far from [`restart_statement`].
 pub(super) async fn move_restart_point(cx: &StatementContext) -> SqlResult<()> {
     transaction::keep_side_effects(cx).await?;
-    cx.session.transaction().retries.restart_point = None;
-    cx.session.block(|block| {
-        block.deferred.begin_statement();
-        block.large_objects.begin_statement();
-        if let Some(open) = block.open() {
-            open.txn.set_restart_point();
-        }
-    });
+    transaction::keep_writes(&cx.session);
     Ok(())
 }
 

@@ -40,14 +40,17 @@ async fn statistics(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlR
 async fn rewrite(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
     let mut rules =
         start(&cx, &args[1], &[SqlType::TSQUERY; 2], "ts_rewrite query must return two tsquery columns").await?;
-    let mut rewriter = Rewriter::new(&args[0])?;
+    let cancellation = || cx.state().cancel.check();
+    let mut rewriter = interrupt::scope(&cancellation, || Rewriter::new(&args[0]))?;
     while let Some(rows) = rules.next(BATCH_ROWS).await? {
         for rule in rows.iter().filter(|rule| !rule.iter().any(Datum::is_null)) {
-            rewriter.apply(&rule[0], &rule[1])?;
+            interrupt::scope(&cancellation, || rewriter.apply(&rule[0], &rule[1]))?;
         }
     }
-    rewriter.normalize();
-    rewriter.finish()
+    interrupt::scope(&cancellation, || {
+        rewriter.normalize();
+        rewriter.finish()
+    })
 }
 
 /// Starts a read-only query that must have these columns.

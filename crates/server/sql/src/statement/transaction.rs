@@ -4,7 +4,7 @@ use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::block::{Block, SessionMark};
 use super::execution::without_restart;
-use super::portal::Progress;
+use super::portal::{Portal, Progress};
 use super::{SessionContext, StatementContext};
 use crate::services::{Modes, Phase};
 
@@ -21,7 +21,8 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
         session.state.settings(|it| (it.mark(), Modes::of(it.active()), it.active().transaction_timeout));
     let state = &mut *session.transaction();
     let (modes, catalog) = (modes.unwrap_or(defaults), state.catalog.clone());
-    let block = state.block.insert(Block::new(explicit, modes, settings, catalog, session.server.now_micros()));
+    let began_at = state.next_block_time.take().unwrap_or_else(|| session.server.now_micros());
+    let block = state.block.insert(Block::new(explicit, modes, settings, catalog, began_at));
     block.timer =
         timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
 }
@@ -91,6 +92,10 @@ pub async fn fail(session: &SessionContext) {
 pub async fn savepoint(cx: &StatementContext, name: Option<&str>) -> SqlResult<usize> {
     let session = &cx.session;
     ensure_block(session);
+    // A later statement would read these portals, and a rollback would leave their rows without their locks and writes.
+    if !cx.is_nested() && Box::pin(read_portals(cx, Portal::has_effects)).await? {
+        keep_side_effects(cx).await?;
+    }
     queue_notifications(session)?;
     let advisory = session.state.advisory.at_savepoint().await;
     let settings = session.state.settings(|settings| settings.mark());
@@ -131,7 +136,7 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
 
 /// Reads open portals to their end, before a top-level statement changes what they would see.
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
-    if !cx.is_nested() && read_portals(cx, false).await? {
+    if !cx.is_nested() && read_portals(cx, |_| true).await? {
         // Their side effects are not the running statement's, and remain if it restarts.
         keep_side_effects(cx).await?;
     }
@@ -147,16 +152,34 @@ pub(super) async fn keep_side_effects(cx: &StatementContext) -> SqlResult<()> {
 }
 
 /// Reads running portals to their end. Returns true if there was one.
-pub(super) async fn read_portals(cx: &StatementContext, only_holdable: bool) -> SqlResult<bool> {
-    let names = cx.session.portals.running(only_holdable);
-    for name in &names {
-        if let Some(mut portal) = cx.session.portals.borrow(name)
-            && let Progress::Running(execution) = &mut portal.progress
-        {
-            Box::pin(cx.guard(execution.materialize())).await.map_err(without_restart)?;
+pub(super) async fn read_portals(cx: &StatementContext, is_wanted: fn(&Portal) -> bool) -> SqlResult<bool> {
+    let mut has_read = false;
+    for name in &cx.session.portals.running(is_wanted) {
+        let Some(mut portal) = cx.session.portals.borrow(name) else { continue };
+        let may_write = portal.may_write();
+        let Progress::Running(execution) = &mut portal.progress else { continue };
+        // A portal cannot restart, so the statements of its functions restart by themselves.
+        let may_retry = may_write.then(|| cx.state().replace_may_retry(false));
+        Box::pin(cx.guard(execution.materialize())).await.map_err(without_restart)?;
+        has_read = true;
+        if let Some(may_retry) = may_retry {
+            cx.state().replace_may_retry(may_retry);
+            keep_writes(&cx.session);
         }
     }
-    Ok(!names.is_empty())
+    Ok(has_read)
+}
+
+/// Makes the writes and deferred events so far outlast a restart of the running statement.
+pub(super) fn keep_writes(session: &SessionContext) {
+    session.transaction().retries.restart_point = None;
+    session.block(|block| {
+        block.deferred.begin_statement();
+        block.large_objects.begin_statement();
+        if let Some(open) = block.open() {
+            open.txn.set_restart_point();
+        }
+    });
 }
 
 /// Call before a portal continues: while it waits, sessions that want this one's advisory locks wait for its transaction.

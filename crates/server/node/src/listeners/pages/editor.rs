@@ -19,6 +19,9 @@ use crate::Node;
 const ROWS_MAX: usize = 1_000;
 /// The same once all results together have this much text.
 const BYTES_MAX: usize = 8 << 20;
+/// Longer values and messages are cut. No limit of the statement covers the response, and JSON can be six times as long.
+const VALUE_BYTES_MAX: usize = 1 << 20;
+const MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// Further notices and results are dropped.
 const ITEMS_MAX: usize = 1_000;
 
@@ -86,11 +89,16 @@ fn report(severity: &str, error: &SqlError) -> Value {
     json!({
         "severity": severity,
         "sqlstate": error.state(),
-        "message": error.0.message,
-        "detail": error.0.detail,
-        "hint": error.0.hint,
+        "message": cut(&error.0.message, MESSAGE_BYTES_MAX),
+        "detail": error.0.detail.as_deref().map(|text| cut(text, MESSAGE_BYTES_MAX)),
+        "hint": error.0.hint.as_deref().map(|text| cut(text, MESSAGE_BYTES_MAX)),
         "position": error.0.position,
     })
+}
+
+fn cut(text: &str, bytes_max: usize) -> String {
+    let end = text.floor_char_boundary(bytes_max);
+    format!("{}{}", &text[..end], if end < text.len() { "…" } else { "" })
 }
 
 /// The results and notices, in their order.
@@ -131,12 +139,13 @@ impl Output for Results {
         ctx: &'a EvalContext<'a>,
     ) -> BoxFuture<'a, SqlResult<()>> {
         self.row_count += rows.len();
+        let bytes_max = VALUE_BYTES_MAX.min(BYTES_MAX / fields.len().max(1));
         for row in rows {
             if self.rows.len() == ROWS_MAX || self.bytes >= BYTES_MAX {
                 break;
             }
             let text = |(field, value): (&Field, &Datum)| {
-                (!value.is_null()).then(|| value.text_form(field.ty, ctx)).transpose()
+                (!value.is_null()).then(|| value.text_form(field.ty, ctx).map(|text| cut(&text, bytes_max))).transpose()
             };
             let row: Vec<Option<String>> = match fields.iter().zip(row).map(text).collect::<SqlResult<_>>() {
                 Ok(row) => row,

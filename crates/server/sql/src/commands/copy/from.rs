@@ -19,6 +19,7 @@ use super::rejects::Rejects;
 use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
+use crate::services::Effect;
 use crate::statement::{Prepared, Request, StatementContext, runner};
 use crate::statement::{snapshot, transaction};
 use catalog::{Catalog, RelationKind, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
@@ -72,6 +73,10 @@ pub async fn run(
     let plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
     let ctx = runner::executor_context(cx, &snapshot, invocation);
     let work = async {
+        // The client does not send its data again, so the statements of triggers must restart by themselves.
+        if matches!(peer, Peer::Client(_)) {
+            cx.state().note_effect(Effect::Irreversible);
+        }
         let source = peer.source(cx, options.format, columns.len()).await?;
         let mut input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
         let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns)

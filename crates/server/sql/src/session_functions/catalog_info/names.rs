@@ -45,6 +45,7 @@ impl Functions {
     fn qualified(&self, text: &str) -> SqlResult<(Option<String>, String)> {
         let mut parts = split_name(text)?;
         let (name, schema) = (parts.pop().unwrap_or_default(), parts.pop());
+        self.catalog.check_schema_usage(self.path(), schema.as_deref())?;
         match &parts[..] {
             [] => Ok((schema, name)),
             [database] if **database == *self.state.database.name => Ok((schema, name)),
