@@ -21,10 +21,12 @@ impl Generator {
         }
         let table = self.table();
         match self.below(100) {
-            // A referenced table is of interest when it loses keys, and a referencing one when it gains rows.
+            // A referenced table is of interest when it loses keys, and a referencing one when it gains or moves rows.
             _ if self.has(Feature::ForeignKeys) && self.percent(40) => {
                 if table == 0 {
                     self.delete_key(table)
+                } else if self.percent(30) {
+                    self.move_child(table)
                 } else {
                     self.insert(table)
                 }
@@ -67,6 +69,14 @@ impl Generator {
         let target = Target { conditions: vec![Condition { column: "k", values: key..=key }], ..Target::all(table) };
         let sql = format!("DELETE FROM t{table} WHERE k = {key} RETURNING {}", self.output());
         Statement::new(sql, Effect::Rows(Access::Delete, target))
+    }
+
+    /// Gives a row another key, which needs no lock on the parent that it references.
+    fn move_child(&mut self, table: usize) -> Statement {
+        let (old, new) = (self.small_value(), self.key());
+        let target = Target { conditions: vec![Condition { column: "k", values: old..=old }], ..Target::all(table) };
+        let sql = format!("UPDATE t{table} SET v = v + 1, k = {new} WHERE k = {old} RETURNING {}", self.output());
+        Statement::new(sql, Effect::Rows(Access::Write(vec!["k".into()]), target))
     }
 
     pub fn output(&self) -> &'static str {

@@ -86,7 +86,13 @@ impl Generator {
         }
         let mut commands = vec![format!("CREATE TABLE t{table} ({}) PARTITION BY RANGE (k)", elements.join(", "))];
         for (suffix, keys) in &PARTITIONS[..2] {
-            commands.push(format!("CREATE TABLE t{table}_{suffix} PARTITION OF t{table} {}", bounds(keys)));
+            if self.percent(75) {
+                commands.push(format!("CREATE TABLE t{table}_{suffix} PARTITION OF t{table} {}", bounds(keys)));
+                continue;
+            }
+            // This partition stores its rows by a row id, even if its table has a primary key.
+            commands.push(format!("CREATE TABLE t{table}_{suffix} (LIKE t{table}, UNIQUE (k))"));
+            commands.push(format!("ALTER TABLE t{table} ATTACH PARTITION t{table}_{suffix} {}", bounds(keys)));
         }
         if self.percent(40) {
             commands.push(format!("CREATE TABLE t{table}_default PARTITION OF t{table} DEFAULT"));

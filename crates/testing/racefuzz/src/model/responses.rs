@@ -30,12 +30,13 @@ fn first_effect(event: &Event) -> Option<&Effect> {
     event.request.statements().first().map(|statement| &statement.effect)
 }
 
-/// A commit waits only briefly for the locks of a prepared transaction.
+/// A commit waits only briefly for the read locks of a prepared SERIALIZABLE transaction.
 fn overlaps_prepared(event: &Event, history: &History) -> bool {
     let mut others = history.events.iter().enumerate().filter(|(_, other)| other.session != event.session);
     others.any(|(position, other)| {
         let next = history.events[position + 1..].iter().find(|next| next.session == other.session);
         matches!(other.request, Request::Prepare { .. })
+            && history.levels[other.session] == Isolation::Serializable
             && other.response.failure.is_none()
             && !event.time.precedes(other.time)
             && next.is_none_or(|decision| !decision.time.precedes(event.time))

@@ -68,6 +68,7 @@ impl Generator<'_> {
         self.latitude.any_violation = true;
         self.may_raise(CARDINALITY_VIOLATION);
         let table = self.random.pick(&self.schema.tables);
+        self.scans -= table.relation().scans;
         let outputs = self.outputs(&table.columns.iter().map(|column| column.family).collect::<Vec<_>>());
         let query = self.query(&Scope::default(), &outputs, 1, Ordering::First(3));
         self.scans = self.scans.min(1);

@@ -63,6 +63,7 @@ pub fn operations(result: Family) -> &'static [Operation] {
             ("abs({})", &[Numeric], &[]),
             ("{}::numeric", &[Integer], &[]),
             ("{}::numeric", &[Float], &[]),
+            ("{}::numeric", &[Numeric], &[]),
             ("extract(year FROM {})", &[Time], &[]),
             ("{}::numeric(5,0)", &[Numeric], &[OUT_OF_RANGE]),
             ("{}::numeric(4,1)", &[Numeric], &[OUT_OF_RANGE]),

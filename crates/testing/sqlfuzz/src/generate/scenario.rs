@@ -11,14 +11,18 @@ use crate::statement::{Kind, Statement};
 
 const SHARED: &str = include_str!("../../grammars/shared.txt");
 
+/// The work of a query can grow exponentially with its relations, and would then be taken for a hang.
+const RELATIONS_MAX: usize = 7;
+
 /// Each grammar, and whether it needs PostgreSQL 18.
-const GRAMMARS: [(&str, bool); 7] = [
+const GRAMMARS: [(&str, bool); 8] = [
     (include_str!("../../grammars/cube.txt"), false),
     (include_str!("../../grammars/event_triggers.txt"), false),
     (include_str!("../../grammars/intarray.txt"), false),
     (include_str!("../../grammars/large_objects.txt"), false),
     (include_str!("../../grammars/ltree.txt"), false),
     (include_str!("../../grammars/newer_values.txt"), true),
+    (include_str!("../../grammars/plans.txt"), false),
     (include_str!("../../grammars/words.txt"), false),
 ];
 
@@ -27,8 +31,11 @@ pub(super) fn script(random: &mut Random, additions: bool) -> Vec<Statement> {
         random.choose_where(&GRAMMARS, |(_, is_newer)| additions || !is_newer).expect("some need only version 15");
     let grammar = Grammar::parse(text);
     let rules = ["setup"].into_iter().chain(["change", "query", "query"].repeat(4)).chain(["cleanup"]);
-    let kind = |rule: &str| if rule == "query" { Kind::Query } else { Kind::Utility };
-    rules.map(|rule| Statement::new(kind(rule), grammar.expand(rule, random))).collect()
+    let statement = |rule: &str| match rule {
+        "query" => Statement::new(Kind::Query, grammar.query(random)),
+        _ => Statement::new(Kind::Utility, grammar.expand(rule, random)),
+    };
+    rules.map(statement).collect()
 }
 
 /// The alternatives of each rule.
@@ -47,6 +54,15 @@ impl Grammar {
             }
         }
         Grammar(rules.into_iter().collect())
+    }
+
+    fn query(&self, random: &mut Random) -> String {
+        loop {
+            let query = self.expand("query", random);
+            if query.matches(" FROM ").count() + query.matches(" JOIN ").count() <= RELATIONS_MAX {
+                return query;
+            }
+        }
     }
 
     fn expand(&self, rule: &str, random: &mut Random) -> String {
