@@ -70,7 +70,9 @@ fn compare(bed: &Bed, state: &str, [parent, branch]: &[String; 2], seconds: u32)
     let rate = |url: &str| Pgbench::new(url, &format!("-S -M prepared -c 4 -T {seconds}")).run().map(|run| run.tps);
     // The two share their caches, so a first run fills them.
     rate(parent)?;
-    let mut speeds = vec![("point reads", rate(branch)? / rate(parent)?)];
+    // A large table is still entering them then, so the runs of the parent enclose that of the branch.
+    let (before, own, after) = (rate(parent)?, rate(branch)?, rate(parent)?);
+    let mut speeds = vec![("point reads", 2.0 * own / (before + after))];
     for (what, query) in SCANS {
         speeds.push((what, scan_seconds(parent, query)? / scan_seconds(branch, query)?));
     }

@@ -49,10 +49,15 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let outcome: String = session.value(&format!("SELECT concat_ws(': ', state, error) {JOB}"))?;
     bed.expect(outcome == "succeeded", format_args!("the job after {:.0} s: {outcome}", began.elapsed().as_secs_f64()));
     wait::seconds(2.0)?;
+    let (mut transactions, mut failed) = (0, 0);
     for pgbench in running {
         let summary = pgbench.stop()?;
+        transactions += summary.transactions;
+        failed += summary.failed;
         bed.expect(summary.is_clean(), summary);
     }
+    bed.figure("transactions", transactions as f64, "");
+    bed.figure("failed transactions", failed as f64, "");
     bed.time_bar("longest transaction", Pgbench::longest_logged(&logs)?, 2.0);
     session.execute("CHECK TABLE pgbench_accounts, pgbench_history")?;
     let agree = format!(

@@ -55,13 +55,13 @@ impl Measurement<'_> {
         let (bed, session) = (self.bed, &self.session);
         Pgbench::initialize(&self.url, scale)?;
         let rate = self.pgbench(&format!("-T {}", self.seconds)).run()?.tps / 2.0;
-        let (alone, _) = self.under_load(rate)?;
+        let (alone, _) = self.under_load(rate, &format!("scale {scale}, mean latency without the view"))?;
         let began = Instant::now();
         session.execute(CREATE)?;
         bed.figure(format_args!("scale {scale}, creation"), began.elapsed().as_secs_f64(), "s");
         wait::until("the job of the view", 60, || Ok(self.status("state = 'running' AND lag_seconds < 2")? == "t"))?;
         let computed = self.status("computed_as_of")?;
-        let (beside, mut lags) = self.under_load(rate)?;
+        let (beside, mut lags) = self.under_load(rate, &format!("scale {scale}, mean latency with the view"))?;
         bed.latencies(&format!("scale {scale}, lag"), &mut lags);
         bed.time_bar(format_args!("scale {scale}, greatest lag"), percentile(&lags, 100), 2.0);
         bed.bar(format_args!("scale {scale}, median latency of writers"), beside / alone, 1.2, " times");
@@ -74,8 +74,9 @@ impl Measurement<'_> {
         Ok(cost)
     }
 
-    /// The median latency of the writers, and samples of the view's lag if it exists.
-    fn under_load(&self, rate: f64) -> Result<(f64, Vec<Duration>)> {
+    /// The median latency of the writers, and samples of the view's lag if it exists. Their mean latency, which includes the
+    /// wait behind pgbench's schedule, is recorded as `row`.
+    fn under_load(&self, rate: f64, row: &str) -> Result<(f64, Vec<Duration>)> {
         let logs = tempfile::tempdir_in(self.bed.dir())?;
         let flags = format!("-R {rate:.1} -l --log-prefix={}/log", logs.path().display());
         let (writers, mut lags) = (Pgbench::start_all([self.pgbench(&flags)])?, Vec::new());
@@ -89,6 +90,7 @@ impl Measurement<'_> {
         for writer in writers {
             let summary = writer.stop()?;
             self.bed.expect(summary.is_clean(), &summary);
+            self.bed.figure(row, summary.latency_ms, "ms");
         }
         let mut latencies = Vec::new();
         for log in logs.path().read_dir()? {

@@ -5,11 +5,13 @@ use crate::error::Result;
 use crate::load::psql;
 use crate::system::job;
 
+const FILTER_AGGREGATE: &str = "select count(*), sum(bid), min(aid), max(aid) from pgbench_accounts where aid % 7 = 3";
+
 pub fn scan(comparison: &Comparison) -> Result<()> {
     comparison.load_accounts()?;
     for (name, query) in [
         ("count", "select count(*) from pgbench_accounts"),
-        ("filter-aggregate", "select count(*), sum(bid), min(aid), max(aid) from pgbench_accounts where aid % 7 = 3"),
+        ("filter-aggregate", FILTER_AGGREGATE),
         ("group", "select bid, count(*), avg(aid) from pgbench_accounts group by bid order by bid"),
         ("join", "select count(*) from pgbench_accounts a join pgbench_accounts b on b.aid = a.aid + a.bid"),
         ("top-10", "select aid from pgbench_accounts order by aid % 1000 desc, aid limit 10"),
@@ -17,7 +19,8 @@ pub fn scan(comparison: &Comparison) -> Result<()> {
     ] {
         comparison.statement(&format!("scan-{name}"), 3, query)?;
     }
-    Ok(())
+    comparison.prepare("update pgbench_accounts set filler = 'changed' where aid % 1000 = 0")?;
+    comparison.statement("scan-after-writes", 1, FILTER_AGGREGATE)
 }
 
 pub fn writes(comparison: &Comparison) -> Result<()> {

@@ -62,6 +62,8 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
         );
         if priority == "low" {
             bed.bar("p99 beside the low priority", ratio, 3.0, " times");
+        } else {
+            bed.figure("p99 beside the normal priority", ratio, "times");
         }
         drop(reports);
         server.run("SELECT pg_terminate_backend(session_id) FROM cairn.sessions WHERE resource_group IS NOT NULL")?;
