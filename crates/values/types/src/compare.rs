@@ -19,6 +19,9 @@ pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
             compare_special_text(a, b, ty)
         }
         (Datum::Text(a), Datum::Text(b)) => ty.collation.compare(a, b),
+        (Datum::Array(a), Datum::Array(b)) if ty.oid == SqlType::OIDVECTOR.oid => {
+            a.elements.len().cmp(&b.elements.len()).then_with(|| compare_arrays(a, b, ty.collation))
+        }
         (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b, ty.collation),
         _ => compare_natural(a, b),
     }
@@ -117,7 +120,7 @@ pub fn compare_timetz((a, a_zone): (i64, i32), (b, b_zone): (i64, i32)) -> Order
 }
 
 /// Element by element, then by the number of elements, then by shape.
-pub fn compare_arrays(a: &ArrayValue, b: &ArrayValue, collation: Collation) -> Ordering {
+fn compare_arrays(a: &ArrayValue, b: &ArrayValue, collation: Collation) -> Ordering {
     let element = a.element.with_collation(collation);
     (a.elements.iter().zip(&b.elements))
         .map(|(x, y)| compare(x, y, element))
@@ -215,6 +218,7 @@ mod tests {
         ascending(SqlType::DATE, &["-infinity", "0044-03-15 BC", "2024-01-01", "infinity"]);
         ascending(SqlType::INTERVAL, &["-1 day", "0", "29 days", "1 mon", "31 days"]);
         ascending(SqlType::INT4_ARRAY, &["{}", "{1}", "{1,2}", "{1,NULL}", "{2}"]);
+        ascending(SqlType::OIDVECTOR, &["", "1", "2", "1 1"]);
         ascending(SqlType::BOOL, &["f", "t"]);
         equal(SqlType::BPCHAR, "a ", "a   ");
         equal(SqlType::NUMERIC, "1.0", "1.000");

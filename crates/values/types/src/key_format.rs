@@ -4,11 +4,12 @@
 
 use std::sync::Arc;
 
-use crate::{Datum, Definitions, PartTypes, SqlType, range_keys, spatial_keys};
+use crate::{Datum, Definitions, PartTypes, SqlType, keys, range_keys, spatial_keys};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyFormat {
-    /// Before cluster version 8. A string in a row or a range is encoded as its bytes, and a `"char"` as its text.
+    /// Before cluster version 8. A string in a row or a range is encoded as its bytes, a `"char"` as its text, an
+    /// `oidvector` as an array, and an `hstore` or a `tsquery` in its stored form.
     Untyped,
     /// Keys are in the order of their values.
     Typed,
@@ -53,8 +54,12 @@ impl KeyFormat {
 }
 
 fn untyped_fidelity(ty: SqlType, parts: Option<&PartTypes>) -> KeyFidelity {
-    if matches!(ty.base(), SqlType::CHAR | SqlType::CHAR_ARRAY) {
-        return KeyFidelity::Equality;
+    match [ty, ty.element().unwrap_or(ty)].map(SqlType::base) {
+        [_, SqlType::TSQUERY] => return KeyFidelity::Identity,
+        [SqlType::OIDVECTOR, _] | [_, SqlType::CHAR | SqlType::HSTORE | SqlType::OIDVECTOR] => {
+            return KeyFidelity::Equality;
+        }
+        _ => {}
     }
     let of_part = |(ty, inner): &(SqlType, Option<PartTypes>)| match ty.base() {
         SqlType::BPCHAR | SqlType::CITEXT => KeyFidelity::Identity,
@@ -89,13 +94,12 @@ impl KeyRule {
                 return Datum::Bytea(key.into());
             }
             KeyRule::Untyped(ty) if ty.base() == SqlType::CHAR => text_to_bytes(&mut value),
-            KeyRule::Untyped(_) => value.remove_part_types(&|inner| {
-                if let Datum::Array(array) = inner
-                    && array.element.base() == SqlType::CHAR
-                {
-                    Arc::make_mut(array).elements.iter_mut().for_each(text_to_bytes);
-                }
-            }),
+            KeyRule::Untyped(ty) if ty.base() == SqlType::OIDVECTOR && matches!(value, Datum::Array(_)) => {
+                let mut key = Vec::new();
+                keys::put_ordered(&mut key, &value, SqlType::OID_ARRAY);
+                return Datum::Bytea(key.into());
+            }
+            KeyRule::Untyped(_) => value.remove_part_types(&make_untyped),
         }
         value
     }
@@ -109,9 +113,51 @@ impl KeyRule {
     }
 }
 
+/// Changes a value, at any depth of a key part, so that the encoder gives its untyped key.
+fn make_untyped(value: &mut Datum) {
+    match value {
+        Datum::Array(array) if array.element.base() == SqlType::CHAR => {
+            Arc::make_mut(array).elements.iter_mut().for_each(text_to_bytes);
+        }
+        Datum::Array(array) if array.element.base() == SqlType::OIDVECTOR => {
+            Arc::make_mut(array).element = SqlType::OID_ARRAY;
+        }
+        Datum::Custom(custom) if matches!(custom.ty(), SqlType::HSTORE | SqlType::TSQUERY) => {
+            let mut stored = Vec::new();
+            custom.store(&mut stored);
+            *value = Datum::Bytea(stored.into());
+        }
+        _ => {}
+    }
+}
+
 /// A bytea has the key of a text with the same bytes, under any type.
 fn text_to_bytes(value: &mut Datum) {
     if let Datum::Text(text) = value {
         *value = Datum::Bytea(text.as_bytes().into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::KeyColumn;
+    use crate::{BuiltIn, EvalContext};
+
+    fn key(value: &Datum, ty: SqlType) -> Vec<u8> {
+        let mut key = Vec::new();
+        keys::put(&mut key, value, &KeyColumn { ty, descending: false, nulls_first: false }).unwrap();
+        key
+    }
+
+    #[test]
+    fn untyped_keys_are_those_of_version_7() {
+        let parse = |text, ty| Datum::parse(text, ty, &EvalContext::detached()).unwrap();
+        let untyped = |text, ty| key(&KeyFormat::Untyped.rule(ty, &BuiltIn).unwrap().for_order(&parse(text, ty)), ty);
+        let of_bytes = |bytes: &[u8]| key(&Datum::Bytea(bytes.into()), SqlType::BYTEA);
+        assert_eq!(untyped("a=>b", SqlType::HSTORE), of_bytes(b"\0\0\0\x01\0\0\0\x01a\0\0\0\x01b"));
+        assert_eq!(untyped("a:A", SqlType::TSQUERY), of_bytes(b"\0\0\0\x01\x01\x08\0a\0"));
+        let array = parse("[0:1]={7,8}", SqlType::OID_ARRAY);
+        assert_eq!(untyped("7 8", SqlType::OIDVECTOR), key(&array, SqlType::OID_ARRAY));
     }
 }

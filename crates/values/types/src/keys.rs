@@ -167,6 +167,10 @@ fn put_value(out: &mut Vec<u8>, value: &Datum, ty: SqlType, purpose: Purpose) {
             marked(&|out| out.push(0))
         }
         Datum::Jsonb(document) => marked(&|out| put_jsonb(out, document)),
+        Datum::Array(array) if ty.oid == SqlType::OIDVECTOR.oid && purpose == Purpose::Order => marked(&|out| {
+            encoding::put_uint(out, array.elements.len() as u64);
+            put_array(out, array, ty.collation, purpose);
+        }),
         Datum::Array(array) => marked(&|out| put_array(out, array, ty.collation, purpose)),
         Datum::Record(row) => marked(&|out| put_row(out, row, purpose)),
     }

@@ -1,7 +1,7 @@
 //! Indexes, with the PRIMARY KEY, UNIQUE and EXCLUDE constraints that they enforce.
 
 use keyspace::IndexId;
-use types::{KeyFormat, Oid};
+use types::{KeyFormat, Oid, SqlType};
 
 use super::{ColumnId, IndexMethod, StoredExpr};
 
@@ -139,6 +139,15 @@ impl IndexDescriptor {
     /// Whether the ranges in its key, if there are any, are stored as [`types::range_keys`].
     pub fn has_range_keys(&self) -> bool {
         matches!(self.method, IndexMethod::Gist | IndexMethod::SpGist) && self.key_format == KeyFormat::Typed
+    }
+
+    /// The format of a key part of this type. The terms of an `hstore` or an `oidvector` are the same in all formats.
+    pub fn part_format(&self, ty: SqlType) -> KeyFormat {
+        let has_terms = matches!(self.method, IndexMethod::Gin | IndexMethod::Gist) && self.exclusion.is_empty();
+        match ty.base() {
+            SqlType::HSTORE | SqlType::OIDVECTOR if has_terms => KeyFormat::Typed,
+            _ => self.key_format,
+        }
     }
 
     /// Whether the key parts are stored as declared. An exclusion constraint has its `=` parts first, and all ascending.

@@ -36,6 +36,10 @@ impl Catalog {
         let mut limits = KeyLimits::default();
         if index.key_format == KeyFormat::Untyped {
             limits.parts = self.untyped_parts(table, &index.columns, &index.expressions);
+            limits.parts.retain(|(column, _)| {
+                let mut parts = index.columns.iter().filter(|part| part.column == *column);
+                parts.any(|part| index.part_format(table.key_type(part, index.expression(part))) == KeyFormat::Untyped)
+            });
             limits.is_unreliable = index.expressions.iter().chain(&index.predicate).any(|it| self.compares_parts(it))
                 || table.primary().is_some_and(|primary| primary.columns.iter().any(|it| table.merges(index, it)));
         }
@@ -86,10 +90,20 @@ impl Catalog {
                 _ => return false,
             };
             // The constructor of a range compares its bounds, so the result counts too.
-            node.children().into_iter().chain([node]).any(|it| self.untyped_fidelity(it.ty()) < needed)
+            let types = node.children().into_iter().chain([node]).map(Expr::ty);
+            types.filter(|ty| may_compare(node, *ty)).any(|ty| self.untyped_fidelity(ty) < needed)
         };
         stored.tree().is_some_and(|tree| tree.any(&mut differs))
     }
+}
+
+/// Whether a node may compare an operand of this type, or values within it. `hstore -> text` does neither.
+fn may_compare(node: &Expr, ty: SqlType) -> bool {
+    let is_comparison = |function| {
+        operators::by_function(function).is_some_and(|it| matches!(it.name, "=" | "<>" | "<" | "<=" | ">" | ">="))
+            || functions::by_id(function).is_some_and(|entry| entry.name.ends_with("cmp"))
+    };
+    ty.element().is_some() || ty.has_parts() || node.builtin_function().is_none_or(is_comparison)
 }
 
 impl TableDescriptor {

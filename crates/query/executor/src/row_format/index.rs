@@ -374,7 +374,7 @@ fn part_rules(
     let rule = |part: &IndexColumn, ty: SqlType| match has_range_keys && range_keys::is_range(ty) {
         _ if spatial.contains(&part.column) => Some(KeyRule::Spatial),
         true => Some(KeyRule::of_range(ty, definitions)),
-        false => index.key_format.rule(ty, definitions),
+        false => index.part_format(ty).rule(ty, definitions),
     };
     let parts = index.columns.iter().zip(declared);
     parts.filter_map(|(part, (column, position))| Some((*position, rule(part, column.ty)?))).collect()

@@ -10,10 +10,12 @@ use functions::resolve::{FunctionMatch, Resolver};
 use functions::{Aggregate, Expr, Function, FunctionKind, SortKey, UserAggregate};
 use sqlstate::SqlResult;
 use syntax::ast;
-use types::{AggregateKind, Datum, EvalContext, Oid, Settings, SqlType, WithDefinitions};
+use types::casts::CastContext;
+use types::{AggregateKind, CastMethod, Datum, EvalContext, Oid, Settings, SqlType, WithDefinitions};
 
 use super::Binder;
 use super::call::FunctionCall;
+use super::coerce::cast;
 use super::lookup::QualifiedName;
 use super::ordered_set::is_ordered_set;
 use super::pending::{aggregate_exprs, same_value};
@@ -119,7 +121,14 @@ impl Binder<'_> {
     }
 
     /// An aggregate without DISTINCT, ORDER BY and FILTER.
-    pub(super) fn plain_aggregate(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Aggregate> {
+    pub(super) fn plain_aggregate(&mut self, mut call: FunctionCall, at: ast::At) -> SqlResult<Aggregate> {
+        // These compare an oidvector as any other array, and not by its length first.
+        if call.ty == SqlType::OIDVECTOR
+            && matches!(call.found.function, Function::BuiltIn(entry) if matches!(entry.name, "min" | "max"))
+        {
+            let as_array = |arg| cast(arg, CastMethod::Relabel, SqlType::OID_ARRAY, CastContext::Implicit);
+            call.args = call.args.into_iter().map(as_array).collect();
+        }
         let user = self.user_aggregate(&call, at)?.map(Arc::new);
         let function = AggregateKind(call.found.function.id().0);
         Ok(Aggregate {

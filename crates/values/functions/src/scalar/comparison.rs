@@ -6,9 +6,7 @@ use std::convert::identity;
 use types::convert::{Date, OidArg, Time, TimeTz, Timestamp, TimestampTz};
 use types::datetime::TimeZone;
 use types::io::byte_of_char;
-use types::{
-    ArrayValue, Collation, Datum, Interval, Jsonb, Numeric, compare, compare_arrays, compare_floats, compare_timetz,
-};
+use types::{Datum, Interval, Jsonb, Numeric, SqlType, compare, compare_floats, compare_timetz};
 
 use crate::native::{Call, Table, comparisons, scalar};
 
@@ -123,7 +121,7 @@ pub(super) const FUNCTIONS: &[Table] = &[
     six!("uuid", "_", "_", [u8; 16], [u8; 16], |a, b| a.cmp(&b)),
     six!("jsonb", "_", "_", &Jsonb, &Jsonb, |a, b| a.cmp(b)),
     comparisons!("array_"),
-    six!("oidvector", "", "", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b, Collation::DEFAULT)),
+    six!("oidvector", "", "", &Datum, &Datum, |a, b| compare(a, b, SqlType::OIDVECTOR)),
     six_generic!("record", "_"),
     six!("record_image", "_", "_", &Datum, &Datum, |a, b| compare_images(a, b)),
     six_zoned!("date", "timestamp", Date, Timestamp, |_call, a, b| date_timestamp(a, b.0)),
@@ -163,8 +161,7 @@ fn compare_images(a: &Datum, b: &Datum) -> Ordering {
         types::stored::put(&mut bytes, value);
         bytes
     };
-    compare(&a.without_part_types(), &b.without_part_types(), types::SqlType::RECORD)
-        .then_with(|| image(a).cmp(&image(b)))
+    compare(&a.without_part_types(), &b.without_part_types(), SqlType::RECORD).then_with(|| image(a).cmp(&image(b)))
 }
 
 /// An integer is compared with an xid as unsigned.

@@ -155,6 +155,7 @@ impl CustomValue for Cube {
     }
 
     /// By lower bounds, upper bounds and the number of dimensions. Zeros are left out, so that absent dimensions equal them.
+    /// PostgreSQL compares the common dimensions first. That is not transitive, so no key can follow it.
     fn write_key(&self, out: &mut Vec<u8>) {
         const ONLY_ZEROS: u8 = 128;
         for side in [0, 1] {

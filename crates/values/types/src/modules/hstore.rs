@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use keyspace::encoding::{put_bytes, put_uint};
+
 use super::CustomType;
 use crate::binary::{self, Input};
 use crate::json::key_order;
@@ -127,15 +129,21 @@ impl CustomValue for Hstore {
         texts.try_for_each(|text| binary::write_sized(out, &text, SqlType::TEXT, ctx))
     }
 
-    /// As in PostgreSQL, the order is total but has no meaning.
+    /// PostgreSQL's order: by the concatenation of all keys and values, the number of pairs, and then each length.
     fn write_key(&self, out: &mut Vec<u8>) {
-        self.store(out);
+        let texts = || self.pairs().flat_map(|(key, value)| [Some(key), value]);
+        put_bytes(out, texts().flatten().collect::<String>().as_bytes());
+        put_uint(out, self.0.len() as u64);
+        for text in texts() {
+            put_uint(out, text.map_or(0, str::len) as u64);
+            out.push(u8::from(text.is_none()));
+        }
     }
 
     fn hash(&self, seed: i64) -> SqlResult<i64> {
-        let mut key = Vec::new();
-        self.write_key(&mut key);
-        Ok(lookup3::bytes(&key, seed))
+        let mut stored = Vec::new();
+        self.store(&mut stored);
+        Ok(lookup3::bytes(&stored, seed))
     }
 
     fn shallow_bytes(&self) -> usize {

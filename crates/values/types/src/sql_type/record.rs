@@ -34,7 +34,7 @@ impl SqlType {
     pub fn as_part(self) -> SqlType {
         match self.base() {
             _ if self.collation.is_linguistic() => self.with_typmod(-1),
-            base @ (SqlType::BPCHAR | SqlType::CITEXT | SqlType::CHAR) => base,
+            base @ (SqlType::BPCHAR | SqlType::CITEXT | SqlType::CHAR | SqlType::OIDVECTOR) => base,
             _ => SqlType::UNKNOWN,
         }
     }

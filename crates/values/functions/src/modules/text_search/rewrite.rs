@@ -180,9 +180,7 @@ impl Tree {
             Some(Operator::Phrase(distance)) => (3, *distance),
         };
         match (self, other) {
-            (Tree::Term(a), Tree::Term(b)) => {
-                checksum(&b.lexeme).cmp(&checksum(&a.lexeme)).then_with(|| a.lexeme.cmp(&b.lexeme))
-            }
+            (Tree::Term(a), Tree::Term(b)) => b.checksum().cmp(&a.checksum()).then_with(|| a.lexeme.cmp(&b.lexeme)),
             (Tree::Term(_), Tree::Operation(..)) => Ordering::Greater,
             (Tree::Operation(..), Tree::Term(_)) => Ordering::Less,
             (Tree::Operation(a, these), Tree::Operation(b, those)) => {
@@ -192,10 +190,4 @@ impl Tree {
             }
         }
     }
-}
-
-/// PostgreSQL's legacy CRC-32, which shifts in the opposite direction to that of its table.
-fn checksum(lexeme: &str) -> i32 {
-    let entry = |index: u32| (0..8).fold(index, |crc, _| crc >> 1 ^ if crc & 1 == 1 { 0xedb8_8320 } else { 0 });
-    !lexeme.bytes().fold(u32::MAX, |crc, byte| entry(crc >> 24 ^ u32::from(byte)) ^ crc << 8) as i32
 }

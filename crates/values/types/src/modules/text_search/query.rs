@@ -1,9 +1,11 @@
 //! tsquery: a tree of lexemes and operators.
 
+use keyspace::encoding::{put_bytes, put_int};
+
 use super::lexeme::{self, WEIGHT_LETTERS};
 use crate::binary::{Input, invalid};
 use crate::modules::CustomType;
-use crate::{CustomValue, Datum, EvalContext, SqlType};
+use crate::{CustomValue, Datum, EvalContext, SqlType, legacy_crc32};
 use sqlstate::{SqlError, SqlResult};
 
 pub(crate) const TYPE: CustomType = CustomType {
@@ -56,6 +58,11 @@ pub enum Operator {
 impl Term {
     pub fn plain(lexeme: &str) -> Term {
         Term { lexeme: lexeme.to_owned(), weights: 0, is_prefix: false }
+    }
+
+    /// PostgreSQL orders terms by this first, in descending order.
+    pub fn checksum(&self) -> i32 {
+        legacy_crc32(&self.lexeme).cast_signed()
     }
 
     pub fn accepts_weight(&self, weight: u8) -> bool {
@@ -132,6 +139,32 @@ impl Node {
                 (None, _) | (_, None) if *operator == Operator::Or => Ok(None),
                 (left, right) => Node::join(left, *operator, right),
             },
+        }
+    }
+
+    /// Operators sort before terms, and a higher operator code or distance before a lower one.
+    fn write_key(&self, out: &mut Vec<u8>) {
+        match self {
+            Node::Term(term) => {
+                out.push(u8::MAX);
+                put_int(out, -i64::from(term.checksum()));
+                put_bytes(out, term.lexeme.as_bytes());
+            }
+            Node::Not { operand, .. } => {
+                out.push(!NOT);
+                operand.write_key(out);
+            }
+            Node::Binary { operator, left, right, .. } => {
+                let (code, distance) = match operator {
+                    Operator::And => (AND, 0),
+                    Operator::Or => (OR, 0),
+                    Operator::Phrase(distance) => (PHRASE, *distance),
+                };
+                out.push(!code);
+                right.write_key(out);
+                left.write_key(out);
+                put_int(out, -i64::from(distance));
+            }
         }
     }
 
@@ -250,9 +283,11 @@ impl CustomValue for TsQuery {
         Ok(())
     }
 
-    /// Shorter queries sort first. Queries of one length sort differently in PostgreSQL, which compares checksums.
+    /// By the number of nodes, the size of the terms, and then the tree. As in PostgreSQL, weights and prefix marks do not count.
     fn write_key(&self, out: &mut Vec<u8>) {
-        self.send(out);
+        put_int(out, self.nodes().count() as i64);
+        put_int(out, self.terms().map(|term| term.lexeme.len() as i64 + 1).sum());
+        self.0.iter().for_each(|root| root.write_key(out));
     }
 
     fn heap_bytes(&self) -> usize {
