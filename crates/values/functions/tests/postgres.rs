@@ -287,8 +287,6 @@ fn accepted(case: &Case, theirs: &str) -> bool {
     let is_pgcrypto_error =
         both_fail && (is("pgp_") || case.ours.eq_ignore_ascii_case(theirs) && theirs.contains("Cannot use"));
     let is_des = case.ours == "!0A000: crypt with DES is not supported";
-    // It shows a hash for a trigram of several bytes.
-    let is_hashed = is("show_trgm") && theirs.contains("0x");
     // PostgreSQL 17 has infinite intervals. 18 names the arguments of these functions, and extracts weeks from intervals.
     let is_infinite = case.ours.ends_with("infinity") && (is("age") || theirs == "!22008: interval out of range")
         || theirs == "!22008: cannot subtract infinite timestamps";
@@ -308,7 +306,7 @@ fn accepted(case: &Case, theirs: &str) -> bool {
     {
         return true;
     }
-    if overflows || sends_infinity || is_newer || is_pgcrypto_error || is_des || is_hashed {
+    if overflows || sends_infinity || is_newer || is_pgcrypto_error || is_des {
         return true;
     }
     let number = |text: &str| text.strip_prefix('=').and_then(|text| text.parse::<f64>().ok());

@@ -3,19 +3,14 @@
 use sqlstate::SqlResult;
 use types::cancel::Progress;
 use types::letter_case::lower_char;
-use types::{Datum, EvalContext, SqlType};
+use types::{Datum, EvalContext, SqlType, legacy_crc32};
 
 use crate::native::{Call, Module, Table, scalar};
 
 pub(super) const MODULE: Module = Module { functions: &[FUNCTIONS], ..Module::EMPTY };
 
 const FUNCTIONS: Table = &[
-    scalar!("show_trgm", |text: &str| {
-        Datum::array(
-            SqlType::TEXT,
-            trigrams(text).iter().map(|trigram| Datum::text(String::from_iter(trigram))).collect(),
-        )
-    }),
+    scalar!("show_trgm", |text: &str| Datum::array(SqlType::TEXT, shown_trigrams(text))),
     scalar!("show_limit", |call; | Measure::Whole.threshold(call.ctx) as f32),
     scalar!("similarity", |call; a: &str, b: &str| Measure::Whole.of(call, a, b)),
     scalar!("similarity_op", |call; a: &str, b: &str| Measure::Whole.holds(call, a, b)),
@@ -101,6 +96,24 @@ pub(crate) fn trigrams(text: &str) -> Vec<Trigram> {
     trigrams.sort_unstable();
     trigrams.dedup();
     trigrams
+}
+
+/// The trigrams as PostgreSQL keeps them: in three bytes, which are a hash if the characters need more, and sorted as signed.
+fn shown_trigrams(text: &str) -> Vec<Datum> {
+    let compact = |trigram: Trigram| {
+        let text = String::from_iter(trigram);
+        let [a, b, c, _] = legacy_crc32(&text).to_le_bytes();
+        <[u8; 3]>::try_from(text.as_bytes()).unwrap_or([a, b, c])
+    };
+    let mut trigrams: Vec<[u8; 3]> = words(text).flatten().map(compact).collect();
+    trigrams.sort_unstable_by_key(|bytes| bytes.map(u8::cast_signed));
+    trigrams.dedup();
+    let show = |bytes @ [a, b, c]: [u8; 3]| match bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b' ')
+    {
+        true => String::from_iter(bytes.map(char::from)),
+        false => format!("0x{a:02x}{b:02x}{c:02x}"),
+    };
+    trigrams.into_iter().map(show).map(Datum::text).collect()
 }
 
 /// PostgreSQL's greedy search: for each possible end of a run, it advances the start as long as that is an improvement.

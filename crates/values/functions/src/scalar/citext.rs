@@ -14,11 +14,10 @@ pub(super) const FUNCTIONS: &[Table] = &[
         ("citext_regexp_replace", |call, args| of_text("regexp_replace", call, &ignoring_case(args, 3))),
         ("citext_regexp_split_to_array", |call, args| of_text("regexp_split_to_array", call, &ignoring_case(args, 2))),
         scalar!("citext_strpos", |call; text: &str, part: &str| of_text("strpos", call, &[lower(text), lower(part)].map(Datum::text))),
-        scalar!("citext_replace", |call; text: &Datum, part: &Datum, replacement: &Datum| replace(call, text, part, replacement)),
-        scalar!("citext_split_part", |call; text: &Datum, delimiter: &Datum, field: &Datum| {
-            let uniform = replace(call, text, delimiter, delimiter)?;
-            of_text("split_part", call, &[uniform, delimiter.clone(), field.clone()])
+        scalar!("citext_replace", |call; text: &Datum, part: &Datum, replacement: &Datum| {
+            of_text("regexp_replace", call, &[text.clone(), part.clone(), replacement.clone(), Datum::text("giq")])
         }),
+        scalar!("citext_split_part", |call; text: &Datum, delimiter: &Datum, field: i32| split_part(call, text, delimiter, field)),
         scalar!("citext_translate", |call; text: &Datum, from: &str, to: &Datum| {
             let once = of_text("translate", call, &[text.clone(), Datum::text(lower(from)), to.clone()])?;
             of_text("translate", call, &[once, Datum::text(types::letter_case::upper(from)), to.clone()])
@@ -51,8 +50,8 @@ fn of_text(name: &str, call: &Call<'_>, args: &[Datum]) -> SqlResult<Datum> {
     super::call(function.id, &Call::new(call.ctx, &types, call.result), &args.iter().collect::<Vec<_>>())
 }
 
-/// The flag `q` makes the pattern a literal.
-fn replace(call: &Call<'_>, text: &Datum, part: &Datum, replacement: &Datum) -> SqlResult<Datum> {
-    let replacement = Datum::text(replacement.text_form(SqlType::TEXT, call.ctx)?.replace('\\', "\\\\"));
-    of_text("regexp_replace", call, &[text.clone(), part.clone(), replacement, Datum::text("giq")])
+/// Unlike the function for text, it returns NULL for a field that does not exist. The flag `q` makes the pattern a literal.
+fn split_part(call: &Call<'_>, text: &Datum, delimiter: &Datum, field: i32) -> SqlResult<Datum> {
+    let fields = super::regexp_split(call, &[text, delimiter, &Datum::text("iq")], "split_part")?;
+    Ok(fields.into_iter().zip(1..).find(|(_, number)| *number == field).map_or(Datum::Null, |(text, _)| text))
 }

@@ -89,11 +89,29 @@ impl Inet {
         if self.is_cidr || self.prefix < self.width { format!("{}/{}", self.host(), self.prefix) } else { self.host() }
     }
 
-    /// Omits the octets of an IPv4 network that the prefix does not reach.
+    /// Omits the octets or words that the prefix does not reach.
     pub fn abbreviated(&self) -> String {
-        let host = self.host();
-        let octets = if self.width == 32 { usize::from(self.prefix.div_ceil(8).max(1)) } else { usize::MAX };
-        format!("{}/{}", host.split('.').take(octets).collect::<Vec<_>>().join("."), self.prefix)
+        let (octets, reached) = (self.octets(), usize::from(self.prefix.div_ceil(8)));
+        let dotted = |octets: &[u8]| octets.iter().map(u8::to_string).collect::<Vec<_>>().join(".");
+        let words = Ipv6Addr::from_bits(self.address).segments();
+        let words = &words[..reached.div_ceil(2).max(2)];
+        let address = match words {
+            _ if self.width == 32 => dotted(&octets[..reached.max(1)]),
+            [0, 0, 0, 0, 0, 0, 1..=u16::MAX, ..] => format!("::{}", dotted(&octets[12..reached.max(14)])),
+            [0, 0, 0, 0, 0, 0xffff, _, ..] => format!("::ffff:{}", dotted(&octets[12..reached.max(14)])),
+            _ => without_longest_zeros(words),
+        };
+        format!("{address}/{}", self.prefix)
+    }
+}
+
+/// Writes `::` for the first of the longest runs of zeros, even if that is one word.
+fn without_longest_zeros(words: &[u16]) -> String {
+    let joined = |words: &[u16]| words.iter().map(|word| format!("{word:x}")).collect::<Vec<_>>().join(":");
+    let run = |start: usize| (start, words[start..].iter().take_while(|word| **word == 0).count());
+    match (0..words.len()).rev().map(run).max_by_key(|(_, length)| *length) {
+        Some((start, length @ 1..)) => format!("{}::{}", joined(&words[..start]), joined(&words[start + length..])),
+        _ => joined(words),
     }
 }
 
