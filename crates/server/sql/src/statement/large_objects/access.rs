@@ -19,13 +19,15 @@ pub(super) struct Access<'a> {
     pub cx: &'a StatementContext,
     pub ctx: &'a Context,
     pub function: &'static FunctionEntry,
-    /// It shows all the transaction's writes.
+    /// It shows all the transaction's writes. A function that reads a whole object sees only those before its statement.
     pub store: LargeObjects<'a>,
 }
 
 impl<'a> Access<'a> {
     pub fn new(cx: &'a StatementContext, ctx: &'a Context, function: &'static FunctionEntry) -> SqlResult<Access<'a>> {
-        let (database, snapshot) = (cx.state().database.oid, ctx.snapshot().with_own_writes());
+        let only_reads = matches!(function.name, "lo_get" | "lo_export");
+        let snapshot = if only_reads { ctx.snapshot() } else { ctx.snapshot().with_own_writes() };
+        let database = cx.state().database.oid;
         Ok(Access { cx, ctx, function, store: LargeObjects::of(&ctx.shared.catalog, database, ctx.txn(), snapshot)? })
     }
 
