@@ -153,6 +153,7 @@ fn aggregate(
     direct_args: i16,
     definition: &AggregateDefinition,
 ) -> Row {
+    let moving = definition.moving.as_ref();
     row! { relation;
         aggfnoid: oid,
         aggkind: kind,
@@ -162,18 +163,19 @@ fn aggregate(
         aggcombinefn: definition.combine.unwrap_or_default(),
         aggserialfn: Oid(0),
         aggdeserialfn: Oid(0),
-        aggmtransfn: Oid(0),
-        aggminvtransfn: Oid(0),
-        aggmfinalfn: Oid(0),
+        aggmtransfn: moving.map_or(Oid(0), |it| it.transition),
+        aggminvtransfn: moving.map_or(Oid(0), |it| it.inverse),
+        aggmfinalfn: moving.and_then(|it| it.finish).unwrap_or_default(),
         aggfinalextra: definition.finish_extra,
-        aggmfinalextra: false,
+        aggmfinalextra: moving.is_some_and(|it| it.finish_extra),
         aggfinalmodify: 'r',
         aggmfinalmodify: 'r',
         aggsortop: definition.sort_operator.unwrap_or_default(),
         aggtranstype: definition.state_type,
         aggtransspace: 0,
-        aggmtranstype: Oid(0),
+        aggmtranstype: moving.map_or(Oid(0), |it| it.state_type),
         aggmtransspace: 0,
         agginitval: definition.initial.as_ref(),
+        aggminitval: moving.and_then(|it| it.initial.as_ref()),
     }
 }

@@ -95,6 +95,19 @@ pub struct AggregateDefinition {
     pub combine: Option<Oid>,
     /// SORTOP.
     pub sort_operator: Option<Oid>,
+    pub moving: Option<MovingAggregate>,
+}
+
+/// The implementation of an aggregate for window frames whose start moves: MSFUNC, MSTYPE and so on.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MovingAggregate {
+    pub transition: Oid,
+    /// MINVFUNC.
+    pub inverse: Oid,
+    pub state_type: Oid,
+    pub initial: Option<String>,
+    pub finish: Option<Oid>,
+    pub finish_extra: bool,
 }
 
 impl AggregateDefinition {
@@ -107,7 +120,17 @@ impl AggregateDefinition {
             finish_extra: false,
             combine: None,
             sort_operator: None,
+            moving: None,
         }
+    }
+
+    pub fn state_types(&self) -> impl Iterator<Item = Oid> {
+        [self.state_type].into_iter().chain(self.moving.as_ref().map(|moving| moving.state_type))
+    }
+
+    pub fn support_functions(&self) -> impl Iterator<Item = Oid> {
+        let moving = self.moving.iter().flat_map(|it| [Some(it.transition), Some(it.inverse), it.finish]);
+        [Some(self.transition), self.finish, self.combine].into_iter().chain(moving).flatten()
     }
 }
 

@@ -331,7 +331,8 @@ record!(RoutineDescriptor {
 variants!(RoutineKind { 1 Function {}, 2 Procedure {}, 3 Aggregate { 1 0: aggregate } });
 record!(StandardBody { 1 is_return, 2 statements });
 record!(Parameter { 1 name, 2 mode, 3 ty, 4 default });
-record!(AggregateDefinition { 1 transition, 2 state_type, 3 initial, 4 finish, 5 finish_extra, 6 combine, 7 sort_operator });
+record!(AggregateDefinition { 1 transition, 2 state_type, 3 initial, 4 finish, 5 finish_extra, 6 combine, 7 sort_operator, 8 moving });
+record!(MovingAggregate { 1 transition, 2 inverse, 3 state_type, 4 initial, 5 finish, 6 finish_extra });
 codes!(Language { 1 Internal, 2 Sql, 3 PlPgSql });
 codes!(Parallel { 1 Safe, 2 Restricted, 3 Unsafe });
 codes!(Volatility { 1 Immutable, 2 Stable, 3 Volatile });

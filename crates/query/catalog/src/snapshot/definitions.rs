@@ -157,6 +157,7 @@ impl CatalogDefinitions<'_> {
         let passed: Vec<&Parameter> = routine.parameters.iter().filter(|it| is_procedure || it.is_input()).collect();
         let name_of = |parameter: &Parameter| parameter.name.clone().unwrap_or_default();
         let variadic = passed.iter().find(|parameter| parameter.mode == ArgMode::Variadic);
+        let moving = routine.aggregate().and_then(|aggregate| aggregate.moving.as_ref());
         Function::User(Arc::new(UserFunction {
             oid: routine.oid,
             schema: routine.schema,
@@ -173,9 +174,17 @@ impl CatalogDefinitions<'_> {
             result: routine.result,
             aggregate: routine.aggregate().map(|aggregate| functions::AggregateDefinition {
                 transition: FunctionId(aggregate.transition.0),
+                inverse: None,
                 finish: aggregate.finish.map(|finish| FunctionId(finish.0)),
                 state: aggregate.state_type,
                 initial: aggregate.initial.clone(),
+            }),
+            moving_aggregate: moving.map(|moving| functions::AggregateDefinition {
+                transition: FunctionId(moving.transition.0),
+                inverse: Some(FunctionId(moving.inverse.0)),
+                finish: moving.finish.map(|finish| FunctionId(finish.0)),
+                state: moving.state_type,
+                initial: moving.initial.clone(),
             }),
         }))
     }

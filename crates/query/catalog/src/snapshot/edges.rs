@@ -208,11 +208,8 @@ impl Edges {
         let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
         self.add(this, Normal, statements.flat_map(|statement| statement.depends_on.iter().copied()));
         if let Some(aggregate) = routine.aggregate() {
-            self.add_types(this, [aggregate.state_type]);
-            self.add_functions(
-                this,
-                [aggregate.transition].into_iter().chain(aggregate.finish).chain(aggregate.combine),
-            );
+            self.add_types(this, aggregate.state_types());
+            self.add_functions(this, aggregate.support_functions());
             self.add(this, Normal, aggregate.sort_operator.and_then(ObjectId::of_operator));
         }
         this

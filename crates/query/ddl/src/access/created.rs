@@ -92,8 +92,9 @@ fn uses(descriptor: &Descriptor) -> BTreeSet<Securable> {
         Descriptor::Routine(routine) => {
             let (aggregate, parameters) =
                 (routine.aggregate(), routine.parameters.iter().map(|parameter| parameter.ty));
-            let steps = aggregate.into_iter().flat_map(|it| [Some(it.transition), it.finish, it.combine]).flatten();
-            (parameters.chain([routine.result]).chain(aggregate.map(|it| it.state_type)).collect(), steps.collect())
+            let steps = aggregate.into_iter().flat_map(|it| it.support_functions());
+            let states = aggregate.into_iter().flat_map(|it| it.state_types());
+            (parameters.chain([routine.result]).chain(states).collect(), steps.collect())
         }
         Descriptor::Operator(it) => (it.left.into_iter().chain([it.right, it.result]).collect(), vec![it.function]),
         Descriptor::Cast(cast) => match cast.conversion {

@@ -1,8 +1,11 @@
 //! CREATE AGGREGATE.
 
-use catalog::{AggregateDefinition, ArgMode, Language, Parameter, RoutineDescriptor, RoutineKind, Volatility};
+use catalog::{
+    AggregateDefinition, ArgMode, Language, MovingAggregate, Parameter, RoutineDescriptor, RoutineKind, Volatility,
+};
 use functions::resolve::{CallShape, Coercion, Resolver, is_polymorphic};
 use functions::{Expr, Function, FunctionKind};
+use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateAggregate, ObjectName};
 use types::casts::CastContext;
@@ -27,16 +30,16 @@ const ATTRIBUTES: &[&str] = &[
     "sortop",
     "basetype",
     "parallel",
-    "sspace",
-    "finalfunc_modify",
     "msfunc",
     "minvfunc",
     "mstype",
-    "msspace",
     "mfinalfunc",
     "mfinalfunc_extra",
-    "mfinalfunc_modify",
     "minitcond",
+    "sspace",
+    "msspace",
+    "finalfunc_modify",
+    "mfinalfunc_modify",
     "serialfunc",
     "deserialfunc",
 ];
@@ -58,7 +61,12 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateAggregate) -> SqlRes
         parameters: parameter_list(editor, create, &list)?,
         ..RoutineDescriptor::new(editor.oid().await?, editor.database(), schema, create.name.name.as_str(), Oid(0))
     };
-    let (definition, result) = definition(editor, &list, &routine.signature())?;
+    let (mut definition, result) = definition(editor, &list, &routine.signature())?;
+    let moving = moving_aggregate(editor, &list, &routine.signature(), result)?;
+    // An older node would not know that the aggregate depends on these functions.
+    if editor.cx.host.is_version_active(V8).await {
+        definition.moving = moving;
+    }
     (routine.kind, routine.result) = (RoutineKind::Aggregate(definition), result);
     parameters::check_polymorphism(editor, &routine)?;
     routine::create::replace_existing(editor, &mut routine, create.or_replace)?;
@@ -89,11 +97,80 @@ fn parameter_list(
 
 /// Returns the result type too.
 fn definition(editor: &Editor<'_>, list: &DefinitionList<'_>, inputs: &[Oid]) -> SqlResult<(AggregateDefinition, Oid)> {
-    let missing = |name: &str| {
-        SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, format!("aggregate {name} must be specified"))
-    };
+    let missing = |name: &str| invalid(format!("aggregate {name} must be specified"));
     let state = list.ty(editor, "stype")?.or(list.ty(editor, "stype1")?).ok_or_else(|| missing("stype"))?;
-    let name = list.name("sfunc")?.or(list.name("sfunc1")?).ok_or_else(|| missing("sfunc"))?;
+    let clauses = Clauses {
+        state,
+        transition: list.name("sfunc")?.or(list.name("sfunc1")?).ok_or_else(|| missing("sfunc"))?,
+        initial: list.text("initcond")?.or(list.text("initcond1")?),
+        finish: list.name("finalfunc")?,
+        finish_extra: list.flag("finalfunc_extra")?,
+    };
+    let (mut definition, _, result) = implementation(editor, clauses, inputs)?;
+    let combine = list.name("combinefunc")?.map(|name| support_function(editor, &name, &[state, state])).transpose()?;
+    definition.combine = combine.map(|(function, _)| Oid(function.id().0));
+    if let (Some(name), &[input]) = (list.name("sortop")?, inputs) {
+        definition.sort_operator =
+            operator::find(editor, lookup::schema_of(&name), name.name.as_str(), Some(input), input);
+    }
+    Ok((definition, result))
+}
+
+/// `result` is the result type of the plain implementation.
+fn moving_aggregate(
+    editor: &Editor<'_>,
+    list: &DefinitionList<'_>,
+    inputs: &[Oid],
+    result: Oid,
+) -> SqlResult<Option<MovingAggregate>> {
+    let Some(state) = list.ty(editor, "mstype")? else {
+        return match ["msfunc", "minvfunc", "mfinalfunc", "minitcond"].into_iter().find(|name| list.has(name)) {
+            Some(name) => Err(invalid(format!("aggregate {name} must not be specified without mstype"))),
+            None => Ok(None),
+        };
+    };
+    let required = |name: &str| {
+        list.name(name)?.ok_or_else(|| invalid(format!("aggregate {name} must be specified when mstype is specified")))
+    };
+    let (transition, inverse) = (required("msfunc")?, required("minvfunc")?);
+    let clauses = Clauses {
+        state,
+        transition,
+        initial: list.text("minitcond")?,
+        finish: list.name("mfinalfunc")?,
+        finish_extra: list.flag("mfinalfunc_extra")?,
+    };
+    let (forward, is_strict, own_result) = implementation(editor, clauses, inputs)?;
+    let inverse = transition_function(editor, &inverse, state, inputs, "inverse transition")?;
+    if inverse.strict() != is_strict {
+        return Err(invalid("strictness of aggregate's forward and inverse transition functions must match"));
+    }
+    if own_result != result {
+        let [moving, plain] = [own_result, result].map(|ty| editor.type_name(ty));
+        return Err(invalid(format!(
+            "moving-aggregate implementation returns type {moving}, but plain implementation returns type {plain}"
+        )));
+    }
+    let AggregateDefinition { transition, state_type, initial, finish, finish_extra, .. } = forward;
+    Ok(Some(MovingAggregate { transition, inverse: Oid(inverse.id().0), state_type, initial, finish, finish_extra }))
+}
+
+/// The clauses that the plain and the moving implementation both have.
+struct Clauses {
+    state: Oid,
+    transition: ObjectName,
+    initial: Option<String>,
+    finish: Option<ObjectName>,
+    finish_extra: bool,
+}
+
+/// Also returns whether the transition function is strict, and the result type.
+fn implementation(
+    editor: &Editor<'_>,
+    clauses: Clauses,
+    inputs: &[Oid],
+) -> SqlResult<(AggregateDefinition, bool, Oid)> {
+    let state = clauses.state;
     if SqlType::from(state).category() == TypeCategory::Pseudo && !is_polymorphic(state) {
         return Err(SqlError::not_supported(format!(
             "an aggregate with the transition data type {}",
@@ -101,30 +178,37 @@ fn definition(editor: &Editor<'_>, list: &DefinitionList<'_>, inputs: &[Oid]) ->
         )));
     }
     parameters::check_determined(editor, state, inputs, "transition")?;
-    let arguments: Vec<Oid> = [state].into_iter().chain(inputs.iter().copied()).collect();
-    let (transition, next_state) = support_function(editor, &name, &arguments)?;
-    if next_state != state {
-        let message = format!("return type of transition function {name} is not {}", editor.type_name(state));
-        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-    }
+    let transition = transition_function(editor, &clauses.transition, state, inputs, "transition")?;
     let mut definition = AggregateDefinition::new(Oid(transition.id().0), state);
-    definition.initial = list.text("initcond")?.or(list.text("initcond1")?);
+    (definition.initial, definition.finish_extra) = (clauses.initial, clauses.finish_extra);
     check_initial(editor, &definition, &transition, inputs)?;
-    definition.finish_extra = list.flag("finalfunc_extra")?;
-    let final_arguments = if definition.finish_extra { &arguments[..] } else { &arguments[..1] };
-    let finish = list.name("finalfunc")?.map(|name| support_function(editor, &name, final_arguments)).transpose()?;
+    let final_arguments = [&[state][..], if definition.finish_extra { inputs } else { &[] }].concat();
+    let finish = clauses.finish.map(|name| support_function(editor, &name, &final_arguments)).transpose()?;
     if definition.finish_extra && finish.as_ref().is_some_and(|(function, _)| function.strict()) {
-        let message = "final function with extra arguments must not be declared STRICT";
-        return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+        return Err(invalid("final function with extra arguments must not be declared STRICT"));
     }
     definition.finish = finish.as_ref().map(|(function, _)| Oid(function.id().0));
-    let combine = list.name("combinefunc")?.map(|name| support_function(editor, &name, &[state, state])).transpose()?;
-    definition.combine = combine.map(|(function, _)| Oid(function.id().0));
-    if let (Some(name), &[input]) = (list.name("sortop")?, inputs) {
-        definition.sort_operator =
-            operator::find(editor, lookup::schema_of(&name), name.name.as_str(), Some(input), input);
+    Ok((definition, transition.strict(), finish.map_or(state, |(_, result)| result)))
+}
+
+/// A function from a state and the inputs to the next state. The error calls it a `role` function.
+fn transition_function(
+    editor: &Editor<'_>,
+    name: &ObjectName,
+    state: Oid,
+    inputs: &[Oid],
+    role: &str,
+) -> SqlResult<Function> {
+    let (function, next_state) = support_function(editor, name, &[&[state][..], inputs].concat())?;
+    if next_state != state {
+        let message = format!("return type of {role} function {name} is not {}", editor.type_name(state));
+        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    Ok((definition, finish.map_or(state, |(_, result)| result)))
+    Ok(function)
+}
+
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
 }
 
 fn check_initial(

@@ -15,6 +15,7 @@ mod overflow;
 mod state;
 mod suspended;
 mod transition;
+mod user;
 
 use columnar::fragment::KeyFilter;
 use env::FastPath;

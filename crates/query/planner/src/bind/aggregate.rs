@@ -4,14 +4,12 @@
 //! max(t.a)) FROM t` it aggregates the rows of `t`. The subquery then receives its value through a parameter slot, like
 //! an outer column.
 
-use std::sync::Arc;
-
-use functions::resolve::{FunctionMatch, Resolver};
-use functions::{Aggregate, Expr, Function, FunctionKind, SortKey, UserAggregate};
+use functions::resolve::FunctionMatch;
+use functions::{Aggregate, Expr, Function, FunctionKind, SortKey};
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
-use types::{AggregateKind, CastMethod, Datum, EvalContext, Oid, Settings, SqlType, WithDefinitions};
+use types::{AggregateKind, CastMethod, SqlType};
 
 use super::Binder;
 use super::call::FunctionCall;
@@ -129,7 +127,7 @@ impl Binder<'_> {
             let as_array = |arg| cast(arg, CastMethod::Relabel, SqlType::OID_ARRAY, CastContext::Implicit);
             call.args = call.args.into_iter().map(as_array).collect();
         }
-        let user = self.user_aggregate(&call, at)?.map(Arc::new);
+        let user = self.user_aggregate(&call, at)?;
         let function = AggregateKind(call.found.function.id().0);
         Ok(Aggregate {
             function,
@@ -140,60 +138,6 @@ impl Binder<'_> {
             ty: call.ty,
             user,
         })
-    }
-
-    /// Instantiates the support functions of a user-defined aggregate for the argument types of a call.
-    fn user_aggregate(&mut self, call: &FunctionCall, at: ast::At) -> SqlResult<Option<UserAggregate>> {
-        let Function::User(function) = &call.found.function else { return Ok(None) };
-        let Some(definition) = &function.aggregate else { return Ok(None) };
-        let owner = self.catalog().routine(function.oid).map_or(catalog::builtin::ROOT, |routine| routine.owner);
-        let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
-        let oids: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
-        let definitions = self.definitions();
-        let state = Resolver::new(&definitions).instantiate(&oids, &function.args, definition.state);
-        let state = self.erase_domain(state.map_err(self.placed(at))?.into());
-        let row = [state].into_iter().chain(types.iter().copied()).enumerate();
-        let row: Vec<Expr> = row.map(|(index, ty)| Expr::Column { index, ty }).collect();
-        let finish = definition.finish.map(|finish| {
-            let finish = self.function_by_id(finish)?;
-            // With FINALFUNC_EXTRA it takes a NULL for each argument of the aggregate.
-            let extra = types.iter().map(|ty| Expr::Const { value: Datum::Null, ty: *ty });
-            let args = [row[0].clone()].into_iter().chain(extra).take(finish.args().len()).collect();
-            self.call_support_function(finish, args, owner, at)
-        });
-        let (settings, environment) = (Settings::default(), WithDefinitions(&definitions));
-        let read = |text| Datum::parse(text, state, &EvalContext::new(&settings, &environment));
-        let transition = self.function_by_id(definition.transition)?;
-        Ok(Some(UserAggregate {
-            name: function.name.clone(),
-            initial: definition.initial.as_deref().map_or(Ok(Datum::Null), read)?,
-            strict: transition.strict(),
-            transition: self.call_support_function(transition, row, owner, at)?,
-            finish: finish.transpose()?,
-        }))
-    }
-
-    /// The aggregate's owner needs EXECUTE on a support function. The current role needs it on what that function calls.
-    fn call_support_function(
-        &mut self,
-        function: Function,
-        args: Vec<Expr>,
-        owner: Oid,
-        at: ast::At,
-    ) -> SqlResult<Expr> {
-        let oid = Oid(function.id().0);
-        let is_called_directly = self.findings.needs.routines.contains(&oid);
-        let mut call = self.call_function(function, args, at)?;
-        if !is_called_directly {
-            self.findings.needs.routines.remove(&oid);
-        }
-        self.findings.needs.support_functions.insert((oid, owner));
-        if let Expr::Routine { routine, .. } = &mut call
-            && routine.oid == oid
-        {
-            Arc::make_mut(routine).aggregate_owner = Some(owner);
-        }
-        Ok(call)
     }
 
     /// `clause` is the current clause of the query that the aggregate belongs to.

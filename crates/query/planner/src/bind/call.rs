@@ -313,7 +313,7 @@ impl Binder<'_> {
 
     /// Calls a known function, such as that of a cast or an aggregate's transition function.
     pub(super) fn call_function(&mut self, function: Function, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
-        let types: Vec<Oid> = args.iter().map(|arg| arg.ty().oid).collect();
+        let types: Vec<Oid> = args.iter().map(|arg| arg.argument_type().oid).collect();
         // An argument that has the type of a VARIADIC parameter is the whole array.
         let variadic = function.args().len() == types.len() && function.args().last() == types.last();
         let shape = CallShape { types: &types, names: &[], variadic };

@@ -55,6 +55,13 @@ impl Binder<'_> {
         Ok(converted)
     }
 
+    /// Marks a value that is known to belong to `declared`, if that is a domain or an array of one. Nothing is checked.
+    pub(super) fn known_as(&self, value: Expr, declared: SqlType) -> Expr {
+        let Some(domain) = self.definitions().bound_domain(declared) else { return value };
+        let domain = Arc::new(Domain { not_null: false, checks: Vec::new(), ..Arc::unwrap_or_clone(domain) });
+        Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() }
+    }
+
     pub(super) fn try_coerce(
         &mut self,
         expr: Expr,

@@ -77,6 +77,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod upfront;
+mod user_aggregate;
 mod variables;
 mod view;
 mod window;

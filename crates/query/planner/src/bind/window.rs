@@ -24,7 +24,7 @@ impl Binder<'_> {
         self.check_window_call(call, name.name, clause, at)?;
         let args = self.in_clause(Clause::WindowArguments, |binder| binder.exprs(&call.args))?;
         let found = self.resolve_call(call, name, overloads, &args, at)?;
-        let (function, args, ty) = match found.function.kind() {
+        let (mut function, args, ty) = match found.function.kind() {
             FunctionKind::Aggregate => {
                 let aggregate = self.aggregate_call(call, found, args, Clause::WindowArguments, at)?;
                 let ty = aggregate.ty;
@@ -49,6 +49,9 @@ impl Binder<'_> {
             return Err(self.error_at(at, sqlstate::WINDOWING_ERROR, "a window function call without OVER"));
         };
         let (partition_by, order_by, frame) = self.window(spec, usize::MAX)?;
+        if let WindowFunction::Aggregate(aggregate) = &mut function {
+            self.choose_moving_aggregate(aggregate, &frame, at)?;
+        }
         let call = WindowCall { function, args, filter: None, partition_by, order_by, frame, ty };
         let placeholder = Placeholder::Window(self.level().pending.add_window(call, clause));
         Ok(placeholder.expr(ty))

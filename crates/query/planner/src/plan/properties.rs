@@ -56,7 +56,7 @@ impl Node {
             || self
                 .aggregates()
                 .filter_map(|call| call.user.as_ref())
-                .any(|user| user.finish.iter().chain([&user.transition]).any(is_volatile))
+                .any(|user| user.finish.iter().chain(&user.inverse).chain([&user.transition]).any(is_volatile))
             || matches!(self, Node::Sample { sample, .. } if sample.seed.is_none())
     }
 

@@ -37,12 +37,16 @@ pub struct UserFunction {
     pub outputs: Vec<(String, Oid)>,
     pub result: Oid,
     pub aggregate: Option<AggregateDefinition>,
+    /// The implementation for window frames whose start moves.
+    pub moving_aggregate: Option<AggregateDefinition>,
 }
 
 /// What CREATE AGGREGATE declared. The binder instantiates it as a [`crate::UserAggregate`].
 #[derive(Clone, Debug)]
 pub struct AggregateDefinition {
     pub transition: FunctionId,
+    /// Only a moving aggregate has one.
+    pub inverse: Option<FunctionId>,
     pub finish: Option<FunctionId>,
     pub state: Oid,
     /// INITCOND, in the text form of the state type.

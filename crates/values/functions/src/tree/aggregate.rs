@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use types::{AggregateKind, Datum, SqlType};
+use types::{AggregateKind, SqlType};
 
 use super::Expr;
 
@@ -24,9 +24,12 @@ pub struct Aggregate {
 #[derive(Clone, Debug)]
 pub struct UserAggregate {
     pub name: String,
-    pub initial: Datum,
+    /// The first state. It refers to no column, but may depend on the session's settings.
+    pub initial: Expr,
     /// The next state, over a row of the current state followed by the arguments.
     pub transition: Expr,
+    /// For a moving aggregate: the state without its oldest row, over the same columns. NULL means that it cannot be computed.
+    pub inverse: Option<Expr>,
     /// A strict transition function skips rows with a NULL argument. If `initial` is NULL, the first argument of the
     /// first remaining row becomes the state.
     pub strict: bool,

@@ -35,7 +35,7 @@ impl AggregateState {
     pub fn accumulator(&mut self) -> &mut Accumulator {
         match &mut self.transition {
             Transition::Builtin(accumulator) => accumulator,
-            Transition::User { .. } => unreachable!("a user-defined aggregate has no accumulator"),
+            Transition::User(_) => unreachable!("a user-defined aggregate has no accumulator"),
         }
     }
 

@@ -114,7 +114,8 @@ impl Functions<'_> {
         })
     }
 
-    /// The state is reused while a frame only grows at its end. Other frames are accumulated from scratch.
+    /// The state is reused while a frame grows at its end, and loses only rows that can be removed. Other frames are accumulated
+    /// from scratch.
     async fn accumulate(
         &self,
         aggregate: &Aggregate,
@@ -124,7 +125,7 @@ impl Functions<'_> {
         frame: Range<usize>,
     ) -> SqlResult<Datum> {
         let is_reusable = self.call.frame.exclude == FrameExclude::NoOthers;
-        if !is_reusable || frame.start != known.rows.start || frame.end < known.rows.end {
+        if !is_reusable || frame.end < known.rows.end || !self.advance_start(args, known, frame.start).await? {
             *known = Accumulated { state: Transition::new(aggregate)?, rows: frame.start..frame.start, value: None };
         }
         if let Some(value) = known.value.as_ref().filter(|_| frame == known.rows) {
@@ -139,6 +140,27 @@ impl Functions<'_> {
         let value = known.state.clone().finish(self.ctx).await?;
         (known.rows, known.value) = (frame, Some(value.clone()));
         Ok(value)
+    }
+
+    /// Removes the rows before `start` with the inverse function of a moving aggregate. Returns false if that is impossible.
+    async fn advance_start(&self, args: &Spool, known: &mut Accumulated, start: usize) -> SqlResult<bool> {
+        if start == known.rows.start {
+            return Ok(true);
+        }
+        let Transition::User(state) = &mut known.state else { return Ok(false) };
+        if !known.rows.contains(&start) {
+            return Ok(false);
+        }
+        for row in known.rows.start..start {
+            self.ctx.step().await?;
+            if let Some(args) = passing_args(&args.row(row)?)
+                && !state.remove(self.ctx, args).await?
+            {
+                return Ok(false);
+            }
+        }
+        (known.rows.start, known.value) = (start, None);
+        Ok(true)
     }
 
     /// For each row: whether it passes FILTER, and then the arguments.
