@@ -14,6 +14,7 @@ use types::{AggregateKind, CastMethod, SqlType};
 use super::Binder;
 use super::call::FunctionCall;
 use super::coerce::cast;
+use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::ordered_set::is_ordered_set;
 use super::pending::{aggregate_exprs, same_value};
@@ -80,6 +81,11 @@ impl Binder<'_> {
         let sorted_args: Option<Vec<usize>> = order_by.iter().map(position).collect();
         // PostgreSQL removes duplicates by sorting, which shows in aggregates that depend on the order of their input.
         let shows_order = matches!(found.function, Function::User(_)) || found.function.name().ends_with("_agg");
+        if call.distinct && converts_to_json(&found.function) && args.iter().any(|arg| self.needs_json_cast(arg.ty())) {
+            let message = "DISTINCT is not supported in a JSON aggregate over values with a user-defined cast to json";
+            let error = self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
+            return Err(error.with_hint("Remove the duplicates in a subquery."));
+        }
         let mut bound = self.function_call(found, args, at)?;
         if call.distinct {
             let Some(sorted_args) = sorted_args else {

@@ -9,6 +9,7 @@ use types::casts::CastContext;
 use types::{BuiltIn, Collation, Datum, Definitions, Oid, SqlType, Volatility};
 
 use super::Binder;
+use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
 use super::row::holds_records;
@@ -271,6 +272,9 @@ impl Binder<'_> {
             });
         }
         self.impose_explicit_collation(&mut args);
+        if converts_to_json(&found.function) {
+            args = self.with_json_casts(args, at)?;
+        }
         if let Some(first) = found.variadic_from {
             let elements = args.split_off(first);
             let ty = self.array_type(elements.first().map_or(SqlType::TEXT, |element| element.ty().base()), at)?;

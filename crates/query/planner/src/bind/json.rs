@@ -63,6 +63,9 @@ impl Binder<'_> {
         if matches!(clauses.construct, C::Parse | C::Serialize) && !holds_json(first) {
             args = vec![self.coerce(args.remove(0), SqlType::JSON, CastContext::Explicit, at)?];
         }
+        if matches!(clauses.construct, C::Object | C::Array | C::Scalar) {
+            args = self.with_json_casts(args, at)?;
+        }
         let declared = self.json_returning(clauses)?.unwrap_or(usual);
         let ty = self.erase_domain(declared);
         if clauses.construct == C::Serialize && ty != SqlType::BYTEA && ty.category() != TypeCategory::String {

@@ -45,6 +45,7 @@ mod inline_table;
 mod join;
 mod join_subquery;
 mod json;
+mod json_casts;
 mod json_query;
 mod json_table;
 mod late_columns;
