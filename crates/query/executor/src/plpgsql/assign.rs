@@ -8,11 +8,12 @@ use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
 use types::modules::geometry::subscript::{element_type, no_slices};
-use types::{Datum, Row, RowType, SqlType};
+use types::{Datum, Row, SqlType};
 
 use super::Runtime;
 use super::convert::field_of;
 use super::interpreter::Interpreter;
+use super::row_shape::RowShape;
 use super::value::Value;
 
 /// A [`PathStep`] with its field resolved or its subscripts evaluated.
@@ -22,29 +23,12 @@ enum Step {
     Slice(Vec<(Option<Datum>, Option<Datum>)>),
 }
 
-/// The columns of the rows that a query assigns to its targets.
-pub(super) struct RowShape {
-    /// A `record` that names the columns.
-    ty: SqlType,
-    columns: types::RecordColumns,
-}
-
-impl RowShape {
-    pub fn new(ty: SqlType) -> RowShape {
-        RowShape { ty, columns: ty.record_columns().unwrap_or_default() }
-    }
-
-    pub fn row_type(&self) -> RowType {
-        RowType::new(self.ty, self.columns.iter().map(|(_, ty)| *ty))
-    }
-}
-
 impl<R: Runtime> Interpreter<'_, R> {
     /// Gives a variable its initial value when its block is entered.
     pub(super) async fn initialize(&mut self, id: VariableId) -> SqlResult<()> {
         let variable = &self.program.function().variables[id];
         let value = match variable.default {
-            Some(default) => self.evaluate(default).await?,
+            Some(default) => return self.assign_expression(id, default).await,
             None if variable.cursor.is_some() => {
                 Value { ty: self.frame.declared(id), ..Value::text(variable.name.as_str()) }
             }
@@ -53,14 +37,27 @@ impl<R: Runtime> Interpreter<'_, R> {
         self.assign(id, value).await
     }
 
+    async fn assign_expression(&mut self, id: VariableId, expression: FragmentId) -> SqlResult<()> {
+        let value = self.evaluate(expression).await?;
+        let declaration = if self.frame.declared(id) == SqlType::RECORD { self.declaration(expression)? } else { None };
+        self.assign_declared(id, value, declaration).await
+    }
+
     pub(super) async fn assign(&mut self, id: VariableId, value: Value) -> SqlResult<()> {
+        self.assign_declared(id, value, None).await
+    }
+
+    /// A `record` variable takes the domains of its fields from `declaration`.
+    async fn assign_declared(&mut self, id: VariableId, value: Value, declaration: Option<SqlType>) -> SqlResult<()> {
         let declared = self.frame.declared(id);
-        let value = if declared == SqlType::RECORD {
-            self.as_record(value)?
-        } else {
-            Value { datum: self.evaluator.convert(value, declared).await?, ty: self.frame.base(id) }
-        };
-        self.store(id, value)
+        if declared != SqlType::RECORD {
+            let datum = self.evaluator.convert(value, declared).await?;
+            return self.store(id, Value { datum, ty: self.frame.base(id) });
+        }
+        let value = self.as_record(value)?;
+        self.store(id, value)?;
+        self.frame.declare_fields(id, declaration);
+        Ok(())
     }
 
     /// Stores a value that has been converted to the variable's type.
@@ -106,8 +103,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         }
         let row = row.unwrap_or_else(|| vec![Datum::Null; shape.columns.len()]);
         if self.is_row_variable(targets) {
-            let datum = Datum::record(shape.row_type(), row).within_limits()?;
-            return self.assign(targets[0].variable, Value { datum, ty: shape.ty }).await;
+            return self.assign_declared(targets[0].variable, shape.value(row)?, shape.declaration).await;
         }
         self.assign_columns(targets, &shape.columns, row).await
     }
@@ -140,10 +136,10 @@ impl<R: Runtime> Interpreter<'_, R> {
         if may_extend && Box::pin(self.update_by_query(assignment)).await? {
             return Ok(());
         }
-        let value = self.evaluate(assignment.value).await?;
         if assignment.path.is_empty() {
-            return self.assign(assignment.variable, value).await;
+            return self.assign_expression(assignment.variable, assignment.value).await;
         }
+        let value = self.evaluate(assignment.value).await?;
         Box::pin(self.assign_part(assignment.variable, &assignment.path, value)).await
     }
 
@@ -151,6 +147,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         let name = &self.program.function().variables[id].name;
         let whole = self.frame.types()[id];
         let (mut steps, mut declared, mut ty) = (Vec::with_capacity(path.len()), whole, whole);
+        let declaration = self.frame.field_declaration(id);
         // The length of the path to each enclosing part that has a domain, and that domain.
         let mut domains = Vec::new();
         for step in path {
@@ -160,7 +157,8 @@ impl<R: Runtime> Interpreter<'_, R> {
             let resolved;
             (resolved, declared) = match step {
                 PathStep::Field(field) => {
-                    let field = field_of(self.evaluator.definitions()?, ty, name, field)?;
+                    let row = declaration.filter(|_| steps.is_empty()).unwrap_or(ty);
+                    let field = field_of(self.evaluator.definitions()?, row, name, field)?;
                     (Step::Field { index: field.index, width: field.width }, field.ty)
                 }
                 PathStep::Subscripts(subscripts) => self.subscripts(subscripts, ty).await?,
@@ -184,7 +182,7 @@ impl<R: Runtime> Interpreter<'_, R> {
             let part = Value { datum: part.eval(&[], &self.evaluator.context()?.eval())?, ty: part.ty() };
             self.evaluator.convert(part, domain).await?;
         }
-        self.assign(id, Value { datum, ty: whole }).await
+        self.assign_declared(id, Value { datum, ty: whole }, declaration).await
     }
 
     /// Evaluates subscripts of a value of type `ty`. Returns them with the type of the part that they select.

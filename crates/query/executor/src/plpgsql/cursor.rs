@@ -6,13 +6,13 @@ use std::sync::Arc;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
 use syntax::plpgsql::ast::{CursorSource, Direction, FragmentId, Loop, Target, VariableId};
-use types::{Datum, Row, SqlType};
+use types::{Datum, Row};
 
 use super::Runtime;
-use super::assign::RowShape;
 use super::flow::Flow;
 use super::interpreter::{Interpreter, LoopCursor};
 use super::query::ReadyStatement;
+use super::row_shape::RowShape;
 use super::value::Value;
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
@@ -84,7 +84,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         self.cursor_name(cursor)?.ok_or_else(is_null)
     }
 
-    async fn fetch_rows(&mut self, name: &str, direction: FetchDirection) -> SqlResult<(SqlType, Vec<Row>)> {
+    async fn fetch_rows(&mut self, name: &str, direction: FetchDirection) -> SqlResult<(RowShape, Vec<Row>)> {
         self.invalidate();
         let _caller = self.runtime.call_stack().push(self.source(), self.position, None);
         self.runtime.fetch_cursor(name, direction).await
@@ -103,9 +103,9 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
                 make(self.evaluate_integer(count, "relative or absolute cursor position is null").await?.into())
             }
         };
-        let (ty, mut rows) = self.fetch_rows(&name, direction).await?;
+        let (shape, mut rows) = self.fetch_rows(&name, direction).await?;
         self.row_count = rows.len() as u64;
-        self.assign_row(targets, &RowShape::new(ty), rows.pop()).await?;
+        self.assign_row(targets, &shape, rows.pop()).await?;
         self.set_found(self.row_count > 0);
         Ok(())
     }
@@ -137,9 +137,9 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) async fn materialize_loop_cursors(&mut self) -> SqlResult<()> {
         for cursor in &mut self.loop_cursors {
             if let LoopCursor::Open(name) = cursor {
-                let (ty, rows) = self.runtime.fetch_cursor(name, FetchDirection::Forward(i64::MAX)).await?;
+                let (shape, rows) = self.runtime.fetch_cursor(name, FetchDirection::Forward(i64::MAX)).await?;
                 self.runtime.close_cursor(name)?;
-                *cursor = LoopCursor::Materialized(ty, rows.into_iter());
+                *cursor = LoopCursor::Materialized(shape, rows.into_iter());
             }
         }
         Ok(())
@@ -149,17 +149,19 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     async fn iterate_over_cursor(&mut self, the_loop: &'a Loop, record: VariableId) -> SqlResult<Flow> {
         let mut has_iterated = false;
         loop {
-            let (ty, row) = match self.loop_cursors.last_mut().expect("the loop has added its cursor") {
-                LoopCursor::Materialized(ty, rows) => (*ty, rows.next()),
+            let (shape, row) = match self.loop_cursors.last_mut().expect("the loop has added its cursor") {
+                LoopCursor::Materialized(shape, rows) => (shape.clone(), rows.next()),
                 LoopCursor::Open(name) => {
                     let name = name.clone();
-                    self.fetch_rows(&name, FetchDirection::Forward(1)).await.map(|(ty, mut rows)| (ty, rows.pop()))?
+                    self.fetch_rows(&name, FetchDirection::Forward(1))
+                        .await
+                        .map(|(shape, mut rows)| (shape, rows.pop()))?
                 }
             };
             let Some(row) = row else { return Ok(self.end_loop(Break(Flow::Next), has_iterated)) };
             has_iterated = true;
-            self.frame
-                .set(record, Value { datum: Datum::record(RowShape::new(ty).row_type(), row).within_limits()?, ty });
+            self.frame.set(record, shape.value(row)?);
+            self.frame.declare_fields(record, shape.declaration);
             if let outcome @ Break(_) = self.iterate(the_loop).await? {
                 return Ok(self.end_loop(outcome, true));
             }

@@ -46,6 +46,12 @@ impl<R: Runtime> Interpreter<'_, R> {
         self.evaluator.text(&value)
     }
 
+    /// The domain of an expression that has just been evaluated, or a `record` with the domains of its fields.
+    pub(super) fn declaration(&self, id: FragmentId) -> SqlResult<Option<SqlType>> {
+        let prepared = self.program.prepared(id, |variable| self.frame.type_in_sql(variable), self.runtime)?;
+        self.runtime.declaration(&prepared.statement)
+    }
+
     /// Returns `None` if the expression is not simple.
     fn evaluate_simple(&mut self, id: FragmentId) -> SqlResult<Option<Value>> {
         let Some(ty) = self.simple_type(id)? else { return Ok(None) };

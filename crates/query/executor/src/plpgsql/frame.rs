@@ -6,7 +6,7 @@ use catalog::{Catalog, SearchPath};
 use functions::in_place::Variable;
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
-use types::{CompositeLayout, Datum, PartTypes, SqlType};
+use types::{CompositeLayout, Datum, Definitions, PartTypes, SqlType};
 
 use super::convert::Evaluator;
 use super::program::Layout;
@@ -17,6 +17,8 @@ pub(super) struct Frame {
     values: Vec<Variable>,
     /// The type of each value. It differs from the declared type for a domain and for a `record`.
     types: Vec<SqlType>,
+    /// For each `record` that has a field of a domain, its type with those domains.
+    field_declarations: Vec<(VariableId, SqlType)>,
     layout: Arc<Layout>,
     /// The catalog that defines the fields of the composite values.
     catalog: Arc<Catalog>,
@@ -45,7 +47,7 @@ impl Frame {
         // FOUND follows the arguments.
         values.push(Datum::Bool(false).into());
         values.resize_with(layout.declared.len(), Variable::default);
-        Ok(Frame { values, types: layout.base.clone(), layout, catalog, epoch: 1 })
+        Ok(Frame { values, types: layout.base.clone(), field_declarations: Vec::new(), layout, catalog, epoch: 1 })
     }
 
     #[inline]
@@ -62,9 +64,24 @@ impl Frame {
     pub fn set(&mut self, id: VariableId, value: Value) {
         if self.types[id] != value.ty {
             self.types[id] = value.ty;
+            self.declare_fields(id, None);
             self.invalidate();
         }
         self.values[id] = value.datum.into();
+    }
+
+    /// Notes the domains of the fields of the value that has just been stored in a `record` variable.
+    pub fn declare_fields(&mut self, id: VariableId, declaration: Option<SqlType>) {
+        let declaration = declaration.filter(|ty| ty.oid == SqlType::RECORD.oid);
+        if self.field_declaration(id) != declaration {
+            self.field_declarations.retain(|(variable, _)| *variable != id);
+            self.field_declarations.extend(declaration.map(|ty| (id, ty)));
+            self.invalidate();
+        }
+    }
+
+    pub fn field_declaration(&self, id: VariableId) -> Option<SqlType> {
+        self.field_declarations.iter().find(|(variable, _)| *variable == id).map(|(_, ty)| *ty)
     }
 
     #[inline]
@@ -81,9 +98,13 @@ impl Frame {
         &self.types
     }
 
-    /// The type that SQL sees. A scalar keeps its domain, which matters to overloads and to `pg_typeof`.
+    /// The type that SQL sees. A scalar and the fields of a `record` keep their domain, which matters to overloads and to `pg_typeof`.
     pub fn type_in_sql(&self, id: VariableId) -> SqlType {
-        if self.declared(id) == self.base(id) || self.types[id].is_row() { self.types[id] } else { self.declared(id) }
+        if self.declared(id) == self.base(id) || self.types[id].is_row() {
+            self.field_declaration(id).unwrap_or(self.types[id])
+        } else {
+            self.declared(id)
+        }
     }
 
     #[inline]
@@ -114,6 +135,7 @@ impl Frame {
         for (ty, value) in self.types.iter().zip(&mut self.values).filter(|(ty, _)| ty.has_parts()) {
             adjust_rows(value.get_mut(), *ty, &self.catalog, &catalog);
         }
+        self.field_declarations.retain(|(_, ty)| has_all_domains(*ty, &catalog));
         self.catalog = catalog;
     }
 
@@ -138,6 +160,13 @@ impl Frame {
     pub fn invalidate(&mut self) {
         self.epoch += 1;
     }
+}
+
+/// False if the domain of a column of a `record` has been dropped.
+fn has_all_domains(record: SqlType, catalog: &Catalog) -> bool {
+    let path = SearchPath::default();
+    let exists = |ty: SqlType| !ty.element().unwrap_or(ty).is_domain() || catalog.definitions(&path).domain(ty).is_some();
+    record.record_columns().unwrap_or_default().iter().all(|(_, ty)| exists(*ty))
 }
 
 /// Converts the composite values in `value` as if they had been stored under `then`, and were read under `now`.

@@ -14,6 +14,7 @@ use super::frame::Frame;
 use super::integer::IntegerExpression;
 use super::program::Program;
 use super::result_spec::ResultSpec;
+use super::row_shape::RowShape;
 use super::runtime::Runtime;
 use super::source::Source;
 use crate::{PlanRef, ReturnedRows};
@@ -108,7 +109,7 @@ impl Origin {
 pub(super) enum LoopCursor {
     Open(Arc<str>),
     /// The cursor was read to its end and closed, because the transaction may end.
-    Materialized(SqlType, std::vec::IntoIter<Row>),
+    Materialized(RowShape, std::vec::IntoIter<Row>),
 }
 
 /// An error that a handler has caught.

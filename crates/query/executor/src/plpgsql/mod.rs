@@ -23,6 +23,7 @@ mod query;
 mod raise;
 mod result;
 mod result_spec;
+mod row_shape;
 mod runtime;
 mod source;
 mod stack;
@@ -43,6 +44,7 @@ pub use self::call_stack::CallStack;
 pub use self::extra_checks::check_shadowing;
 pub use self::program::Program;
 pub use self::result_spec::{ResultKind, ResultSpec};
+pub use self::row_shape::RowShape;
 pub use self::runtime::{Parameters, Rows, Runtime};
 pub use self::stack::GrowStack;
 

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{FragmentId, IntoClause, Loop, Query, Target};
-use types::{Datum, Row, SqlType};
+use types::{Datum, Row};
 
-use super::assign::RowShape;
 use super::call_stack::SqlText;
 use super::flow::Flow;
 use super::interpreter::{Interpreter, Origin, RunningQuery};
 use super::program::StatementClass;
-use super::{Parameters, Rows, Runtime};
+use super::{Parameters, RowShape, Rows, Runtime};
 use crate::BATCH_ROWS;
 
 /// How many rows a FOR loop fetches at first and later. These are PostgreSQL's numbers: a loop that exits early sees
@@ -60,7 +59,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         for &argument in arguments {
             let value = self.evaluate(argument).await?;
             params.push(value.datum);
-            types.push(value.ty);
+            types.push(self.declaration(argument)?.filter(|_| !value.ty.is_composite()).unwrap_or(value.ty));
         }
         let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
         if parsed.iter().any(|parsed| can_commit(&parsed.statement)) {
@@ -156,7 +155,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     }
 
     async fn select_into(&mut self, query: &mut RunningQuery<R>, into: &IntoClause, is_write: bool) -> SqlResult<()> {
-        let shape = RowShape::new(SqlType::try_record_of(query.rows.columns().ok_or_else(returns_no_data)?)?);
+        let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_data)?, query.rows.declarations())?;
         let is_single = into.strict || is_write;
         let check = if is_single { None } else { self.extra_check("too_many_rows")? };
         let rows = self.fetch_up_to(query, if is_single || check.is_some() { 2 } else { 1 }).await?;
@@ -254,7 +253,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     ) -> SqlResult<Flow> {
         let statement = self.single_statement(query).await?;
         let mut query = self.start(statement).await?;
-        let shape = RowShape::new(SqlType::try_record_of(query.rows.columns().ok_or_else(returns_no_rows)?)?);
+        let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_rows)?, query.rows.declarations())?;
         let (mut outcome, mut has_iterated) = (Continue(()), false);
         while outcome.is_continue()
             && let Some(rows) = self.next_rows(&mut query, if has_iterated { PREFETCH.1 } else { PREFETCH.0 }).await?

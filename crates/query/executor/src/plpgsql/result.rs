@@ -172,6 +172,9 @@ impl<R: Runtime> Interpreter<'_, R> {
         let (catalog, definitions) = (self.runtime.catalog(), self.evaluator.definitions()?);
         let ty = definitions.erase_domain(self.result.ty);
         let declared: Vec<SqlType> = match declared_columns(definitions, ty) {
+            _ if self.result.outputs.len() > 1 => {
+                self.result.outputs.iter().map(|id| self.frame.declared(*id)).collect()
+            }
             Some(declared) => declared.iter().map(|column| column.1).collect(),
             None if ty.is_row() => Vec::new(),
             None => vec![self.result.ty],

@@ -10,7 +10,7 @@ use sqlstate::{Notice, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
 use types::{Datum, Row, SqlType};
 
-use super::CallStack;
+use super::{CallStack, RowShape};
 use crate::{Context, PlanRef};
 
 /// What the parameters of a statement are.
@@ -51,6 +51,9 @@ pub trait Runtime: Send + Sync {
     /// The expression of `SELECT expression` if it reads no table. It may call routines.
     fn expression(&self, statement: &Self::Statement) -> SqlResult<Option<PlanRef<Expr>>>;
 
+    /// The first of the [`Rows::declarations`] of a statement, without starting it.
+    fn declaration(&self, statement: &Self::Statement) -> SqlResult<Option<SqlType>>;
+
     /// For each output parameter of a CALL, the parameter slot of the variable that is its argument.
     fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>>;
 
@@ -67,12 +70,12 @@ pub trait Runtime: Send + Sync {
         scroll: Option<bool>,
     ) -> BoxFuture<'a, SqlResult<Arc<str>>>;
 
-    /// Returns the type and the values of the rows that the cursor passes.
+    /// Returns the columns and the values of the rows that the cursor passes.
     fn fetch_cursor<'a>(
         &'a self,
         name: &'a str,
         direction: FetchDirection,
-    ) -> BoxFuture<'a, SqlResult<(SqlType, Vec<Row>)>>;
+    ) -> BoxFuture<'a, SqlResult<(RowShape, Vec<Row>)>>;
 
     fn close_cursor(&self, name: &str) -> SqlResult<()>;
 
@@ -93,6 +96,9 @@ pub trait Runtime: Send + Sync {
 pub trait Rows: Send {
     /// The name and type of each column. `None` if the statement returns no rows.
     fn columns(&self) -> Option<Vec<(Arc<str>, SqlType)>>;
+
+    /// The domains of the columns. See [`planner::bind::Bound::declarations`].
+    fn declarations(&self) -> &[Option<SqlType>];
 
     /// The table and the attribute number of a column whose values come straight from a table.
     fn origin(&self, column: usize) -> Option<(types::Oid, i16)>;

@@ -3,105 +3,216 @@
 //! Plans and expressions know only the base type of a domain. The domain still matters to overload resolution, to
 //! `pg_typeof` and to the columns of a new view or table, so it is traced back to the column, cast or variable that
 //! declared it.
+//!
+//! A *declaration* is a domain, an array of a domain, or a `record` with columns of such types. A value without one has
+//! the type that the plan gives it.
 
-use catalog::Catalog;
-use functions::Expr;
-use types::{Oid, SqlType};
+use std::sync::Arc;
+
+use catalog::{Catalog, SearchPath};
+use functions::resolve::{Resolver, is_polymorphic};
+use functions::{Aggregate, Expr};
+use types::{Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
 use super::placeholder::Placeholder;
 use super::scope::Level;
-use crate::plan::{ApplyKind, Node, Plan};
+use crate::plan::{ApplyKind, Callee, Node, Plan, SetCall, SetExpr, WindowCall, WindowFunction, deeper};
 
 /// The most plan nodes that are visited for one value. Nested expressions that repeat a column multiply the paths.
 const STEPS_MAX: usize = 256;
 
+/// Tells the declaration of a column or a parameter.
+type Inputs<'i> = &'i mut dyn FnMut(&Expr) -> Option<SqlType>;
+
 /// The declared type of an output column of a plan that the binder has made.
 pub fn declared_output_type(catalog: &Catalog, plan: &Plan, column: usize) -> SqlType {
     let ty = plan.result_fields()[column].ty;
-    Tracer { catalog, ctes: Vec::new(), steps_left: STEPS_MAX }.result(plan, column).unwrap_or(ty)
+    Tracer::new(catalog, Vec::new(), &|_| None).result(plan, column).filter(|it| has_domain(*it)).unwrap_or(ty)
+}
+
+/// A `record` of these columns with their declarations. `None` if none of them has a domain.
+pub fn declared_record(columns: &[(Arc<str>, SqlType)], declarations: &[Option<SqlType>]) -> Option<SqlType> {
+    let domain = |position: usize| declarations.get(position).copied().flatten().filter(|it| has_domain(*it));
+    (0..columns.len()).find_map(domain)?;
+    let column = |(position, (name, ty)): (usize, &(Arc<str>, SqlType))| {
+        (name.clone(), domain(position).map_or(*ty, |domain| domain.with_collation(ty.collation)))
+    };
+    SqlType::try_record_of(columns.iter().enumerate().map(column)).ok()
+}
+
+/// Whether the type is a domain or an array of one.
+pub(super) fn has_domain(ty: SqlType) -> bool {
+    ty.element().unwrap_or(ty).is_domain()
+}
+
+pub(super) fn is_declaration(ty: SqlType) -> bool {
+    has_domain(ty) || ty.record_columns().is_some_and(|columns| columns.iter().any(|(_, ty)| has_domain(*ty)))
 }
 
 impl Binder<'_> {
     /// The type of an expression of the current level before domains were erased.
     pub(super) fn declared_type(&self, expr: &Expr) -> SqlType {
-        domain_of(self.catalog(), expr, &mut |input| self.input_domain(input)).unwrap_or_else(|| expr.ty())
+        self.declaration(expr).filter(|it| has_domain(*it)).unwrap_or_else(|| expr.ty())
+    }
+
+    pub(super) fn declaration(&self, expr: &Expr) -> Option<SqlType> {
+        of_expr(self.catalog(), expr, &mut |input| self.input_declaration(input))
+    }
+
+    /// The declaration of each row of a set.
+    pub(super) fn set_declaration(&self, call: &SetCall) -> Option<SqlType> {
+        of_set(self.catalog(), call, &mut |input| self.input_declaration(input))
     }
 
     pub(super) fn output_domain(&self, plan: &Plan, id: usize) -> Option<SqlType> {
-        Tracer { catalog: self.catalog(), ctes: self.bound_ctes().collect(), steps_left: STEPS_MAX }.column(plan, id)
+        Tracer::new(self.catalog(), self.bound_ctes().collect(), &|slot| self.slot_declaration(slot)).column(plan, id)
     }
 
-    fn input_domain(&self, input: &Expr) -> Option<SqlType> {
-        let level = self.scopes.levels.last()?;
+    fn input_declaration(&self, input: &Expr) -> Option<SqlType> {
+        let (catalog, level) = (self.catalog(), self.scopes.levels.last()?);
+        let (pending, inputs) = (&level.pending, &mut |input: &Expr| self.input_declaration(input));
         match input {
-            Expr::Column { index, .. } => match Placeholder::of(*index) {
-                None => self.domain_in(level, *index),
+            Expr::Column { index, ty } => match Placeholder::of(*index) {
+                None => self.declaration_in(level, *index),
+                Some(Placeholder::Aggregate(number)) => of_aggregate(catalog, pending.aggregates.get(number)?, inputs),
+                Some(Placeholder::Window(number)) => of_window(catalog, pending.windows.get(number)?, inputs),
+                Some(Placeholder::Set(number)) => of_set(catalog, pending.sets.get(number)?, inputs),
                 Some(Placeholder::Subquery(number)) => {
-                    let subquery = level.pending.subqueries.get(number)?;
-                    matches!(subquery.kind, ApplyKind::Scalar)
-                        .then(|| self.output_domain(&subquery.inner, subquery.inner.result_node().ids[0]))?
+                    let subquery = pending.subqueries.get(number)?;
+                    let slots = |slot| match subquery.bindings.iter().find(|(known, _)| *known == slot) {
+                        Some((_, value)) => self.declaration(value),
+                        None => self.slot_declaration(slot),
+                    };
+                    let mut tracer = Tracer::new(catalog, self.bound_ctes().collect(), &slots);
+                    tracer.subquery(&subquery.kind, &subquery.inner, *ty)
                 }
-                Some(_) => None,
+                Some(Placeholder::Grouping(_)) => None,
             },
-            Expr::Param { index, .. } => {
-                self.findings.variables_read.get(index).copied().or_else(|| self.outer_domain(*index))
-            }
+            Expr::Param { index, .. } => self.slot_declaration(*index),
             _ => None,
         }
     }
 
-    fn domain_in(&self, level: &Level, id: usize) -> Option<SqlType> {
+    fn declaration_in(&self, level: &Level, id: usize) -> Option<SqlType> {
         let column = level.scope.column_by_id(id)?;
         column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
     }
 
-    /// The domain of the outer query's column that fills a slot. Earlier releases chose overloads without it.
-    fn outer_domain(&self, slot: usize) -> Option<SqlType> {
+    /// That of a variable, or of the outer query's column that fills a slot. Earlier releases chose overloads without the latter.
+    fn slot_declaration(&self, slot: usize) -> Option<SqlType> {
         let of_level = |level: &Level| match level.bindings.iter().find(|(known, _)| *known == slot)? {
-            (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => self.domain_in(level, *index),
+            (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => self.declaration_in(level, *index),
             _ => None,
         };
-        self.scopes.levels.iter().find_map(of_level).filter(|_| !self.is_of_earlier_release())
+        let of_column = || self.scopes.levels.iter().find_map(of_level).filter(|_| !self.is_of_earlier_release());
+        self.findings.variables_read.get(&slot).copied().or_else(of_column)
     }
 }
 
-/// The domain, or array of a domain, that an expression has. `input` tells that of a column or a parameter.
-fn domain_of(catalog: &Catalog, expr: &Expr, input: &mut dyn FnMut(&Expr) -> Option<SqlType>) -> Option<SqlType> {
+fn of_expr(catalog: &Catalog, expr: &Expr, inputs: Inputs<'_>) -> Option<SqlType> {
+    let mut of = |operand: &Expr| deeper(|| of_expr(catalog, operand, inputs));
     let declared = match expr {
-        Expr::Column { .. } | Expr::Param { .. } => input(expr)?,
-        Expr::CheckDomain { domain, each_element: true, .. } => SqlType::from(domain.oid).array()?,
-        Expr::CheckDomain { domain, .. } => domain.oid.into(),
-        Expr::Routine { routine, args, .. } => {
-            let routine = catalog.routine(routine.oid)?;
-            let alike = routine.inputs().zip(args).filter(|(parameter, _)| parameter.ty == routine.result);
-            match functions::resolve::is_polymorphic(routine.result) {
-                true => shared(alike.map(|(_, arg)| Some(arg.argument_type())))?,
-                false => routine.result.into(),
-            }
-        }
-        Expr::Collate { arg, .. } => domain_of(catalog, arg, input)?,
-        Expr::Subscript { array, .. } => domain_of(catalog, array, input)?.element()?,
-        Expr::Field { arg, index, .. } => {
+        Expr::Column { .. } | Expr::Param { .. } => inputs(expr)?,
+        Expr::CheckDomain { .. } => expr.argument_type().base(),
+        Expr::Call { function, args, ty } => of_builtin(catalog, *function, args, *ty, inputs)?,
+        Expr::Routine { routine, args, ty } => of_routine(catalog, routine.oid, args, *ty)?,
+        Expr::Collate { arg, .. } | Expr::Let { body: arg, .. } => of(arg)?,
+        Expr::Array { elements, ty } => array_of(catalog, shared(elements.iter().map(of))?, *ty)?,
+        Expr::Subscript { array, .. } => of(array)?.element()?,
+        Expr::Slice { array, .. } => of(array).filter(|declared| declared.element().is_some())?,
+        Expr::Row { fields, ty } => declared_record(&ty.record_columns()?, &fields.iter().map(of).collect::<Vec<_>>())?,
+        Expr::Field { arg, index, .. } if arg.ty().is_composite() => {
             catalog.relation_of_type(arg.ty().oid)?.visible_columns().nth(*index)?.domain?.into()
         }
-        Expr::Coalesce { args, .. } | Expr::Extreme { args, .. } => {
-            shared(args.iter().map(|arg| domain_of(catalog, arg, input)))?
-        }
+        Expr::Field { arg, index, .. } => of(arg)?.record_columns()?.get(*index)?.1.base(),
+        Expr::Coalesce { args, .. } | Expr::Extreme { args, .. } => shared(args.iter().map(of))?,
         Expr::Case { whens, otherwise: Some(otherwise), .. } => {
-            let results = whens.iter().map(|(_, result)| result).chain([&**otherwise]);
-            shared(results.map(|result| domain_of(catalog, result, input)))?
+            shared(whens.iter().map(|(_, result)| result).chain([&**otherwise]).map(of))?
         }
         _ => return None,
     };
-    declared.element().unwrap_or(declared).is_domain().then_some(declared)
+    Some(declared).filter(|declared| is_declaration(*declared))
 }
 
-/// Values that are combined keep a domain only if all of them have it.
-fn shared(domains: impl IntoIterator<Item = Option<SqlType>>) -> Option<SqlType> {
-    let mut domains = domains.into_iter();
-    let first = domains.next()??;
-    domains.all(|other| other.is_some_and(|other| other.oid == first.oid)).then_some(first)
+fn of_aggregate(catalog: &Catalog, call: &Aggregate, inputs: Inputs<'_>) -> Option<SqlType> {
+    match call.user {
+        Some(_) => of_routine(catalog, Oid(call.function.0), &call.args, call.ty),
+        None => of_builtin(catalog, FunctionId(call.function.0), &call.args, call.ty, inputs),
+    }
+}
+
+fn of_window(catalog: &Catalog, call: &WindowCall, inputs: Inputs<'_>) -> Option<SqlType> {
+    match &call.function {
+        WindowFunction::Aggregate(aggregate) => of_aggregate(catalog, aggregate, inputs),
+        WindowFunction::Builtin(function) => of_builtin(catalog, *function, &call.args, call.ty, inputs),
+    }
+}
+
+fn of_set(catalog: &Catalog, call: &SetCall, inputs: Inputs<'_>) -> Option<SqlType> {
+    let &[ty] = &call.columns[..] else { return None };
+    match &call.function {
+        Callee::Builtin(function) => of_builtin(catalog, *function, &call.args, ty, inputs),
+        Callee::Routine(routine) => of_routine(catalog, routine.oid, &call.args, ty),
+    }
+}
+
+/// A polymorphic function returns values of its arguments, which have passed the checks of their domain. Those that make new
+/// rows or labels are the exceptions.
+fn of_builtin(
+    catalog: &Catalog,
+    function: FunctionId,
+    args: &[Expr],
+    ty: SqlType,
+    inputs: Inputs<'_>,
+) -> Option<SqlType> {
+    let entry = functions::by_id(function).filter(|entry| is_polymorphic(entry.result))?;
+    if entry.name.contains("populate_") || entry.args.contains(&SqlType::ANYENUM.oid) {
+        return None;
+    }
+    let declared = |arg: &Expr| deeper(|| of_expr(catalog, arg, inputs)).unwrap_or_else(|| arg.ty()).oid;
+    instantiated(catalog, &args.iter().map(declared).collect::<Vec<_>>(), &entry.args[..], entry.result, ty)
+}
+
+/// A routine sees the domains to which the binder has converted its arguments, and checks its result against them.
+fn of_routine(catalog: &Catalog, routine: Oid, args: &[Expr], ty: SqlType) -> Option<SqlType> {
+    let routine = catalog.routine(routine)?;
+    if is_polymorphic(routine.result) {
+        let actual: Vec<Oid> = args.iter().map(|arg| arg.argument_type().oid).collect();
+        return instantiated(catalog, &actual, &routine.signature(), routine.result, ty);
+    }
+    match ty.record_columns() {
+        Some(columns) => {
+            declared_record(&columns, &routine.outputs().map(|it| Some(SqlType::from(it.ty))).collect::<Vec<_>>())
+        }
+        None => Some(SqlType::from(routine.result)).filter(|result| has_domain(*result)),
+    }
+}
+
+/// The domain that a polymorphic `result` has for these arguments. `ty` is the type that it has in the plan.
+fn instantiated(catalog: &Catalog, actual: &[Oid], parameters: &[Oid], result: Oid, ty: SqlType) -> Option<SqlType> {
+    actual.iter().find(|oid| has_domain(SqlType::from(**oid)))?;
+    let path = SearchPath::default();
+    let declared = Resolver::new(&catalog.definitions(&path)).instantiate(actual, parameters, result).ok()?;
+    Some(SqlType::from(declared)).filter(|declared| is_domain_over(catalog, *declared, ty))
+}
+
+/// The declaration of an array of type `ty` that is made of elements, or of smaller arrays, with this declaration.
+fn array_of(catalog: &Catalog, part: SqlType, ty: SqlType) -> Option<SqlType> {
+    Some(part.array().unwrap_or(part)).filter(|array| is_domain_over(catalog, *array, ty))
+}
+
+/// False for an array of a domain over an array, which has no type at run time.
+fn is_domain_over(catalog: &Catalog, declared: SqlType, ty: SqlType) -> bool {
+    has_domain(declared) && catalog.definitions(&SearchPath::default()).erase_domain(declared).oid == ty.oid
+}
+
+/// Values that are combined keep a declaration only if all of them have it.
+fn shared(declarations: impl IntoIterator<Item = Option<SqlType>>) -> Option<SqlType> {
+    let mut declarations = declarations.into_iter();
+    let first = declarations.next()??;
+    let is_same = |other: SqlType| (other.oid, other.typmod) == (first.oid, first.typmod);
+    declarations.all(|other| other.is_some_and(is_same)).then_some(first)
 }
 
 fn column_domain(catalog: &Catalog, (table, attnum): (Oid, i16)) -> Option<SqlType> {
@@ -113,30 +224,61 @@ struct Tracer<'a> {
     catalog: &'a Catalog,
     /// The CTEs in scope, by id.
     ctes: Vec<(usize, &'a Plan)>,
+    /// The slots that the plan fills, each with its value and the input of that expression.
+    bindings: Vec<(usize, &'a Expr, &'a Plan)>,
+    /// The declaration of any other slot.
+    outer_slots: &'a dyn Fn(usize) -> Option<SqlType>,
     steps_left: usize,
 }
 
 impl<'a> Tracer<'a> {
+    fn new(
+        catalog: &'a Catalog,
+        ctes: Vec<(usize, &'a Plan)>,
+        outer_slots: &'a dyn Fn(usize) -> Option<SqlType>,
+    ) -> Tracer<'a> {
+        Tracer { catalog, ctes, bindings: Vec::new(), outer_slots, steps_left: STEPS_MAX }
+    }
+
     /// The result column of a query at this position.
     fn result(&mut self, query: &'a Plan, position: usize) -> Option<SqlType> {
         self.column(query, *query.result_node().ids.get(position)?)
     }
 
+    fn subquery(&mut self, kind: &ApplyKind, inner: &'a Plan, ty: SqlType) -> Option<SqlType> {
+        match kind {
+            ApplyKind::Scalar => self.result(inner, 0),
+            ApplyKind::Array => array_of(self.catalog, self.result(inner, 0)?, ty),
+            _ => None,
+        }
+    }
+
     fn column(&mut self, plan: &'a Plan, id: usize) -> Option<SqlType> {
         self.steps_left = self.steps_left.checked_sub(1)?;
-        let (plan, column) = self.definition(plan, id)?;
+        let (catalog, (plan, column)) = (self.catalog, self.definition(plan, id)?);
         if let Some(origin) = plan.fields[column].origin {
-            return column_domain(self.catalog, origin);
+            return column_domain(catalog, origin);
         }
         match &plan.node {
-            Node::Project { input, exprs } | Node::Aggregate { input, keys: exprs, .. } => {
-                self.expr(exprs.get(column)?, input)
+            Node::Project { input, exprs } => self.expr(exprs.get(column)?, input),
+            Node::Aggregate { input, keys, aggregates, .. } => match column.checked_sub(keys.len()) {
+                None => self.expr(&keys[column], input),
+                Some(number) => {
+                    of_aggregate(catalog, aggregates.get(number)?, &mut |it| self.input(it, Some(&**input)))
+                }
+            },
+            Node::Window { input, calls, .. } => {
+                of_window(catalog, calls.get(column)?, &mut |it| self.input(it, Some(&**input)))
             }
+            Node::ProjectSet { input, exprs } => match exprs.get(column)? {
+                SetExpr::Scalar(value) => self.expr(value, input),
+                SetExpr::Set(call) => of_set(catalog, call, &mut |it| self.input(it, Some(&**input))),
+            },
             Node::Values { rows } => {
-                shared(rows.iter().map(|row| domain_of(self.catalog, &row[column], &mut |_| None)))
+                shared(rows.iter().map(|row| of_expr(catalog, &row[column], &mut |it| self.input(it, None))))
             }
             Node::Recursive { base, .. } => self.result(base, column),
-            Node::Apply(apply) if matches!(apply.kind, ApplyKind::Scalar) => self.result(&apply.inner, 0),
+            Node::Apply(apply) => self.subquery(&apply.kind, &apply.inner, plan.fields[column].ty),
             Node::SetOperation { left, right, .. } => {
                 shared([left, right].into_iter().map(|it| self.result(it, column)))
             }
@@ -153,11 +295,15 @@ impl<'a> Tracer<'a> {
     fn definition(&mut self, plan: &'a Plan, id: usize) -> Option<(&'a Plan, usize)> {
         let mut pending = vec![plan];
         while let Some(plan) = pending.pop() {
+            match &plan.node {
+                Node::With { ctes, .. } => self.ctes.extend(ctes.iter().map(|cte| (cte.id, &cte.plan))),
+                Node::Apply(apply) => {
+                    self.bindings.extend(apply.bindings.iter().map(|(slot, value)| (*slot, value, &*apply.outer)));
+                }
+                _ => {}
+            }
             if let Some(position) = plan.own_position(id) {
                 return Some((plan, position));
-            }
-            if let Node::With { ctes, .. } = &plan.node {
-                self.ctes.extend(ctes.iter().map(|cte| (cte.id, &cte.plan)));
             }
             pending.extend(plan.node.passed_through());
         }
@@ -165,9 +311,21 @@ impl<'a> Tracer<'a> {
     }
 
     fn expr(&mut self, expr: &Expr, input: &'a Plan) -> Option<SqlType> {
-        domain_of(self.catalog, expr, &mut |leaf| match leaf {
-            Expr::Column { index, .. } => self.column(input, *index),
+        of_expr(self.catalog, expr, &mut |it| self.input(it, Some(input)))
+    }
+
+    /// A parameter, or a column of `plan`.
+    fn input(&mut self, input: &Expr, plan: Option<&'a Plan>) -> Option<SqlType> {
+        match input {
+            Expr::Column { index, .. } => self.column(plan?, *index),
+            Expr::Param { index, .. } => match self.bindings.iter().rfind(|(slot, ..)| slot == index).copied() {
+                Some((_, value, outer)) => {
+                    self.steps_left = self.steps_left.checked_sub(1)?;
+                    self.expr(value, outer)
+                }
+                None => (self.outer_slots)(*index),
+            },
             _ => None,
-        })
+        }
     }
 }

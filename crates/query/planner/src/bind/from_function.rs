@@ -9,6 +9,7 @@ use types::{CastMethod, SqlType};
 
 use super::call::{Called, FunctionCall};
 use super::coerce::cast;
+use super::domain::has_domain;
 use super::from::Item;
 use super::inline_table::fold_fields;
 use super::row::{anonymous_row, field_of};
@@ -116,7 +117,7 @@ impl Binder<'_> {
                 name.clone_from(output);
             }
         }
-        let (call, mut value) = self.scanned(called, written.at)?;
+        let (call, mut value, declaration) = self.scanned(called, written.at)?;
         if let Some(defined) = defined {
             value = self.with_definition(value, defined)?;
         }
@@ -129,23 +130,29 @@ impl Binder<'_> {
                 return Err(self.error_at(written.at, sqlstate::SYNTAX_ERROR, message));
             }
         };
-        // The function sees only the base types. ROWS FROM pads its rows with NULLs, which no domain forbids.
-        for ((_, field), column) in columns.iter_mut().zip(&written.columns).filter(|_| parses_fields) {
-            let declared = self.type_name(&column.ty)?;
-            if declared.element().unwrap_or(declared).is_domain() {
-                let row = Expr::Column { index: 0, ty: call.columns[0] };
-                let whens = vec![(
-                    self.is_null_value(row, true, written.at)?,
-                    self.implicit(field.clone(), declared, column.name.at)?,
-                )];
+        let mut declared: Vec<SqlType> = match declaration.and_then(SqlType::record_columns) {
+            Some(fields) => fields.iter().map(|(_, ty)| *ty).collect(),
+            None => declaration.filter(|_| is_scalar).into_iter().collect(),
+        };
+        if defined.is_some() {
+            declared = written.columns.iter().map(|column| self.type_name(&column.ty)).collect::<SqlResult<_>>()?;
+        }
+        for ((_, field), declared) in columns.iter_mut().zip(declared).filter(|(_, declared)| has_domain(*declared)) {
+            // The function sees only the base types of a definition list. ROWS FROM pads its rows with NULLs, which no domain
+            // forbids. In a routine's result, a NULL field may come from an outer join.
+            if defined.is_some() {
+                let value = if parses_fields { Expr::Column { index: 0, ty: call.columns[0] } } else { field.clone() };
+                let exists = self.is_null_value(value, true, written.at)?;
+                let whens = vec![(exists, self.implicit(field.clone(), declared, written.at)?)];
                 *field = Expr::Case { whens, otherwise: None, ty: field.ty() };
             }
+            *field = self.known_as(field.clone(), declared);
         }
         Ok(TableFunction { call, columns, is_scalar })
     }
 
-    /// The call that a `FunctionScan` runs, and the function's result over the columns of that call.
-    fn scanned(&mut self, called: Called, at: ast::At) -> SqlResult<(SetCall, Expr)> {
+    /// The call that a `FunctionScan` runs, the function's result over the columns of that call, and its declaration.
+    fn scanned(&mut self, called: Called, at: ast::At) -> SqlResult<(SetCall, Expr, Option<SqlType>)> {
         let is_scannable = |call: &FunctionCall| {
             call.found.function.returns_set()
                 || matches!(call.found.function, Function::BuiltIn(_)) && !call.ty.is_row()
@@ -155,16 +162,18 @@ impl Binder<'_> {
                 let (ty, call) = (call.ty, call.into_set_call());
                 let columns = call.columns.iter().enumerate().map(|(index, ty)| Expr::Column { index, ty: *ty });
                 let mut fields: Vec<Expr> = columns.collect();
-                return Ok((call, if fields.len() == 1 { fields.remove(0) } else { Expr::Row { fields, ty } }));
+                let value = if fields.len() == 1 { fields.remove(0) } else { Expr::Row { fields, ty } };
+                let declaration = self.set_declaration(&call);
+                return Ok((call, value, declaration));
             }
             Called::Function(call) => self.scalar(call),
             Called::Other(value) => self.settle(value, at)?,
         };
         // Any other expression is scanned as `unnest(ARRAY[ROW(value)])`, which evaluates it once for all its fields.
-        let (ty, row) = (value.ty(), anonymous_row(vec![value]));
+        let (declaration, ty, row) = (self.declaration(&value), value.ty(), anonymous_row(vec![value]));
         let column = Expr::Column { index: 0, ty: row.ty() };
         let array = Expr::Array { ty: self.array_type(row.ty(), at)?, elements: vec![row] };
-        Ok((self.builtin_call("unnest", vec![array], at)?.into_set_call(), field_of(&column, 0, ty)))
+        Ok((self.builtin_call("unnest", vec![array], at)?.into_set_call(), field_of(&column, 0, ty), declaration))
     }
 
     /// The record type that a column definition list describes.

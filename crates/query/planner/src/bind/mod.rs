@@ -92,7 +92,7 @@ use types::SqlType;
 use self::columns::ColumnIds;
 pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
-pub use self::domain::declared_output_type;
+pub use self::domain::{declared_output_type, declared_record};
 pub use self::environment::{Environment, NamedRelation};
 pub use self::inline::is_immutable_when_inlined;
 use self::late_columns::LateColumns;
@@ -127,6 +127,9 @@ pub struct Bound {
     pub privileges: Vec<Requirement>,
     /// The slots of the variables that it reads, in ascending order.
     pub variables: Vec<usize>,
+    /// For each result column, its domain, or a `record` that has the domains of its fields. Empty unless the environment has
+    /// variables.
+    pub declarations: Vec<Option<SqlType>>,
     /// The literals that became parameters. The caller must fill their slots, on the first execution too.
     pub lifted: Vec<Lifted>,
     /// Whether it calls a volatile user-defined function, which may write.
@@ -211,6 +214,8 @@ impl<'a> Binder<'a> {
 
     fn finish(mut self, mut plan: Plan) -> SqlResult<Bound> {
         plan.check_depth()?;
+        let columns = if self.environment.variables.is_some() { &plan.result_node().ids[..] } else { &[] };
+        let declarations = columns.iter().map(|id| self.output_domain(&plan, *id)).collect();
         shape::normalise(&mut plan);
         self.mark_constant_copies();
         self.slots.settle_plan(&mut plan);
@@ -226,6 +231,7 @@ impl<'a> Binder<'a> {
             tables: self.findings.tables,
             privileges: self.findings.needs.requirements(),
             variables: self.findings.variables_read.into_keys().collect(),
+            declarations,
             lifted: self.literals.lifted,
             calls_volatile_routine: self.findings.calls_volatile_routine,
             cursor_keys: self.findings.cursor_keys,

@@ -88,7 +88,7 @@ pub(super) struct Column {
     pub origin: Option<(Oid, i16)>,
     /// Set if a reference to the column needs the SELECT privilege.
     pub mention: Option<Mention>,
-    /// The declared type of a subquery's column, if that is a domain or an array of one.
+    /// The declared type of a subquery's column, if that is a domain, an array of one, or a `record` with such columns.
     pub domain: Option<SqlType>,
     /// Left out of `*` and of ordinary name lookup: the hidden row id and system columns.
     pub hidden: bool,

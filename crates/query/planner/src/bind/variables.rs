@@ -8,6 +8,7 @@ use syntax::ast;
 use types::{Collation, SqlType};
 
 use super::Binder;
+use super::domain::is_declaration;
 use super::lookup::dotted;
 
 /// The highest parameter number that the wire protocol can carry.
@@ -33,7 +34,8 @@ pub trait Variables {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variable {
     pub slot: usize,
-    /// For a PL/pgSQL `record`, the type of its current value ([`SqlType::record_of`] or a row type).
+    /// For a PL/pgSQL `record`, the type of its current value ([`SqlType::record_of`] or a row type). The
+    /// columns of a `record` may have domains.
     pub ty: SqlType,
 }
 
@@ -138,10 +140,14 @@ impl Binder<'_> {
 
     fn read_variable(&mut self, variable: Variable) -> Expr {
         self.findings.variables_read.insert(variable.slot, variable.ty);
-        let mut ty = self.erase_domain(variable.ty);
-        if variable.ty.collation != Collation::DEFAULT {
-            ty = ty.with_collation(variable.ty.collation);
-        }
+        let erased = |ty: SqlType| match ty.collation {
+            Collation::DEFAULT => self.erase_domain(ty),
+            collation => self.erase_domain(ty).with_collation(collation),
+        };
+        let ty = match variable.ty.record_columns().filter(|_| is_declaration(variable.ty)) {
+            Some(columns) => SqlType::record_of(columns.iter().map(|(name, ty)| (name.clone(), erased(*ty)))),
+            None => erased(variable.ty),
+        };
         Expr::Param { index: variable.slot, ty }
     }
 }

@@ -19,6 +19,8 @@ pub struct Planned {
     pub plan: Plan,
     pub params: Vec<SqlType>,
     pub slots: usize,
+    /// See [`Bound::declarations`].
+    pub declarations: Vec<Option<SqlType>>,
     /// The memory that planning left allocated. Zero where the allocator does not measure it.
     pub bytes: usize,
     pub tables: TableUses,
@@ -99,6 +101,7 @@ impl Planned {
         let formats = Arc::<Formats>::default();
         let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
+            declarations: bound.declarations,
             row_write: RowWrite::of(&plan, catalog, &formats),
             needs_client: AtomicBool::new(calls_volatile_routine),
             bytes: 0,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use catalog::Catalog;
 use env::{BoxFuture, FastPath};
-use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
+use executor::plpgsql::{CallStack, Parameters, RowShape, Rows, Runtime};
 use executor::{Context, PlanRef};
 use functions::Expr;
 use planner::bind::{self, Environment, NamedRelation, Variables};
@@ -95,6 +95,10 @@ impl Runtime for StatementRuntime {
         Ok(PlanRef::within(self.cx.plan(statement)?, |planned| planned).try_map(|planned| planned.expression()))
     }
 
+    fn declaration(&self, statement: &Arc<Prepared>) -> SqlResult<Option<SqlType>> {
+        Ok(self.cx.plan(statement)?.declarations.first().copied().flatten())
+    }
+
     fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>> {
         let bound = self.with_environment(source, |environment| {
             bind::bind_procedure_call(call, environment.with_variables(variables))
@@ -143,10 +147,12 @@ impl Runtime for StatementRuntime {
         &'a self,
         name: &'a str,
         direction: FetchDirection,
-    ) -> BoxFuture<'a, SqlResult<(SqlType, Vec<Row>)>> {
+    ) -> BoxFuture<'a, SqlResult<(RowShape, Vec<Row>)>> {
         Box::pin(async move {
             let (fields, rows) = self.cx.fetch_cursor(name, direction).await?;
-            Ok((SqlType::try_record_of(columns(&fields))?, rows))
+            let planned = self.cx.cursor_plan(name);
+            let declarations = planned.as_ref().map_or(&[][..], |planned| &planned.declarations[..]);
+            Ok((RowShape::new(columns(&fields).collect(), declarations)?, rows))
         })
     }
 
@@ -226,6 +232,10 @@ pub(super) struct StatementRows(Execution);
 impl Rows for StatementRows {
     fn columns(&self) -> Option<Vec<(Arc<str>, SqlType)>> {
         self.0.fields().map(|fields| columns(fields).collect())
+    }
+
+    fn declarations(&self) -> &[Option<SqlType>] {
+        self.0.planned().map_or(&[][..], |planned| &planned.declarations[..])
     }
 
     fn origin(&self, column: usize) -> Option<(types::Oid, i16)> {

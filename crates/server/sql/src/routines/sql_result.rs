@@ -113,6 +113,7 @@ fn declared_columns(routine: &RoutineDescriptor, ty: SqlType, definitions: &dyn 
         return Some(definitions.user_type(ty.oid)?.attributes().iter().map(|attribute| attribute.ty).collect());
     }
     let mut outputs = routine.outputs().map(|parameter| SqlType::from(parameter.ty));
-    let declared = |(_, base): &(_, SqlType)| outputs.next().filter(|ty| ty.is_domain()).unwrap_or(*base);
+    let declared =
+        |(_, base): &(_, SqlType)| outputs.next().filter(|ty| ty.element().unwrap_or(*ty).is_domain()).unwrap_or(*base);
     Some(ty.record_columns()?.iter().map(declared).collect())
 }

@@ -137,6 +137,11 @@ impl StatementContext {
         cursor::fetch(self, name, direction).await
     }
 
+    /// The plan of a cursor's query.
+    pub fn cursor_plan(&self, name: &str) -> Option<Arc<Planned>> {
+        self.session.portals.borrow(name)?.described.clone()
+    }
+
     pub fn close_cursor(&self, name: &str) -> SqlResult<()> {
         cursor::close(self, name)
     }
