@@ -6,7 +6,7 @@ use catalog::{Catalog, SearchPath};
 use functions::in_place::Variable;
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
-use types::{CompositeLayout, Datum, Definitions, PartTypes, SqlType};
+use types::{Collation, CompositeLayout, Datum, Definitions, PartTypes, SqlType};
 
 use super::convert::Evaluator;
 use super::program::Layout;
@@ -100,10 +100,14 @@ impl Frame {
 
     /// The type that SQL sees. A scalar and the fields of a `record` keep their domain, which matters to overloads and to `pg_typeof`.
     pub fn type_in_sql(&self, id: VariableId) -> SqlType {
-        if self.declared(id) == self.base(id) || self.types[id].is_row() {
+        let ty = if self.declared(id) == self.base(id) || self.types[id].is_row() {
             self.field_declaration(id).unwrap_or(self.types[id])
         } else {
             self.declared(id)
+        };
+        match self.layout.collations[id] {
+            Collation::DEFAULT => ty,
+            collation => ty.with_collation(collation),
         }
     }
 
@@ -165,7 +169,8 @@ impl Frame {
 /// False if the domain of a column of a `record` has been dropped.
 fn has_all_domains(record: SqlType, catalog: &Catalog) -> bool {
     let path = SearchPath::default();
-    let exists = |ty: SqlType| !ty.element().unwrap_or(ty).is_domain() || catalog.definitions(&path).domain(ty).is_some();
+    let exists =
+        |ty: SqlType| !ty.element().unwrap_or(ty).is_domain() || catalog.definitions(&path).domain(ty).is_some();
     record.record_columns().unwrap_or_default().iter().all(|(_, ty)| exists(*ty))
 }
 

@@ -9,7 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
 use syntax::plpgsql::{self, Header};
-use types::{Oid, SqlType};
+use types::{Collation, Oid, SqlType};
 
 use super::convert::field_of;
 use super::runtime::{Parameters, Runtime};
@@ -210,9 +210,12 @@ impl Variables for FragmentVariables {
 pub(super) struct Layout {
     /// The catalog in which they were resolved.
     pub catalog: Weak<Catalog>,
+    arguments: Vec<SqlType>,
+    /// Without collations, which never require a conversion.
     pub declared: Vec<SqlType>,
     /// The declared types with domains erased.
     pub base: Vec<SqlType>,
+    pub collations: Vec<Collation>,
 }
 
 impl Layout {
@@ -223,13 +226,24 @@ impl Layout {
         for (id, ty) in arguments.iter().map(|argument| argument.ty).chain([SqlType::BOOL]).enumerate() {
             declared[id] = ty;
         }
+        let of_call = arguments.iter().map(|argument| argument.ty.collation).find(|it| *it != Collation::DEFAULT);
         for (id, variable) in variables.iter().enumerate() {
+            // `%TYPE` copies the collation too.
+            let mut collation = None;
             match variable.ty.without_brackets() {
+                VariableType::Named(name) if name.of_column => {}
+                VariableType::Named(_) | VariableType::Predeclared => collation = of_call,
                 VariableType::Like(other, None) => declared[id] = declared[*other],
                 VariableType::Like(other, Some(field)) => {
                     declared[id] = field_of(definitions, declared[*other], &variables[*other].name, field)?.ty;
                 }
                 _ => {}
+            }
+            if let Some(name) = &variable.collation {
+                collation = Some(runtime.resolve_collation(name).map_err(without_position)?);
+            }
+            if let Some(collation) = collation.filter(|_| definitions.erase_domain(declared[id]).is_collatable()) {
+                declared[id] = declared[id].with_collation(collation);
             }
             if matches!(variable.ty, VariableType::ArrayOf(_)) && declared[id].element().is_none() {
                 let message = format!("could not find array type for the type of variable \"{}\"", variable.name);
@@ -237,12 +251,15 @@ impl Layout {
                     declared[id].array().ok_or_else(|| sqlstate::SqlError::new(sqlstate::UNDEFINED_OBJECT, message))?;
             }
         }
+        let collations =
+            declared.iter_mut().map(|ty| std::mem::replace(&mut ty.collation, Collation::DEFAULT)).collect();
+        let arguments = arguments.iter().map(|argument| argument.ty).collect();
         let base = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
-        Ok(Layout { catalog: Arc::downgrade(&ctx.shared.catalog), declared, base })
+        Ok(Layout { catalog: Arc::downgrade(&ctx.shared.catalog), arguments, declared, base, collations })
     }
 
     pub fn serves(&self, catalog: &Arc<Catalog>, arguments: &[Value]) -> bool {
         self.catalog.as_ptr() == Arc::as_ptr(catalog)
-            && arguments.iter().zip(&self.declared).all(|(argument, ty)| argument.ty == *ty)
+            && arguments.iter().zip(&self.arguments).all(|(argument, ty)| argument.ty == *ty)
     }
 }

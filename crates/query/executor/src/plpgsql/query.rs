@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{FragmentId, IntoClause, Loop, Query, Target};
-use types::{Datum, Row};
+use types::{Collation, Datum, Row};
 
 use super::call_stack::SqlText;
 use super::flow::Flow;
@@ -59,7 +59,9 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         for &argument in arguments {
             let value = self.evaluate(argument).await?;
             params.push(value.datum);
-            types.push(self.declaration(argument)?.filter(|_| !value.ty.is_composite()).unwrap_or(value.ty));
+            let ty = self.declaration(argument)?.filter(|_| !value.ty.is_composite()).unwrap_or(value.ty);
+            // As in PostgreSQL, a parameter has the collation of its type.
+            types.push(ty.with_collation(Collation::DEFAULT));
         }
         let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
         if parsed.iter().any(|parsed| can_commit(&parsed.statement)) {

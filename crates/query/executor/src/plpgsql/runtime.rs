@@ -8,7 +8,7 @@ use functions::Expr;
 use planner::bind::Variables;
 use sqlstate::{Notice, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
-use types::{Datum, Row, SqlType};
+use types::{Collation, Datum, Row, SqlType};
 
 use super::{CallStack, RowShape};
 use crate::{Context, PlanRef};
@@ -39,6 +39,8 @@ pub trait Runtime: Send + Sync {
 
     /// Resolves `table%ROWTYPE`.
     fn resolve_row_type(&self, table: &[Name]) -> SqlResult<SqlType>;
+
+    fn resolve_collation(&self, name: &[Name]) -> SqlResult<Collation>;
 
     /// An expression that converts column 0 from one type to another, as an assignment does.
     fn conversion(&self, from: SqlType, to: SqlType) -> SqlResult<Expr>;

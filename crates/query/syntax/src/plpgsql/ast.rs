@@ -73,6 +73,7 @@ impl Fragment {
 pub struct Variable {
     pub name: String,
     pub ty: VariableType,
+    pub collation: Option<Vec<Name>>,
     pub is_constant: bool,
     pub not_null: bool,
     pub default: Option<FragmentId>,

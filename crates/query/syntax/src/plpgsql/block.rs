@@ -131,9 +131,7 @@ impl BodyParser<'_> {
         let is_constant = self.take("constant");
         let ty = self.variable_type()?;
         let at = self.sql.at();
-        if self.sql.collate_clause()?.is_some_and(|name| !is_default_collation(&name)) {
-            return Err(self.sql.locate(SyntaxError::not_supported("COLLATE on a PL/pgSQL variable"), at));
-        }
+        let collation = self.sql.collate_clause()?;
         let not_null = self.take("not");
         if not_null {
             self.expect("null")?;
@@ -147,6 +145,7 @@ impl BodyParser<'_> {
         let id = self.declare(name.as_str(), ty);
         let variable = &mut self.variables[id];
         (variable.is_constant, variable.not_null, variable.default) = (is_constant, not_null, default);
+        variable.collation = collation;
         Ok(id)
     }
 
@@ -242,11 +241,6 @@ impl BodyParser<'_> {
         let continues = matches!(self.sql.peek_at(1), TokenKind::ColonEquals | TokenKind::LeftBracket | TokenKind::Dot);
         self.is_identifier() && (continues || self.is_at(1, "="))
     }
-}
-
-/// Variables always have the database's collation, which orders by bytes as these do.
-fn is_default_collation(name: &[Name]) -> bool {
-    name.last().is_some_and(|name| matches!(name.as_str(), "default" | "C" | "POSIX"))
 }
 
 pub(super) fn too_deep() -> SyntaxError {

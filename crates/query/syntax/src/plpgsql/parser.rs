@@ -132,6 +132,7 @@ impl<'a> BodyParser<'a> {
         let variable = Variable {
             name: name.to_owned(),
             ty,
+            collation: None,
             is_constant: false,
             not_null: false,
             default: None,

@@ -12,7 +12,7 @@ use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
-use types::{Datum, FunctionId, Row, SqlType};
+use types::{Collation, Datum, FunctionId, Row, SqlType};
 
 use super::cache::find;
 use super::signature;
@@ -71,6 +71,10 @@ impl Runtime for StatementRuntime {
 
     fn resolve_row_type(&self, table: &[Name]) -> SqlResult<SqlType> {
         self.with_environment("", |environment| signature::row_type(table, environment))
+    }
+
+    fn resolve_collation(&self, name: &[Name]) -> SqlResult<Collation> {
+        self.with_environment("", |environment| bind::bind_collation(name, environment))
     }
 
     fn conversion(&self, from: SqlType, to: SqlType) -> SqlResult<Expr> {

@@ -6,7 +6,7 @@ use functions::resolve::Resolver;
 use planner::bind::Environment;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Name;
-use types::{Oid, SqlType, TypeCategory};
+use types::{Collation, Oid, SqlType, TypeCategory};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {
@@ -41,8 +41,8 @@ impl Signature {
             parameters.push(argument.filter(|argument| ty == SqlType::RECORD && argument.is_row()).unwrap_or(ty));
         }
         // As in PostgreSQL, the body compares its arguments under the collation of the call.
-        if let Some(collation) = arg_types.iter().map(|ty| ty.collation).find(|it| it.is_linguistic()) {
-            let collatable = parameters.iter_mut().filter(|ty| ty.is_collatable());
+        if let Some(collation) = arg_types.iter().map(|ty| ty.collation).find(|it| *it != Collation::DEFAULT) {
+            let collatable = parameters.iter_mut().filter(|ty| definitions.erase_domain(**ty).is_collatable());
             collatable.for_each(|ty| *ty = ty.with_collation(collation));
         }
         let result = match (instantiate(routine.result)?, expected) {

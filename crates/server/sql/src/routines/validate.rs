@@ -150,6 +150,14 @@ pub(super) fn check_plpgsql(catalog: &Catalog, path: &SearchPath, function: &Fun
             VariableType::RowOf(table) => row_type(table, environment)?,
             _ => continue,
         };
+        if let Some(collation) = &variable.collation {
+            bind::bind_collation(collation, environment)?;
+            let definitions = catalog.definitions(path);
+            if !definitions.erase_domain(ty).is_collatable() {
+                let message = format!("collations are not supported by type {}", definitions.describe_type(ty.oid));
+                return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+            }
+        }
         if !ty.is_row() && (ty.category() == TypeCategory::Pseudo || ty == SqlType::UNKNOWN) {
             let name = catalog.definitions(path).describe_type(ty.oid);
             let message = format!("variable \"{}\" has pseudo-type {name}", variable.name);
