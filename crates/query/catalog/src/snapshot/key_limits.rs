@@ -100,7 +100,8 @@ impl Catalog {
 /// Whether a node may compare an operand of this type, or values within it. `hstore -> text` does neither.
 fn may_compare(node: &Expr, ty: SqlType) -> bool {
     let is_comparison = |function| {
-        operators::by_function(function).is_some_and(|it| matches!(it.name, "=" | "<>" | "<" | "<=" | ">" | ">="))
+        const SYMBOLS: [&str; 10] = ["=", "<>", "<", "<=", ">", ">=", "#<#", "#<=#", "#>#", "#>=#"];
+        operators::by_function(function).is_some_and(|operator| SYMBOLS.contains(&operator.name))
             || functions::by_id(function).is_some_and(|entry| entry.name.ends_with("cmp"))
     };
     ty.element().is_some() || ty.has_parts() || node.builtin_function().is_none_or(is_comparison)

@@ -375,6 +375,8 @@ impl<'a> Binder<'a> {
     /// operator classes, the search path plays no part.
     pub(super) fn has_comparison(&self, symbol: &str, ty: SqlType) -> bool {
         let oid = ty.element().unwrap_or(ty).oid;
+        // The operator class of hstore has its own names for the operators that order.
+        let symbol = if oid == SqlType::HSTORE.oid && symbol == "<" { "#<#" } else { symbol };
         let operators = BuiltIn.operators(None, symbol);
         let candidates = Candidates { operators: &operators, stored: None, ..self.casts() };
         !ty.is_geometric() && Resolver::new(&candidates).operator(None, symbol, Some(oid), oid).is_ok()
