@@ -157,8 +157,8 @@ fn of_set(catalog: &Catalog, call: &SetCall, inputs: Inputs<'_>) -> Option<SqlTy
     }
 }
 
-/// A polymorphic function returns values of its arguments, which have passed the checks of their domain. Those that make new
-/// rows or labels are the exceptions.
+/// A polymorphic function returns values of its arguments, which have passed the checks of their domain. Those that
+/// populate a row make a new value, and those on ranges and enums take the base type.
 fn of_builtin(
     catalog: &Catalog,
     function: FunctionId,
@@ -166,12 +166,21 @@ fn of_builtin(
     ty: SqlType,
     inputs: Inputs<'_>,
 ) -> Option<SqlType> {
-    let entry = functions::by_id(function).filter(|entry| is_polymorphic(entry.result))?;
-    if entry.name.contains("populate_") || entry.args.contains(&SqlType::ANYENUM.oid) {
-        return None;
+    let entry = functions::by_id(function).filter(|it| is_polymorphic(it.result) && !it.name.contains("populate_"))?;
+    let is_array = |oid: Oid| [SqlType::ANYARRAY.oid, SqlType::ANYCOMPATIBLEARRAY.oid].contains(&oid);
+    let element = |(arg, parameter): (&Expr, &Oid)| {
+        let declared = deeper(|| of_expr(catalog, arg, inputs))?;
+        match SqlType::from(*parameter) {
+            SqlType::ANYELEMENT | SqlType::ANYNONARRAY | SqlType::ANYCOMPATIBLE => Some(declared),
+            _ => declared.element().filter(|_| is_array(*parameter)),
+        }
+    };
+    let polymorphic = args.iter().zip(entry.args.iter()).filter(|(_, parameter)| is_polymorphic(**parameter));
+    let element = shared(polymorphic.map(element))?;
+    match is_array(entry.result) {
+        true => array_of(catalog, element, ty),
+        false => Some(element).filter(|declared| is_domain_over(catalog, *declared, ty)),
     }
-    let declared = |arg: &Expr| deeper(|| of_expr(catalog, arg, inputs)).unwrap_or_else(|| arg.ty()).oid;
-    instantiated(catalog, &args.iter().map(declared).collect::<Vec<_>>(), &entry.args[..], entry.result, ty)
 }
 
 /// A routine sees the domains to which the binder has converted its arguments, and checks its result against them.

@@ -90,8 +90,10 @@ impl Binder<'_> {
                 let beside = if *lateral { left.clone() } else { Scope::default() };
                 let is_locked = alias.as_ref().is_some_and(|alias| self.level().locked.includes(&alias.name));
                 let bind = |binder: &mut Self| binder.query_in_from(query, is_locked);
-                let (plan, bindings) = self.beside(beside, |binder| binder.in_clause(Clause::FromQuery, bind))?;
-                let scope = self.named_scope(&plan, alias.as_ref(), *at)?;
+                let ((scope, plan), bindings) = self.beside(beside, |binder| {
+                    let plan = binder.in_clause(Clause::FromQuery, bind)?;
+                    Ok((binder.named_scope(&plan, alias.as_ref(), *at)?, plan))
+                })?;
                 Ok(Item { plan, scope, bindings })
             }
             TableRef::Functions(functions) => self.functions(functions, left),
