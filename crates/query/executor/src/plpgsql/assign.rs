@@ -38,7 +38,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     async fn assign_expression(&mut self, id: VariableId, expression: FragmentId) -> SqlResult<()> {
-        let value = self.evaluate(expression).await?;
+        let value = self.evaluate_for(expression, self.frame.declared(id)).await?;
         let declaration = if self.frame.declared(id) == SqlType::RECORD { self.declaration(expression)? } else { None };
         self.assign_declared(id, value, declaration).await
     }

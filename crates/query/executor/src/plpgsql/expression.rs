@@ -46,6 +46,16 @@ impl<R: Runtime> Interpreter<'_, R> {
         self.evaluator.text(&value)
     }
 
+    /// Evaluates an expression whose value will be converted to `target`. If that is a domain of scalars that the expression
+    /// has already, so has the value, which is then not checked again. It may be a NULL of an outer join.
+    pub(super) async fn evaluate_for(&mut self, id: FragmentId, target: SqlType) -> SqlResult<Value> {
+        let value = self.evaluate(id).await?;
+        let is_checked = target.element().unwrap_or(target).is_domain()
+            && !value.ty.is_row()
+            && self.declaration(id)?.is_some_and(|declared| declared.oid == target.oid);
+        Ok(if is_checked { Value { ty: target, ..value } } else { value })
+    }
+
     /// The domain of an expression that has just been evaluated, or a `record` with the domains of its fields.
     pub(super) fn declaration(&self, id: FragmentId) -> SqlResult<Option<SqlType>> {
         let prepared = self.program.prepared(id, |variable| self.frame.type_in_sql(variable), self.runtime)?;

@@ -20,7 +20,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         let Some(value) = value else { return Ok(Flow::Return(None)) };
         let value = match self.row_variable(value) {
             Some(variable) => self.frame.get(variable),
-            None => self.evaluate(value).await?,
+            None => self.evaluate_for(value, self.result.ty).await?,
         };
         if !value.ty.is_row() && !value.datum.is_null() && self.returns_rows()? {
             return Err(not_composite());
@@ -120,7 +120,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn return_next(&mut self, value: Option<FragmentId>) -> SqlResult<()> {
         let row = match value {
             Some(value) => {
-                let value = self.evaluate(value).await?;
+                let value = self.evaluate_for(value, self.result.ty).await?;
                 self.convert_result(value, "wrong record type supplied in RETURN NEXT").await?
             }
             None => self.outputs()?,

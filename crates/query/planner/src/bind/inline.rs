@@ -13,6 +13,7 @@ use types::casts::CastContext;
 use types::{CastMethod, Oid, SqlType, Volatility};
 
 use super::call::FunctionCall;
+use super::domain::has_domain;
 use super::row::holds_records;
 use super::scope::{Clause, Scope};
 use super::sets::needs_sets;
@@ -190,6 +191,9 @@ impl<'a> Binder<'a> {
             let value = binder.settle(value, written.at)?;
             // The conversion of the result is not part of the stored body, and uses the current casts.
             binder.expansion.stored = None;
+            if has_domain(result) && binder.declared_type(&value).oid == result.oid {
+                return Ok(binder.known_as(value, result));
+            }
             binder.coerce(value, result, CastContext::Assignment, written.at)
         });
         self.findings.needs.routines.append(&mut binder.findings.needs.routines);

@@ -81,17 +81,21 @@ impl Call<'_> {
 
     /// Runs the last statement: to its end for a set, and otherwise to its first row.
     async fn result_of(&self, statement: &Arc<Prepared>) -> SqlResult<RoutineResult> {
+        // A value that has the result's domain is not checked again. It may be a NULL of an outer join.
+        let is_checked = self.result.element().unwrap_or(self.result).is_domain()
+            && matches!(self.cx.plan(statement)?.declarations[..], [Some(only)] if only.oid == self.result.oid);
+        let source = |ty: SqlType| if is_checked { self.result } else { ty };
         // A result of plain `record` needs the names of the columns.
         if self.result != SqlType::RECORD
             && let Some(expr) = simple_expression(self.cx, statement)?
         {
-            let conversion = self.conversion(Some(vec![expr.ty()]))?;
+            let conversion = self.conversion(Some(vec![source(expr.ty())]))?;
             let value = expr.eval(&[], &self.cx.evaluator()?.eval().with_params(self.args))?;
             return Ok(RoutineResult::Value(Some(conversion.apply(self.cx, vec![value]).await?)));
         }
         let mut execution = self.cx.start(statement, self.args).await?;
         let conversion =
-            self.conversion(execution.fields().map(|fields| fields.iter().map(|field| field.ty).collect()))?;
+            self.conversion(execution.fields().map(|fields| fields.iter().map(|field| source(field.ty)).collect()))?;
         let conversion = conversion.with_fields(execution.fields().unwrap_or_default());
         if !self.routine.returns_set {
             let Some(row) = execution.next(1).await?.into_iter().flatten().next() else {
