@@ -351,3 +351,19 @@ async fn stored_oids_name_the_objects_of_the_new_database() {
         assert_eq!(run(&root, "CREATE DATABASE refused TEMPLATE cairn").await, "0A000", "{obstacle}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_has_the_writes_of_the_transaction_that_creates_it() {
+    let (cluster, root) = with_ten_rows().await;
+    execute(&root, &["CREATE TABLE other AS TABLE t"]).await;
+    for (name, change, query, expected, shared) in [
+        ("deleted", "DELETE FROM t WHERE id > 4", "SELECT count(*) FROM t", "4", "1"),
+        ("indexed", "CREATE INDEX ON t (n)", "CHECK TABLE t", "0 rows", "1"),
+        ("large", "SELECT lo_from_bytea(700, 'abc')", "SELECT length(lo_get(700))", "3", "0 rows"),
+    ] {
+        execute(&root, &["BEGIN", change, &format!("CREATE DATABASE {name} TEMPLATE cairn"), "COMMIT"]).await;
+        assert_eq!(run(&connect_to(cluster.node(0), name).await, query).await, expected, "{change}");
+        let tables = format!("SELECT shared_tables FROM cairn.branches WHERE name = '{name}'");
+        assert_eq!(run(&root, &tables).await, shared, "{change}");
+    }
+}

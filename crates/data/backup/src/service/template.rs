@@ -52,7 +52,7 @@ pub fn copy_database<'a>(
         let storages: Vec<TableId> =
             copy.stored_relations().into_keys().chain([template.large_object_storage()]).collect();
         let links = client.links_of(storages).await?;
-        let branches = branches.filter(|_| branch::may_branch(&links, template));
+        let branches = branches.filter(|_| branch::may_branch(reader, &links, template));
         let first =
             ScanSpec { rows_max: 1, ..ScanSpec::new(reader.snapshot(), table_span(template.large_object_storage())) };
         let has_large_objects = branches.is_some() || !reader.scan(first).next_page().await?.is_empty();
@@ -64,7 +64,7 @@ pub fn copy_database<'a>(
         let (types, objects) = (copy.types.clone(), copy.stored_oids.objects.clone());
         let mut plan = RestorePlan { relocations, types, objects, position: Position::default() };
         if let Some(service) = branches {
-            service.link_storage(txn, reader.timestamp().at, &links, template.oid, &copy, &mut plan).await?;
+            service.link_storage(txn, reader, &links, template.oid, &copy, &mut plan).await?;
             txn.fast_paths().count(FastPath::Branch);
         }
         copy_storage(client, txn, reader, &copy, &plan).await?;
