@@ -381,3 +381,20 @@ async fn a_failed_conversion_shows_no_value_that_the_writer_cannot_read() {
         assert_eq!((error.code().code(), error.message().contains("secret")), ("22P02", is_shown));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rewrite_keeps_the_values_of_generated_columns() {
+    let (_cluster, client) = start(1).await;
+    let schema = "CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
+        CREATE TABLE t (id int PRIMARY KEY, n int, parent int GENERATED ALWAYS AS (f(id)) STORED);
+        INSERT INTO t VALUES (1);
+        CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 2; END'";
+    client.batch_execute(schema).await.unwrap();
+    let cases = [
+        ("ALTER TABLE CONCURRENTLY t ALTER n TYPE bigint", "0 rows"),
+        ("SELECT parent FROM t", "1"),
+        ("ALTER TABLE CONCURRENTLY t ALTER parent SET EXPRESSION AS (f(id))", "0 rows"),
+        ("SELECT parent FROM t", "2"),
+    ];
+    check(&client, &cases).await;
+}

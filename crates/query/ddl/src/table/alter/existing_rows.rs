@@ -1,6 +1,8 @@
 //! The last step of ALTER TABLE. It compares the new descriptor with the original, and does what the difference requires of
 //! the existing rows.
 
+use std::sync::Arc;
+
 use catalog::{CheckDescriptor, ColumnId, ForeignKeyDescriptor, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
@@ -65,12 +67,27 @@ impl Alteration {
         if self.must_rewrite {
             self.authorize_rewrite(editor, &table)?;
             self.suggest_online_form(editor).await?;
-            rewrite::copy_rows(editor, &self.original, &table, &self.values).await?;
+            let target = Arc::new(self.keeping_generated_values(&table));
+            rewrite::copy_rows(editor, &self.original, &target, &self.values).await?;
         } else {
             self.process_in_place(editor, &table).await?;
         }
 
         Ok(())
+    }
+
+    /// The descriptor by which a rewrite stores rows. The stored generated columns that the statement leaves alone are ordinary
+    /// ones in it. Their functions may have been replaced, and a new value could break a foreign key or leave its partition.
+    pub(super) fn keeping_generated_values(&self, table: &TableDescriptor) -> TableDescriptor {
+        let mut target = table.clone();
+        for column in target.columns.iter_mut().filter(|column| !column.is_virtual) {
+            let is_same = self.original.column(column.id).is_some_and(|old| old.generated == column.generated);
+            let inputs = column.generated.iter().flat_map(|generated| generated.columns());
+            if is_same && !inputs.chain([column.id]).any(|id| self.retyped.contains(&id)) {
+                column.generated = None;
+            }
+        }
+        target
     }
 
     /// A rewrite runs a partition's expressions as its owner, so only that role may have changed them.

@@ -80,7 +80,8 @@ impl Alteration {
         let table = editor.save_table(with_storage(table, storage));
         let values = self.values.iter().map(|(id, value)| (*id, StoredExpr::of_row(&self.original, value.clone())));
         if let Some(OnlineRewrite::Planning(planned)) = &mut editor.online {
-            planned.push(PlannedRewrite { target: Arc::new(target_of(&table)), values: values.collect() });
+            let target = Arc::new(target_of(&self.keeping_generated_values(&table)));
+            planned.push(PlannedRewrite { target, values: values.collect() });
         }
         Ok(table)
     }
@@ -90,7 +91,7 @@ impl Alteration {
         table.indexes.iter_mut().zip(&target.indexes).for_each(|(index, filled)| index.id = filled.id);
         table.next_index = table.next_index.max(target.next_index);
         let table = editor.save_table(with_storage(table, new));
-        if stored_form(&table) != stored_form(target) {
+        if stored_form(&self.keeping_generated_values(&table)) != stored_form(target) {
             return Err(rewrites::outdated(&table));
         }
         editor.drop_storage(old);
