@@ -8,21 +8,20 @@
 //! The statement is the only description of the change. `Begin` runs it on a copy of the catalog, to learn what the tables
 //! will look like. `Finish` runs it on the real one, with all its checks and its effects on other objects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::cluster_version::V8;
 use catalog::{
-    Catalog, ColumnId, Descriptor, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor,
-    TableRewrite,
+    Catalog, ColumnId, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor, TableRewrite,
 };
-use planner::optimise::incremental::named_in;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Ddl;
 use txn::LockMode;
 use types::Oid;
 
-use crate::editor::rewrites::{self, OnlineRewrite, PlannedRewrite};
+use crate::editor::rewrite_uses;
+use crate::editor::rewrites::{self, OnlineRewrite};
 use crate::locks::locks_needed;
 use crate::removal::cascade;
 use crate::table::alter;
@@ -104,12 +103,12 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
         }
     }
     for plan in planned {
-        let mut uses = objects_used_by(&editor.catalog, &editor.path, &plan);
-        uses.extend(sequences.iter().map(|(sequence, _)| ObjectId::Relation(*sequence)));
-        let (source, uses) = (editor.table(plan.target.oid), Vec::from_iter(uses));
+        let source = editor.table(plan.target.oid);
         editor.presplit_target(&source, &plan.target);
         let (settings, sequences) = (settings.to_vec(), sequences.clone());
-        let rewrite = TableRewrite { job, target: plan.target, values: plan.values, settings, sequences, uses };
+        let (target, values) = (plan.target, plan.values);
+        let mut rewrite = TableRewrite { job, target, values, settings, sequences, uses: Vec::new() };
+        rewrite.uses = Vec::from_iter(rewrite_uses::objects(&editor.catalog, &rewrite));
         editor.save_table(TableDescriptor { rewrite: Some(Arc::new(rewrite)), ..TableDescriptor::clone(&source) });
     }
     Ok(())
@@ -117,6 +116,12 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
 
 /// Restores the catalog on which the statement was planned. Returns the stand-in sequences, whose values are still stored.
 pub fn prepare_finish(editor: &mut Editor<'_>, job: u64) -> SqlResult<BTreeMap<ColumnId, Table>> {
+    // A transaction that was open when the job began may have created a function that the names in a body now mean.
+    for table in rewritten_tables(&editor.catalog, editor.database(), job) {
+        if table.rewrite.as_ref().is_some_and(|rewrite| rewrite_uses::have_grown(&editor.catalog, rewrite)) {
+            return Err(rewrites::outdated(&table));
+        }
+    }
     let sequences = detach(editor, job);
     for sequence in sequences.values() {
         cascade::check_droppable(editor, &[ObjectId::Relation(sequence.oid)])?;
@@ -177,39 +182,4 @@ fn detach(editor: &mut Editor<'_>, job: u64) -> BTreeMap<ColumnId, Table> {
 fn created_relations(editor: &Editor<'_>) -> Vec<TableDescriptor> {
     let created = editor.created_since(editor.cx.catalog).into_iter();
     created.filter_map(|object| editor.catalog.table(object.oid())).map(|table| TableDescriptor::clone(table)).collect()
-}
-
-fn objects_used_by(catalog: &Catalog, path: &SearchPath, plan: &PlannedRewrite) -> BTreeSet<ObjectId> {
-    let definitions = catalog.definitions_used_by(&plan.target).into_iter().filter_map(|(_, oid)| catalog.object(oid));
-    let direct = Descriptor::Relation(plan.target.clone()).dependencies().into_iter().map(|edge| edge.referenced);
-    let of_extensions = direct.filter(|object| object.extension().is_some());
-    let of_values =
-        with_indirect_uses(catalog, path, plan.values.iter().flat_map(|(_, value)| value.objects()).collect());
-    let own = (DescriptorKind::Relation, plan.target.oid);
-    definitions.chain(of_extensions).chain(of_values).filter(|object| object.descriptor() != own).collect()
-}
-
-/// Adds the functions, operators, types and text search objects that the definitions among `pending` use, at any depth.
-fn with_indirect_uses(catalog: &Catalog, path: &SearchPath, mut pending: Vec<ObjectId>) -> BTreeSet<ObjectId> {
-    let is_definition = |object: &ObjectId| {
-        matches!(object, ObjectId::Routine(_) | ObjectId::Operator(_) | ObjectId::Type(_) | ObjectId::TextSearch(_))
-    };
-    let is_permanent = |object: &ObjectId| {
-        let (kind, oid) = object.descriptor();
-        catalog.get(kind, oid).is_some_and(|(_, descriptor)| !catalog.is_temporary(&descriptor))
-    };
-    let mut found = BTreeSet::new();
-    while let Some(object) = pending.pop() {
-        let (kind, oid) = object.descriptor();
-        if found.insert(object)
-            && is_definition(&object)
-            && let Some((_, descriptor)) = catalog.get(kind, oid)
-        {
-            pending.extend(descriptor.dependencies().into_iter().map(|edge| edge.referenced).filter(is_definition));
-            if let Descriptor::Routine(routine) = &descriptor {
-                pending.extend(named_in(catalog, path, routine).into_iter().filter(is_permanent));
-            }
-        }
-    }
-    found
 }

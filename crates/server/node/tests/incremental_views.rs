@@ -407,3 +407,34 @@ async fn the_rows_of_a_temporary_child_belong_to_no_timestamp() {
     execute(&client, &[child, &format!("{CREATE} SELECT sum(n) FROM t"), "CHECK TABLE v"]).await;
     wait_for(&client, "TABLE v", "3").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_view_follows_all_that_a_body_in_a_string_may_use() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let objects = "CREATE TYPE mood AS ENUM ('a'); CREATE VIEW constant AS SELECT 1 AS c;
+        CREATE FUNCTION hidden() RETURNS int IMMUTABLE RETURN 1;
+        CREATE TYPE box1 AS (a int); CREATE FUNCTION unbox(box1) RETURNS int IMMUTABLE RETURN 1;
+        CREATE CAST (box1 AS int) WITH FUNCTION unbox;
+        CREATE AGGREGATE total(int) (sfunc = int4pl, stype = int, initcond = 0)";
+    execute(&client, &[objects]).await;
+    for (statement, change) in [
+        ("n := cardinality(enum_range(NULL::mood))", "ALTER TYPE mood ADD VALUE 'b'"),
+        ("n := c FROM constant", "CREATE OR REPLACE VIEW constant AS SELECT 2 AS c"),
+        ("n := ROW(n)::box1::int", "CREATE OR REPLACE FUNCTION unbox(box1) RETURNS int IMMUTABLE RETURN 2"),
+        (
+            "SELECT total(1) INTO n",
+            "CREATE OR REPLACE AGGREGATE total(int) (sfunc = int4pl, stype = int, initcond = 1)",
+        ),
+        (
+            "EXECUTE 'SELECT hid' || 'den()' INTO n",
+            "CREATE OR REPLACE FUNCTION hidden() RETURNS int IMMUTABLE RETURN 2",
+        ),
+    ] {
+        let function = format!(
+            "DROP MATERIALIZED VIEW v; CREATE OR REPLACE FUNCTION f(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+            AS $$ BEGIN {statement}; RETURN n; END $$"
+        );
+        execute(&client, &[&function, &format!("{CREATE} SELECT f(n) FROM t WHERE id = 1"), change, REFRESH]).await;
+        assert_eq!(run(&client, "TABLE v").await, "2", "{change}");
+    }
+}

@@ -383,6 +383,35 @@ async fn a_failed_conversion_shows_no_value_that_the_writer_cannot_read() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_functions_that_a_body_may_call_stay_as_they_are() {
+    let (cluster, client) = start(1).await;
+    let functions = "CREATE FUNCTION rate(bigint) RETURNS int IMMUTABLE RETURN 1;
+        CREATE FUNCTION hidden() RETURNS int RETURN 1;
+        CREATE FUNCTION price(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 * rate(1); END';
+        CREATE FUNCTION computed(n int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN
+            IF n = 1 THEN EXECUTE 'SELECT hid' || 'den()' INTO n; END IF;
+            RETURN n;
+        END $$";
+    client.batch_execute(&format!("{SCHEMA}; {functions}")).await.unwrap();
+    let replace_hidden = "CREATE OR REPLACE FUNCTION hidden() RETURNS int RETURN 1";
+    for (changes, of_hidden) in [
+        ("ADD price int GENERATED ALWAYS AS (price(code)) STORED", "0 rows"),
+        ("DROP price, ALTER code TYPE bigint USING computed(code)", "55006"),
+    ] {
+        let rewrite = begin_rewrite(connect(cluster.node(0)).await, changes).await;
+        let cases = [
+            ("CREATE OR REPLACE FUNCTION rate(bigint) RETURNS int IMMUTABLE RETURN 2", "55006"),
+            ("CREATE FUNCTION rate(int) RETURNS int IMMUTABLE RETURN 2", "55006"),
+            (replace_hidden, of_hidden),
+            ("DELETE FROM closed", "1 rows"),
+        ];
+        check(&client, &cases).await;
+        assert_eq!(rewrite.await.unwrap(), "0 rows", "{changes}");
+        client.batch_execute("CHECK TABLE t; INSERT INTO closed VALUES (1)").await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rewrite_keeps_the_values_of_generated_columns() {
     let (_cluster, client) = start(1).await;
     let schema = "CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';

@@ -8,6 +8,7 @@ pub mod kinds;
 pub mod lookup;
 mod nested;
 mod presplit;
+pub mod rewrite_uses;
 pub mod rewrites;
 pub mod roles;
 mod temporary;
@@ -440,7 +441,9 @@ impl<'a> Editor<'a> {
                 return Err(rewrites::in_use(table, job));
             }
         }
-        Ok(())
+        let changed = self.changed.iter().copied();
+        let mut affected = rewrite_uses::redefined_by(before, &self.catalog, self.database(), changed).into_iter();
+        affected.find(|(_, job)| Some(*job) != own).map_or(Ok(()), |(table, job)| Err(rewrites::in_use(table, job)))
     }
 
     async fn check_cluster_version(&mut self) -> SqlResult<()> {

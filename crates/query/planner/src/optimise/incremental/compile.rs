@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SearchPath, Table};
+use catalog::{Catalog, ColumnId, ObjectId, SearchPath, Table};
 use functions::{Aggregate, Expr};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
 use types::{PartTypes, SqlType};
 
 use super::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
-use super::definitions::UsedDefinitions;
+use super::definitions::{UsedDefinitions, objects_of};
 use super::normal_form::normalise;
 use super::refusal::{refuse, require_immutable};
 use crate::optimise::analysis::uniqueness::is_unique_on;
@@ -40,14 +40,14 @@ impl Circuit {
         if plan.nodes().any(|node| matches!(node, Node::Recursive { .. })) {
             return Err(refuse("WITH RECURSIVE"));
         }
-        let (sources, signature, member_signatures, definitions, row_types) = Default::default();
+        let (sources, signature, member_signatures, objects, row_types) = Default::default();
         let mut compiler = Compiler {
             catalog,
             path,
             sources,
             signature,
             member_signatures,
-            definitions,
+            objects,
             row_types,
             groupings: 0,
             float_sums: 0,
@@ -55,7 +55,8 @@ impl Circuit {
         };
         let (root, key) = (compiler.step(&plan, 0)?, key_of(&plan));
         compiler.sign(&key);
-        compiler.signature += &compiler.definitions.signature();
+        let definitions = UsedDefinitions::of(catalog, path.database, &path.schemas, compiler.objects);
+        compiler.signature += &definitions.signature();
         compiler.signature.extend(compiler.row_types.iter().map(String::as_str));
         Ok(Circuit {
             root,
@@ -65,7 +66,7 @@ impl Circuit {
             member_signatures: compiler.member_signatures,
             is_approximate: compiler.float_sums > 0,
             row_types: compiler.row_types,
-            definitions: compiler.definitions,
+            definitions,
             slots: cx.slots,
             free_column: cx.columns,
         })
@@ -83,8 +84,8 @@ struct Compiler<'a> {
     sources: BTreeMap<TableId, Table>,
     signature: String,
     member_signatures: String,
-    /// These and the row types in use are a part of the signature.
-    definitions: UsedDefinitions,
+    /// The definitions of these, and the row types in use, are a part of the signature.
+    objects: Vec<ObjectId>,
     row_types: BTreeSet<String>,
     groupings: u64,
     float_sums: usize,
@@ -250,7 +251,7 @@ impl Compiler<'_> {
         plan.node.exprs(&mut |expr| expr.walk(&mut |part| parts.push(part)));
         for part in parts {
             require_immutable(part)?;
-            self.definitions.add(catalog, path, part);
+            self.objects.extend(objects_of(catalog, path.database, part));
         }
         for ty in plan.fields.iter().map(|field| field.ty).filter(|ty| ty.has_parts()) {
             self.row_types.insert(format!("{ty:?}{:?}", PartTypes::of(ty, &catalog.definitions(path))));

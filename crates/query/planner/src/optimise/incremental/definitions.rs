@@ -1,51 +1,83 @@
-//! The definitions that decide the values of a view's immutable expressions, although DDL can change them: functions, text
-//! search objects, and the types that functions use. The view is computed again when one of them changes.
+//! The definitions that decide the values of expressions, although DDL can change them: functions, text search objects, and
+//! the types, casts and views that functions use. A change of one makes an incremental view run its whole query again, and is
+//! refused during an online rewrite.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, Descriptor, DescriptorId, ObjectId, RoutineDescriptor, SearchPath, TextSearchKind};
+use catalog::{Catalog, Descriptor, DescriptorId, ObjectId, RelationKind, StoredQuery, TextSearchKind};
 use functions::Expr;
 use types::{Datum, Oid};
 
-#[derive(Default)]
-pub(super) struct UsedDefinitions(BTreeMap<DescriptorId, String>);
+use super::string_bodies::{StringBodies, is_mere_definition};
+
+#[derive(PartialEq)]
+pub struct UsedDefinitions(BTreeMap<DescriptorId, String>);
 
 impl UsedDefinitions {
-    /// Adds all that one node of an expression uses, at any depth.
-    pub fn add(&mut self, catalog: &Catalog, path: &SearchPath, node: &Expr) {
-        let mut pending = match (node, TextSearchKind::of_type(node.ty())) {
-            (Expr::Const { value: Datum::Oid(oid), .. }, Some(_)) => vec![ObjectId::TextSearch(Oid(*oid))],
-            (_, Some(kind)) => {
-                catalog.text_search_objects(path.database, kind).iter().map(|it| ObjectId::TextSearch(it.oid)).collect()
+    /// Those of `roots` and of all that they use, at any depth. `schemas` are the search path of the functions.
+    pub fn of(catalog: &Catalog, database: Oid, schemas: &[Oid], roots: Vec<ObjectId>) -> UsedDefinitions {
+        let (mut pending, mut seen) = (roots, BTreeSet::new());
+        let (mut used, mut bodies) = (BTreeMap::new(), StringBodies::default());
+        while !pending.is_empty() {
+            while let Some(id) = pending.pop().map(ObjectId::descriptor) {
+                if seen.insert(id)
+                    && let Some((_, descriptor)) = catalog.get(id.0, id.1)
+                    && !catalog.is_temporary(&descriptor)
+                    && let Some(definition) = definition_of(&descriptor)
+                {
+                    used.insert(id, definition);
+                    pending.extend(used_by(&descriptor));
+                    if let Descriptor::Routine(routine) = &descriptor {
+                        bodies.add(routine);
+                    }
+                }
             }
-            (_, None) => Vec::new(),
-        };
-        if let Expr::Routine { routine, .. } = node {
-            pending.push(ObjectId::Routine(routine.oid));
+            pending = bodies.objects(catalog, database, schemas, |ty| used.contains_key(&ty.descriptor()));
+            pending.retain(|object| !seen.contains(&object.descriptor()));
         }
-        if may_read_names(node) {
-            node.walk(&mut |part| pending.extend(ObjectId::of_type(part.ty().oid)));
-        }
-        while let Some(id) = pending.pop().map(ObjectId::descriptor) {
-            if !self.0.contains_key(&id)
-                && let Some((_, descriptor)) = catalog.get(id.0, id.1)
-                && !catalog.is_temporary(&descriptor)
-                && let Some(definition) = definition_of(&descriptor)
-            {
-                self.0.insert(id, definition);
-                pending.extend(used_by(catalog, path, &descriptor));
-            }
+        UsedDefinitions(used)
+    }
+
+    /// False if a change of this descriptor leaves the definitions of all functions' results as they are.
+    pub fn may_include(descriptor: &Descriptor) -> bool {
+        match descriptor {
+            Descriptor::Relation(relation) => is_mere_definition(&relation.kind),
+            // Its name decides which objects a function body means.
+            Descriptor::Schema(_) => true,
+            _ => definition_of(descriptor).is_some(),
         }
     }
 
-    pub fn are_those_of(&self, catalog: &Catalog) -> bool {
+    pub fn ids(&self) -> impl Iterator<Item = DescriptorId> {
+        self.0.keys().copied()
+    }
+
+    pub(super) fn are_those_of(&self, catalog: &Catalog) -> bool {
         let present = |id: &DescriptorId| definition_of(&catalog.get(id.0, id.1)?.1);
         self.0.iter().all(|(id, known)| present(id).as_ref() == Some(known))
     }
 
-    pub fn signature(&self) -> String {
+    pub(super) fn signature(&self) -> String {
         format!("{:?}", self.0)
     }
+}
+
+/// The objects that one node of an expression uses directly.
+pub(super) fn objects_of(catalog: &Catalog, database: Oid, node: &Expr) -> Vec<ObjectId> {
+    let mut objects = match (node, TextSearchKind::of_type(node.ty())) {
+        (Expr::Const { value: Datum::Oid(oid), .. }, Some(_)) => vec![ObjectId::TextSearch(Oid(*oid))],
+        (_, Some(kind)) => {
+            catalog.text_search_objects(database, kind).iter().map(|it| ObjectId::TextSearch(it.oid)).collect()
+        }
+        (_, None) => Vec::new(),
+    };
+    if let Expr::Routine { routine, .. } = node {
+        objects.push(ObjectId::Routine(routine.oid));
+    }
+    if may_read_names(node) {
+        node.walk(&mut |part| objects.extend(ObjectId::of_type(part.ty().oid)));
+    }
+    objects
 }
 
 /// Whether the result may show the names of fields or of enum labels, as that of `hstore(record)` does.
@@ -57,58 +89,35 @@ fn may_read_names(node: &Expr) -> bool {
     }
 }
 
-fn used_by(catalog: &Catalog, path: &SearchPath, descriptor: &Descriptor) -> Vec<ObjectId> {
-    let known = descriptor.dependencies().into_iter().map(|edge| edge.referenced);
+fn used_by(descriptor: &Descriptor) -> Vec<ObjectId> {
     match descriptor {
-        Descriptor::Relation(row) => {
+        Descriptor::Relation(row) if !matches!(row.kind, RelationKind::View { .. }) => {
             row.visible_columns().filter_map(|field| ObjectId::of_type(field.ty.oid)).collect()
         }
-        Descriptor::Routine(routine) => known.chain(named_in(catalog, path, routine)).collect(),
-        _ => known.collect(),
+        _ => descriptor.dependencies().into_iter().map(|edge| edge.referenced).collect(),
     }
 }
 
 /// The parts of an object that determine results. `None` for a kind of object on which no immutable expression depends.
 fn definition_of(descriptor: &Descriptor) -> Option<String> {
+    let text_of = |query: &StoredQuery| format!("{:?}", (&query.text, &query.depends_on));
     Some(match descriptor {
         Descriptor::Routine(routine) => {
             let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
-            let body: Vec<_> = statements.map(|query| (&query.text, &query.depends_on)).collect();
-            let flags = (routine.strict, routine.security_definer);
-            format!("{:?}", (&routine.language, &routine.source, body, &routine.parameters, flags, &routine.settings))
+            let body: Vec<String> = statements.map(|query| text_of(query)).collect();
+            let header = (routine.schema, &routine.name, &routine.kind, &routine.parameters);
+            let options = (routine.strict, routine.security_definer, &routine.settings);
+            format!("{:?}", (header, &routine.language, &routine.source, body, options))
         }
         Descriptor::TextSearch(object) => format!("{:?}", object.definition),
         Descriptor::Type(ty) => format!("{:?}", ty.kind),
         Descriptor::Relation(row) => {
             let fields: Vec<_> = row.visible_columns().map(|field| (&field.name, field.ty)).collect();
-            format!("{fields:?}")
+            let query = if let RelationKind::View { query } = &row.kind { text_of(query) } else { String::new() };
+            format!("{fields:?}{query}")
         }
-        // Only its function matters.
-        Descriptor::Operator(_) => String::new(),
+        // Only their functions matter.
+        Descriptor::Operator(_) | Descriptor::Cast(_) => String::new(),
         _ => return None,
     })
-}
-
-/// The objects that a body in a string may use. The catalog does not know them, so each whose name occurs in it counts.
-pub fn named_in(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) -> Vec<ObjectId> {
-    let settings: Vec<&str> = routine.settings.iter().map(|(_, value)| value.as_str()).collect();
-    let text = format!("{} {}", routine.source, settings.join(" ")).to_lowercase();
-    let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
-    let words: BTreeSet<&str> = text.split(is_separator).collect();
-    let occurs = |name: &str| {
-        let name = name.to_lowercase();
-        if name.contains(is_separator) { text.contains(&name) } else { words.contains(name.as_str()) }
-    };
-    let is_named = |schema: Oid, name: &str| {
-        occurs(name) && (path.schemas.contains(&schema) || occurs(catalog.schema_name(schema)))
-    };
-    let routines = catalog.routines(path.database).into_iter().filter(|it| is_named(it.schema, &it.name));
-    let mut named: Vec<ObjectId> = routines.map(|it| ObjectId::Routine(it.oid)).collect();
-    let operators = catalog.operators(path.database).into_iter().filter(|it| is_named(it.schema, &it.name));
-    named.extend(operators.map(|it| ObjectId::Operator(it.oid)));
-    for kind in [TextSearchKind::Configuration, TextSearchKind::Dictionary] {
-        let objects = catalog.text_search_objects(path.database, kind).into_iter();
-        named.extend(objects.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::TextSearch(it.oid)));
-    }
-    named
 }

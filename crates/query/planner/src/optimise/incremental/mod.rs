@@ -11,7 +11,8 @@ mod definitions;
 mod normal_form;
 mod query;
 mod refusal;
+mod string_bodies;
 
 pub use self::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
-pub use self::definitions::named_in;
+pub use self::definitions::UsedDefinitions;
 pub use self::query::Query;

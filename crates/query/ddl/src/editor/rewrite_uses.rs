@@ -1,0 +1,73 @@
+//! The definitions on which the copies of an online rewrite depend. All rows must be converted with the same ones.
+
+use std::collections::BTreeSet;
+
+use catalog::quote::split_identifiers;
+use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, Table, TableRewrite};
+use planner::optimise::incremental::UsedDefinitions;
+use types::Oid;
+
+/// See [`TableRewrite::uses`].
+pub fn objects(catalog: &Catalog, rewrite: &TableRewrite) -> BTreeSet<ObjectId> {
+    let of_target = Descriptor::Relation(rewrite.target.clone()).dependencies().into_iter().map(|edge| edge.referenced);
+    let mut objects = BTreeSet::from_iter(direct_uses(catalog, rewrite));
+    objects.extend(of_target.filter(|object| object.extension().is_some()));
+    objects.extend(indirect_uses(catalog, rewrite));
+    objects.extend(rewrite.sequences.iter().map(|(sequence, _)| ObjectId::Relation(*sequence)));
+    objects
+}
+
+/// True if the functions of a rewrite may use an object that they did not use when it began.
+pub fn have_grown(catalog: &Catalog, rewrite: &TableRewrite) -> bool {
+    indirect_uses(catalog, rewrite).iter().any(|object| !rewrite.uses.contains(object))
+}
+
+/// The tables, each with its job, whose rows would be converted differently after the descriptors in `changed` have changed.
+/// That includes a new function that a name in a function's body would mean.
+pub fn redefined_by<'c>(
+    before: &'c Catalog,
+    after: &Catalog,
+    database: Oid,
+    mut changed: impl Iterator<Item = DescriptorId>,
+) -> Vec<(&'c Table, u64)> {
+    let may_matter = |(kind, oid): DescriptorId| {
+        let found = after.get(kind, oid).or_else(|| before.get(kind, oid));
+        found.is_some_and(|(_, descriptor)| UsedDefinitions::may_include(&descriptor))
+    };
+    if !changed.any(may_matter) {
+        return Vec::new();
+    }
+    let redefined = before.relations(database).into_iter().filter_map(|table| {
+        let rewrite = table.rewrite.as_deref()?;
+        (definitions(before, rewrite) != definitions(after, rewrite)).then_some((table, rewrite.job))
+    });
+    redefined.collect()
+}
+
+fn direct_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {
+    let of_target = catalog.definitions_used_by(&rewrite.target).into_iter().filter_map(|(_, oid)| catalog.object(oid));
+    let of_values = rewrite.values.iter().flat_map(|(_, value)| value.objects());
+    let own = (DescriptorKind::Relation, rewrite.target.oid);
+    of_target.chain(of_values).filter(|object| object.descriptor() != own).collect()
+}
+
+/// Relations are left out. A view may depend on the table, and the table must not depend on it in turn.
+fn indirect_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {
+    let definitions = definitions(catalog, rewrite);
+    let objects = definitions.ids().filter_map(|(kind, oid)| match kind {
+        DescriptorKind::Routine => Some(ObjectId::Routine(oid)),
+        DescriptorKind::Operator => Some(ObjectId::Operator(oid)),
+        DescriptorKind::Type => Some(ObjectId::Type(oid)),
+        DescriptorKind::TextSearch => Some(ObjectId::TextSearch(oid)),
+        _ => None,
+    });
+    objects.collect()
+}
+
+fn definitions(catalog: &Catalog, rewrite: &TableRewrite) -> UsedDefinitions {
+    let table = &rewrite.target;
+    let setting = rewrite.settings.iter().find(|(name, _)| name == "search_path").map_or("", |(_, path)| path.as_str());
+    let owner = catalog.role_by_oid(table.owner).map_or("", |role| role.name.as_str());
+    let path = catalog.search_path(table.database, owner, &split_identifiers(setting, ',').unwrap_or_default());
+    UsedDefinitions::of(catalog, table.database, &path.schemas, direct_uses(catalog, rewrite))
+}

@@ -1,0 +1,86 @@
+//! The objects that function bodies in strings may use. Such a body is bound only when it runs, so the catalog does not know them.
+
+use std::collections::BTreeSet;
+
+use catalog::{Catalog, ObjectId, RelationKind, RoutineDescriptor, TextSearchKind};
+use types::Oid;
+
+/// The statement and the functions that run a query whose text is computed.
+const DYNAMIC_SQL: [&str; 8] =
+    ["execute", "ts_stat", "ts_rewrite", "crosstab", "crosstab2", "crosstab3", "crosstab4", "connectby"];
+
+/// The bodies of functions that may call each other, and so may run under each other's search paths.
+#[derive(Default)]
+pub(super) struct StringBodies {
+    /// In lower case.
+    text: String,
+    words: BTreeSet<String>,
+}
+
+impl StringBodies {
+    pub fn add(&mut self, routine: &RoutineDescriptor) {
+        self.add_text(&routine.source);
+        routine.settings.iter().for_each(|(_, value)| self.add_text(value));
+    }
+
+    fn add_text(&mut self, text: &str) {
+        if !text.is_empty() {
+            let text = text.to_lowercase();
+            self.words.extend(text.split(is_separator).map(str::to_owned));
+            self.text += &text;
+            self.text.push(' ');
+        }
+    }
+
+    fn contain(&self, name: &str) -> bool {
+        let name = name.to_lowercase();
+        if name.contains(is_separator) { self.text.contains(&name) } else { self.words.contains(&name) }
+    }
+
+    /// Each object whose name occurs, or all if a body can compute names. `schemas` need no qualifier.
+    /// Casts have no names, so those count that concern a type which `is_used`, or only built-in ones.
+    pub fn objects(
+        &self,
+        catalog: &Catalog,
+        database: Oid,
+        schemas: &[Oid],
+        is_used: impl Fn(ObjectId) -> bool,
+    ) -> Vec<ObjectId> {
+        if self.text.is_empty() {
+            return Vec::new();
+        }
+        let is_dynamic = DYNAMIC_SQL.iter().any(|word| self.contain(word));
+        let is_named = |schema: Oid, name: &str| {
+            is_dynamic || self.contain(name) && (schemas.contains(&schema) || self.contain(catalog.schema_name(schema)))
+        };
+        let routines = catalog.routines(database).into_iter().filter(|it| is_named(it.schema, &it.name));
+        let mut named: Vec<ObjectId> = routines.map(|it| ObjectId::Routine(it.oid)).collect();
+        let operators = catalog.operators(database).into_iter().filter(|it| is_named(it.schema, &it.name));
+        named.extend(operators.map(|it| ObjectId::Operator(it.oid)));
+        let types = catalog.user_types(database).into_iter().filter(|it| is_named(it.schema, &it.name));
+        named.extend(types.map(|it| ObjectId::Type(it.oid)));
+        let relations = catalog.relations(database).into_iter().filter(|it| is_mere_definition(&it.kind));
+        named.extend(relations.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::Relation(it.oid)));
+        for kind in [TextSearchKind::Configuration, TextSearchKind::Dictionary] {
+            let objects = catalog.text_search_objects(database, kind).into_iter();
+            named.extend(objects.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::TextSearch(it.oid)));
+        }
+        for cast in catalog.casts(database) {
+            let types = [cast.from, cast.to].into_iter().filter_map(ObjectId::of_type);
+            let types: Vec<ObjectId> = types.filter(|ty| ty.extension().is_none()).collect();
+            if types.is_empty() || types.into_iter().any(&is_used) {
+                named.push(ObjectId::Cast(cast.oid));
+            }
+        }
+        named
+    }
+}
+
+/// True for a relation that has no rows of its own.
+pub(super) fn is_mere_definition(kind: &RelationKind) -> bool {
+    matches!(kind, RelationKind::Composite | RelationKind::View { .. })
+}
+
+fn is_separator(character: char) -> bool {
+    !character.is_alphanumeric() && character != '_'
+}
