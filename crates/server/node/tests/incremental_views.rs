@@ -409,6 +409,23 @@ async fn the_rows_of_a_temporary_child_belong_to_no_timestamp() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_join_shows_one_spelling_of_a_group_to_all_its_partners() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let tables = "DROP MATERIALIZED VIEW v; CREATE TABLE price (id int PRIMARY KEY, x numeric);
+        INSERT INTO price VALUES (1, 1.00), (2, 1.0)";
+    let query = "SELECT count(DISTINCT x::text) FROM t JOIN (SELECT DISTINCT x FROM price) g ON x = n";
+    execute(&client, &[tables, &format!("{CREATE} {query}")]).await;
+    // Which spelling a query shows depends on its plan, so the view must not combine the results of two.
+    let computed = run(&client, COMPUTED).await;
+    execute(&client, &["INSERT INTO t VALUES (3, 1)", REFRESH]).await;
+    assert_ne!(run(&client, COMPUTED).await, computed);
+    execute(&client, &["DELETE FROM price WHERE id = 1", REFRESH]).await;
+    let computed = run(&client, COMPUTED).await;
+    execute(&client, &["INSERT INTO t VALUES (4, 1)", REFRESH]).await;
+    assert_eq!([run(&client, "TABLE v").await, run(&client, COMPUTED).await], ["1", computed.as_str()]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_view_follows_all_that_a_body_in_a_string_may_use() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let objects = "CREATE TYPE mood AS ENUM ('a'); CREATE VIEW constant AS SELECT 1 AS c;

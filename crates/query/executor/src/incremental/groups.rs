@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use catalog::TableDescriptor;
 use env::Reservation;
 use keyspace::{Key, encoding};
-use planner::optimise::incremental::{Fold, FoldKind, Grouping};
+use planner::optimise::incremental::{Fold, FoldKind, Grouping, Step, StepKind};
 use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
 use types::{Datum, Row, SqlType, stored};
@@ -34,6 +34,8 @@ pub(super) struct Groups<'a> {
     /// The prefixes of the keys of groups, and of their values.
     groups: Vec<u8>,
     values: Vec<u8>,
+    /// The key that exists if a group is [ambiguous](Groups::is_ambiguous).
+    ambiguous: Key,
     held: Reservation,
 }
 
@@ -55,13 +57,10 @@ struct ValueChange {
 
 impl<'a> Groups<'a> {
     pub fn new(ctx: &'a Context, view: &TableDescriptor, grouping: &'a Grouping) -> Groups<'a> {
-        let [groups, values] = [Section::Groups, Section::Values].map(|section| {
-            let mut prefix = section.prefix(view);
-            encoding::put_uint(&mut prefix, grouping.number);
-            prefix
-        });
+        let [groups, values, ambiguous] =
+            [Section::Groups, Section::Values, Section::Ambiguous].map(|section| prefix_of(section, view, grouping));
         let key_types = grouping.keys.iter().map(|key| key.ty()).collect();
-        Groups { ctx, grouping, key_types, groups, values, held: ctx.reservation() }
+        Groups { ctx, grouping, key_types, groups, values, ambiguous: Key::from(ambiguous), held: ctx.reservation() }
     }
 
     /// Applies a delta of the input, and adds that of the result to `output`.
@@ -94,24 +93,29 @@ impl<'a> Groups<'a> {
             changed.push((hash, group));
         }
         self.update_values(&mut changed, values).await?;
+        let mut has_ambiguous = false;
         for (key, (_, group)) in keys.into_iter().zip(changed) {
             ctx.step().await?;
             if let Some(output) = &mut output {
                 self.require_certain(&group)?;
                 self.add_result(&group, 1, output)?;
+            } else {
+                has_ambiguous = has_ambiguous || self.is_ambiguous(&group);
             }
             state::put(ctx, key, group.encode())?;
         }
-        Ok(())
+        // No round changes such a group, so the key stays right until the view is computed again.
+        if has_ambiguous { state::put(ctx, self.ambiguous.clone(), Some(vec![1])) } else { Ok(()) }
     }
 
-    /// Fails if the queries of a join may show the group in another spelling than its deltas do. Those would not cancel out.
+    /// Whether the queries of a join may show the group in another spelling than its deltas or earlier queries did. Those would
+    /// not cancel out.
+    fn is_ambiguous(&self, group: &Group) -> bool {
+        self.grouping.is_joined && (group.spellings.are_several() || group.ambiguous_values > 0)
+    }
+
     fn require_certain(&self, group: &Group) -> SqlResult<()> {
-        if self.grouping.is_joined && (group.spellings.are_several() || group.ambiguous_values > 0) {
-            let message = "a group below a join has several spellings";
-            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-        }
-        Ok(())
+        if self.is_ambiguous(group) { Err(several_spellings()) } else { Ok(()) }
     }
 
     /// A scan of all stored groups.
@@ -274,6 +278,29 @@ impl Group {
         stored::put_int(&mut out, self.ambiguous_values);
         Some(out)
     }
+}
+
+/// Fails if a query of `input`, which is an input of a join, may return an ambiguous group.
+pub(super) async fn require_certain_lookups(ctx: &Context, view: &TableDescriptor, input: &Step) -> SqlResult<()> {
+    let (mut pending, mut keys) = (vec![input], Vec::new());
+    while let Some(step) = pending.pop() {
+        if let StepKind::Group(grouping) = &step.kind {
+            keys.push(Key::from(prefix_of(Section::Ambiguous, view, grouping)));
+        }
+        pending.extend(&step.inputs);
+    }
+    keys.sort_unstable();
+    if state::get(ctx, &keys).await?.iter().any(Option::is_some) { Err(several_spellings()) } else { Ok(()) }
+}
+
+fn several_spellings() -> SqlError {
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "a group below a join has several spellings")
+}
+
+fn prefix_of(section: Section, view: &TableDescriptor, grouping: &Grouping) -> Vec<u8> {
+    let mut prefix = section.prefix(view);
+    encoding::put_uint(&mut prefix, grouping.number);
+    prefix
 }
 
 fn value_key(mut prefix: Vec<u8>, fold: &Fold, value: &Datum) -> Key {

@@ -62,6 +62,11 @@ pub(super) async fn add_delta(joins: &[JoinAt<'_>; 2], inputs: &[Bag], delta: &m
 }
 
 impl JoinAt<'_> {
+    /// Whether these deltas may make it query one of its inputs.
+    pub fn looks_up(&self, side: usize, inputs: &[Bag]) -> bool {
+        !inputs[1 - side].is_empty() || self.needs_unmatched(1 - side)
+    }
+
     fn needs_unmatched(&self, side: usize) -> bool {
         match self.join.kind {
             JoinKind::Inner => false,

@@ -6,7 +6,7 @@ use planner::optimise::incremental::{Step, StepKind};
 use sqlstate::SqlResult;
 
 use super::bag::Bag;
-use super::groups::Groups;
+use super::groups::{Groups, require_certain_lookups};
 use super::join::{self, JoinAt};
 use super::reader::Reader;
 use super::row_changes::RowChanges;
@@ -60,6 +60,11 @@ fn delta_of<'a>(round: &'a Round<'a>, old: &'a Step, new: &'a Step) -> BoxFuture
                     JoinAt { reader: then, step: old, join: old_join },
                     JoinAt { reader: now, step: new, join: new_join },
                 ];
+                for (side, input) in new.inputs.iter().enumerate() {
+                    if joins[1].looks_up(side, &inputs) {
+                        require_certain_lookups(ctx, round.view, input).await?;
+                    }
+                }
                 join::add_delta(&joins, &inputs, &mut delta).await?;
             }
             (_, StepKind::Source(_) | StepKind::Join(_)) => unreachable!("both timestamps have the same operators"),

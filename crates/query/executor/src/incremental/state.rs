@@ -5,6 +5,7 @@
 //! /view/VIEW_STATE/1/hash of a row                     → the number of its copies, in a view without a key
 //! /view/VIEW_STATE/2/grouping/hash of a group          → its keys and the states of its aggregates
 //! /view/VIEW_STATE/3/grouping/hash/aggregate/value     → the counts of its spellings, for min, max and DISTINCT
+//! /view/VIEW_STATE/4/grouping                          → a mark that a group below a join has several spellings
 //! ```
 
 use bytes::Bytes;
@@ -25,6 +26,7 @@ pub(super) enum Section {
     Copies = 1,
     Groups = 2,
     Values = 3,
+    Ambiguous = 4,
 }
 
 impl Section {
