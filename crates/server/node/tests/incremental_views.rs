@@ -426,6 +426,23 @@ async fn a_join_shows_one_spelling_of_a_group_to_all_its_partners() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_function_that_reads_a_table_is_refused() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    execute(&client, &["DROP MATERIALIZED VIEW v; CREATE TABLE rate AS SELECT 2 AS r"]).await;
+    for body in [
+        "RETURN (SELECT r FROM rate)",
+        "LANGUAGE sql AS 'SELECT count(*)::int FROM pg_namespace'",
+        "LANGUAGE plpgsql AS 'BEGIN RETURN r FROM rate; EXCEPTION WHEN OTHERS THEN RETURN 0; END'",
+    ] {
+        execute(&client, &[&format!("CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE {body}")]).await;
+        assert_eq!(run(&client, &format!("{CREATE} SELECT f(n) FROM t")).await, "0A000", "{body}");
+    }
+    execute(&client, &[&format!("{CREATE} SELECT f(n) FROM t WHERE n > 2"), "INSERT INTO t VALUES (3, 3)"]).await;
+    assert_eq!([run(&client, REFRESH).await, run(&client, "SELECT f(1)").await], ["0A000", "2"]);
+    wait_for(&client, STATE, "stalled").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_view_follows_all_that_a_body_in_a_string_may_use() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let objects = "CREATE TYPE mood AS ENUM ('a'); CREATE VIEW constant AS SELECT 1 AS c;
@@ -454,4 +471,13 @@ async fn a_view_follows_all_that_a_body_in_a_string_may_use() {
         execute(&client, &[&function, &format!("{CREATE} SELECT f(n) FROM t WHERE id = 1"), change, REFRESH]).await;
         assert_eq!(run(&client, "TABLE v").await, "2", "{change}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn array_nulls_does_not_matter() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let function = "DROP MATERIALIZED VIEW v; UPDATE t SET s = '{null}';
+        CREATE FUNCTION head(text) RETURNS text IMMUTABLE RETURN ($1::text[])[1]";
+    execute(&client, &[function, "SET array_nulls = off", &format!("{CREATE} SELECT count(head(s)) FROM t")]).await;
+    assert_eq!(run(&client, "TABLE v").await, "0");
 }

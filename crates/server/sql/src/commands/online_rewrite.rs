@@ -21,6 +21,7 @@ use super::online_index::in_transaction;
 use super::schema_change::{self, Change};
 use super::variable;
 use crate::services::proto::{RewriteCheckpoint, RewriteDetails, RewriteSetting};
+use crate::statement::owner_settings::VALUE_SETTINGS;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Command, StatementContext, snapshot, transaction};
 
@@ -33,18 +34,6 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an interrupted statement waits for the end of its job.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The built-in settings on which the result of a conversion can depend.
-const CONVERSION_SETTINGS: [&str; 8] = [
-    "search_path",
-    "timezone",
-    "datestyle",
-    "intervalstyle",
-    "extra_float_digits",
-    "bytea_output",
-    "array_nulls",
-    "default_text_search_config",
-];
 
 /// Returns the command tag.
 pub fn run<'a>(cx: &'a StatementContext, statement: &'a Ddl, command: Command<'a>) -> BoxFuture<'a, SqlResult<String>> {
@@ -85,10 +74,10 @@ async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) ->
     Err(interruption.with_hint(format!("Job {id} has not ended. The view cairn.jobs shows its state.")))
 }
 
-/// The session's [`CONVERSION_SETTINGS`], and all its custom ones.
+/// The session's search path, its [`VALUE_SETTINGS`], and all its custom ones.
 fn conversion_settings(cx: &StatementContext) -> SqlResult<Vec<(String, String)>> {
     let mut values = cx.state().settings(|settings| settings.all_custom());
-    for name in CONVERSION_SETTINGS {
+    for name in VALUE_SETTINGS.map(|(name, _)| name).into_iter().chain(["search_path"]) {
         values.push((name.to_owned(), variable::value_of(cx, name)?));
     }
     Ok(values)

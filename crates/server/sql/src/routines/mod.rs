@@ -52,8 +52,8 @@ pub async fn call_set(
         return Ok(RoutineResult::Value(None));
     }
     let signature = signature(cx, &routine, arg_types, Some(ty))?;
-    let cx = cx.nested(routine.volatility)?;
-    GrowStack::new(run(cx, &routine, signature, args)).await
+    let result = GrowStack::new(run(cx.nested(routine.volatility)?, &routine, signature, args)).await?;
+    cx.check_table_read_ban().map(|()| result)
 }
 
 /// Runs a procedure. `args` has a value for each parameter. Returns the values of the output parameters, if any.

@@ -10,6 +10,7 @@ use txn::Transaction;
 
 use super::{Output, Session};
 use crate::commands::{self, vector_merge};
+use crate::statement::table_reads::TableReadBan;
 use crate::statement::{Placement, locks, snapshot};
 
 impl Session {
@@ -27,6 +28,11 @@ impl Session {
     pub(crate) async fn executor(&self) -> SqlResult<executor::Context> {
         let cx = self.statement_context(Placement::default());
         Ok(snapshot::begin_statement(&cx).await?.executor(&cx))
+    }
+
+    /// Keeps the functions that the executor calls from reading tables.
+    pub(crate) fn ban_table_reads(&self) -> TableReadBan {
+        self.statement_context(Placement::default()).ban_table_reads()
     }
 
     /// Takes a writer's lock on a table, and makes the commit depend on its definition.

@@ -53,6 +53,7 @@ mod settings_guard;
 mod single_row;
 pub mod snapshot;
 mod table_functions;
+pub mod table_reads;
 mod text_search;
 pub mod transaction;
 pub mod two_phase;

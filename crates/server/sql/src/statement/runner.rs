@@ -56,6 +56,9 @@ pub async fn admit(
             transaction::require_read_write(cx, planned.verb())?;
         }
         planned.check_privileges()?;
+        if cx.is_nested() {
+            cx.check_table_reads(planned)?;
+        }
         if locks::lock_for_plan(cx, planned, snapshot).await? {
             request.check_result_type(planned)?;
             if planned.shows_session {

@@ -14,6 +14,7 @@ use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
+use super::table_reads::TableReads;
 use crate::prepared::PlanSettings;
 use crate::services::notify::Listener;
 use crate::services::{Server, SessionState};
@@ -31,6 +32,7 @@ pub struct SessionContext {
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
+    pub(super) table_reads: Mutex<TableReads>,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -105,6 +107,7 @@ impl SessionContext {
             server,
             state,
             is_restricted: AtomicBool::new(false),
+            table_reads: Mutex::default(),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,

@@ -157,6 +157,7 @@ impl Maintainer {
             progress.lock(&ctx, &view).await?;
             if had_changes {
                 let readers = [old.reader_at(&ctx, client, after).await?, new.reader_at(&ctx, client, at).await?];
+                let _ban = session.inner().ban_table_reads();
                 incremental::apply(&ctx, &view, &readers, &changes).await?;
             }
             progress.advance(&ctx, &view, &new.circuit, at)?;
