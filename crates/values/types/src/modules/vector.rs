@@ -171,10 +171,13 @@ impl Vector {
 fn parse(text: &str, precision: Precision, ctx: &EvalContext<'_>) -> SqlResult<Vector> {
     let list = text.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let list = list.ok_or_else(|| invalid_syntax(precision.type_name(), text))?;
-    let number = |item| {
-        f32::from_datum(
-            &Datum::parse(item, SqlType::FLOAT4, ctx).map_err(|_| invalid_syntax(precision.type_name(), text))?,
-        )
+    let number = |item: &str| match Datum::parse(item, SqlType::FLOAT4, ctx) {
+        Ok(number) => f32::from_datum(&number),
+        Err(error) if error.state() != sqlstate::NUMERIC_VALUE_OUT_OF_RANGE => {
+            Err(invalid_syntax(precision.type_name(), text))
+        }
+        // Unlike `real`, pgvector rounds a tiny number to zero.
+        Err(error) => item.trim().parse::<f32>().ok().filter(|number| *number == 0.0).ok_or(error),
     };
     Vector::new(list.split(',').filter(|_| !list.trim().is_empty()).map(number).collect::<SqlResult<_>>()?, precision)
 }
