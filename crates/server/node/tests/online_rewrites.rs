@@ -427,3 +427,13 @@ async fn a_rewrite_keeps_the_values_of_generated_columns() {
     ];
     check(&client, &cases).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_conversion_cannot_change_its_own_table() {
+    let (_cluster, client) = start(1).await;
+    let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1), (2);
+        CREATE FUNCTION f(int) RETURNS int LANGUAGE sql AS 'DELETE FROM t WHERE id = $1 + 1; SELECT $1'";
+    client.batch_execute(schema).await.unwrap();
+    let cases = [("ALTER TABLE CONCURRENTLY t ALTER n TYPE bigint USING f(id)", "55006"), ("SELECT f(1)", "1")];
+    check(&client, &cases).await;
+}

@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::{SearchPath, TableDescriptor};
+use catalog::{SearchPath, TableDescriptor, TableUse};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Statement, Utility};
 use types::Oid;
 
 use super::settings_guard::SettingsGuard;
-use super::{SessionContext, StatementContext};
+use super::{Planned, SessionContext, StatementContext};
 use crate::settings::{Hidden, Layers, SettingId, Value};
 
 /// Ends the operation when dropped.
@@ -63,6 +63,18 @@ impl Drop for PreservedLastval {
     }
 }
 
+/// Ends the conversion of rows when dropped.
+struct Conversion {
+    session: Arc<SessionContext>,
+    outer: Option<u64>,
+}
+
+impl Drop for Conversion {
+    fn drop(&mut self) {
+        *self.session.converts_for.lock() = self.outer;
+    }
+}
+
 impl StatementContext {
     /// Makes the session compute the values of an online rewrite as any other would, until the result is dropped.
     pub(super) fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
@@ -72,8 +84,23 @@ impl StatementContext {
         let hidden = self.state().settings(|settings| settings.hide_custom());
         let custom = HiddenSettings { session: self.session.clone(), hidden };
         let as_owner = self.restrict_to(table.owner);
+        let outer = self.session.converts_for.lock().replace(rewrite.job);
+        let conversion = Conversion { session: self.session.clone(), outer };
         // The fields of a tuple are dropped in order.
-        Ok(Some(Box::new((self.override_settings(&rewrite.settings)?, as_owner, custom, lastval))))
+        Ok(Some(Box::new((self.override_settings(&rewrite.settings)?, as_owner, custom, lastval, conversion))))
+    }
+
+    /// Fails if a function that converts rows for an online rewrite would change their table. The copies that are being made
+    /// would undo that change.
+    pub(super) fn check_conversion(&self, planned: &Planned) -> SqlResult<()> {
+        let Some(job) = *self.session.converts_for.lock() else { return Ok(()) };
+        match planned.tables.iter().find(|(table, how)| *how == TableUse::Write && table.is_rewritten_by(job)) {
+            Some((table, _)) => {
+                let message = format!("cannot change table \"{}\" in a function that converts its rows", table.name);
+                Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
+            }
+            None => Ok(()),
+        }
     }
 
     pub fn preserve_settings(&self) -> PreservedSettings {

@@ -58,6 +58,7 @@ pub async fn admit(
         planned.check_privileges()?;
         if cx.is_nested() {
             cx.check_table_reads(planned)?;
+            cx.check_conversion(planned)?;
         }
         if locks::lock_for_plan(cx, planned, snapshot).await? {
             request.check_result_type(planned)?;

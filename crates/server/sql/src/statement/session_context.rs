@@ -33,6 +33,8 @@ pub struct SessionContext {
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
     pub(super) table_reads: Mutex<TableReads>,
+    /// The job of the online rewrite whose rows the session is converting.
+    pub(super) converts_for: Mutex<Option<u64>>,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -108,6 +110,7 @@ impl SessionContext {
             state,
             is_restricted: AtomicBool::new(false),
             table_reads: Mutex::default(),
+            converts_for: Mutex::default(),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,
