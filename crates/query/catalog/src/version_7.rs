@@ -118,6 +118,8 @@ fn is_newer_query(query: &StoredQuery) -> bool {
 
 fn is_newer_expr(expr: &StoredExpr) -> bool {
     expr.tree().is_some_and(|tree| {
-        tree.any(&mut |node| node.is_addition() || matches!(node, Expr::Const { value, .. } if value.is_addition()))
+        tree.omits_arguments()
+            || tree
+                .any(&mut |node| node.is_addition() || matches!(node, Expr::Const { value, .. } if value.is_addition()))
     })
 }

@@ -1,10 +1,10 @@
 //! Bound expressions.
 
-use functions::{Expr, ExprDefinitions, Quantifier, SliceBounds};
+use functions::{Expr, ExprDefinitions, Quantifier, Routine, SliceBounds};
 use types::{Datum, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
-use crate::descriptor::{ColumnReference, TableDescriptor};
+use crate::descriptor::{ArgMode, ColumnReference, TableDescriptor};
 use crate::quote::quote_ident;
 use crate::system_column::SystemColumn;
 
@@ -95,6 +95,7 @@ impl<'a> ExprWriter<'a> {
             Expr::Column { index, .. } => self.column(*index),
             Expr::Param { index, .. } => self.parameter(*index, show_implicit),
             Expr::Call { function, args, .. } => self.call(*function, args),
+            Expr::Routine { routine, args, .. } if routine.omitted != 0 => self.call_with_defaults(routine, args),
             Expr::Routine { routine, args, .. } => self.function_call(Oid(routine.oid.0), args),
             Expr::Cast { arg, explicit: false, ty, .. } if changes_only_collation(arg, *ty) => {
                 self.expr(arg, show_implicit)
@@ -296,16 +297,37 @@ impl<'a> ExprWriter<'a> {
                 self.push(open);
                 for (position, (arg, ty)) in args.iter().zip(routine.signature()).enumerate() {
                     self.push(if position > 0 { ", " } else { "" });
-                    // Without the cast, the text could mean an overload for the domain.
-                    if arg.ty().oid == ty && self.is_domain_column(arg) {
-                        self.cast(arg, ty.into());
-                    } else {
-                        self.expr(arg, true);
-                    }
+                    self.argument(arg, ty);
                 }
                 self.push(")");
             }
             None => self.list(&open, args, ")"),
+        }
+    }
+
+    /// The arguments after an omitted one are printed with their names.
+    fn call_with_defaults(&mut self, called: &Routine, args: &'a [Expr]) {
+        let name = self.deparser.function_name(called.oid).unwrap_or_else(|| quote_ident(&called.name));
+        self.push(format!("{name}("));
+        let parameters = self.deparser.catalog.routine(called.oid).into_iter().flat_map(|routine| routine.inputs());
+        let given = args.iter().zip(parameters).enumerate().filter(|(position, _)| !called.omits(*position));
+        for (printed, (position, (arg, parameter))) in given.enumerate() {
+            self.push(if printed > 0 { ", " } else { "" });
+            self.push(if parameter.mode == ArgMode::Variadic { "VARIADIC " } else { "" });
+            if let Some(name) = parameter.name.as_ref().filter(|_| printed < position) {
+                self.push(format!("{} => ", quote_ident(name)));
+            }
+            self.argument(arg, parameter.ty);
+        }
+        self.push(")");
+    }
+
+    fn argument(&mut self, arg: &'a Expr, declared: Oid) {
+        // Without the cast, the text could mean an overload for the domain.
+        if arg.ty().oid == declared && self.is_domain_column(arg) {
+            self.cast(arg, declared.into());
+        } else {
+            self.expr(arg, true);
         }
     }
 

@@ -50,7 +50,8 @@ impl StoredExpr {
     pub const IDENTITY_NEXTVAL: FunctionId = FunctionId(9932);
 
     /// Stores an expression without column references, such as a default.
-    pub fn new(expr: Expr) -> StoredExpr {
+    pub fn new(mut expr: Expr) -> StoredExpr {
+        expr.clear_defaults();
         StoredExpr { tree: Some(Arc::new(expr)), text: None }
     }
 

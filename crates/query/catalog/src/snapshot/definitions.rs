@@ -143,7 +143,10 @@ impl CatalogDefinitions<'_> {
         let is_older = |object: &ObjectId| {
             !matches!(object, ObjectId::Type(_)) || object.age_order() < ObjectId::Type(ty.oid).age_order()
         };
-        if check.condition.objects().iter().all(is_older) {
+        condition.fill_defaults(self);
+        let mut objects = Vec::new();
+        condition.walk(&mut |node| ObjectId::used_by(node, &mut objects));
+        if objects.iter().all(is_older) {
             condition.refresh(self);
         } else {
             condition.restore_part_types(self);

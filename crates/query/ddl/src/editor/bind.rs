@@ -65,11 +65,19 @@ impl Editor<'_> {
     // ---- expressions ----
 
     pub fn bind_expr(&self, written: &ast::Expr, usage: Definition<'_>) -> SqlResult<Expr> {
-        let mut expr =
-            self.bind_stored(self.cx.source, |environment| bind::bind_definition(written, usage, environment))?;
+        let mut expr = self.bind_definition(self.cx.source, written, usage)?;
         // These are evaluated as they are, and not stored.
         if matches!(usage, Definition::Transform(_) | Definition::PartitionBound) {
             self.catalog.guard_builtin_calls(self.database(), &mut expr);
+        }
+        Ok(expr)
+    }
+
+    fn bind_definition(&self, source: &str, written: &ast::Expr, usage: Definition<'_>) -> SqlResult<Expr> {
+        let mut expr = self.bind_stored(source, |environment| bind::bind_definition(written, usage, environment))?;
+        // Older nodes cannot read a call that omits arguments.
+        if !self.has_version_8 {
+            expr.freeze_defaults();
         }
         Ok(expr)
     }
@@ -111,8 +119,7 @@ impl Editor<'_> {
     pub fn rebind(&self, expr: &StoredExpr, before: &TableDescriptor, usage: Definition<'_>) -> SqlResult<Expr> {
         let text = self.deparser().expression(expr, before);
         let written = syntax::parse_expression(&text)?;
-        self.bind_stored(&text, |environment| bind::bind_definition(&written, usage, environment))
-            .map_err(without_position)
+        self.bind_definition(&text, &written, usage).map_err(without_position)
     }
 
     // ---- queries ----

@@ -55,6 +55,8 @@ pub struct Editor<'a> {
     pub dropped: BTreeMap<ObjectId, DropBehavior>,
     /// The newest format that all nodes are known to support.
     pub key_format: KeyFormat,
+    /// All nodes are known to support cluster version 8.
+    has_version_8: bool,
     /// Set in the steps of ALTER TABLE CONCURRENTLY.
     pub online: Option<OnlineRewrite>,
     locks: BTreeMap<Key, LockMode>,
@@ -93,6 +95,7 @@ impl<'a> Editor<'a> {
             saved: BTreeSet::new(),
             dropped: BTreeMap::new(),
             key_format: KeyFormat::Untyped,
+            has_version_8: false,
             online: None,
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
@@ -109,8 +112,9 @@ impl<'a> Editor<'a> {
 
     /// An editor for a statement that may define indexes or partitions.
     pub async fn with_newest_format(cx: DdlContext<'a>) -> Editor<'a> {
-        let is_typed = cx.host.is_version_active(V8).await;
-        Editor { key_format: if is_typed { KeyFormat::Typed } else { KeyFormat::Untyped }, ..Editor::new(cx) }
+        let has_version_8 = cx.host.is_version_active(V8).await;
+        let key_format = if has_version_8 { KeyFormat::Typed } else { KeyFormat::Untyped };
+        Editor { key_format, has_version_8, ..Editor::new(cx) }
     }
 
     /// A shared copy of the catalog as changed so far.

@@ -74,6 +74,8 @@ fn conditions(table: &TableDescriptor) -> Vec<Expr> {
     while let Some(condition) = pending.pop() {
         match condition {
             Expr::And(parts) => pending.extend(parts),
+            // The rows may have been checked under other defaults.
+            other if other.omits_arguments() => {}
             other => conjuncts.push(other),
         }
     }

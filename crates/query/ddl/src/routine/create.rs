@@ -49,6 +49,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateRoutine) -> SqlResul
     }
     // The body is checked with the routine in the catalog, because it can call itself.
     editor.save(routine.clone());
+    parameters::check_defaults(editor, &routine)?;
     check_body(editor, &routine)
 }
 
@@ -168,6 +169,12 @@ fn incompatibility(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Option<S
             sqlstate::INVALID_FUNCTION_DEFINITION,
             "cannot remove parameter defaults from existing function",
         )),
+        (_, Some(before), Some(after)) if is_polymorphic(old.ty) && before.ty().oid != after.ty().oid => {
+            Some(SqlError::new(
+                sqlstate::INVALID_FUNCTION_DEFINITION,
+                "cannot change data type of existing parameter default value",
+            ))
+        }
         _ => None,
     })
 }

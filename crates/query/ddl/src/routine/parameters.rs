@@ -58,6 +58,17 @@ fn bind_default(editor: &Editor<'_>, parameter: &Parameter, default: &SourceExpr
     })
 }
 
+/// Fails if a default of the saved routine needs itself, through calls that omit arguments.
+pub fn check_defaults(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlResult<()> {
+    for default in routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()) {
+        if !default.to_expr()?.fill_defaults(&editor.definitions()) {
+            let message = format!("a parameter default of function {} refers to itself", routine.name);
+            return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+        }
+    }
+    Ok(())
+}
+
 /// Checks that a parameter may follow the earlier ones.
 fn check_next(earlier: &[Parameter], next: &Parameter, is_procedure: bool) -> SqlResult<()> {
     let is_passed = next.is_input() || is_procedure;

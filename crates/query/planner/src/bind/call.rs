@@ -1,7 +1,9 @@
 //! Calls of scalar and set-returning functions. Aggregates are in `aggregate.rs`, window functions in `window.rs`.
 
+use std::sync::Arc;
+
 use catalog::{ObjectId, Referent};
-use functions::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
+use functions::resolve::{ArgSource, CallShape, FunctionMatch, Resolver, is_polymorphic};
 use functions::{Expr, ExprDefinitions, Function, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
@@ -35,6 +37,20 @@ pub(super) enum Called {
 }
 
 impl FunctionCall {
+    /// See [`functions::Routine::omitted`]. A default that the call has converted for a polymorphic parameter is left out,
+    /// because only the binder could convert another.
+    fn omitted(&self) -> u128 {
+        let function = &self.found.function;
+        let follows = |position: usize| {
+            let types = function.default_of(position).zip(self.args.get(position)).map(|(own, arg)| (own.ty(), arg.ty()));
+            types.is_some_and(|(own, passed)| own.oid == passed.oid || !is_polymorphic(function.args()[position]))
+        };
+        self.found.args.iter().fold(0, |bits, source| match source {
+            ArgSource::Default(position) if *position < ARGUMENTS_MAX && follows(*position) => bits | (1_u128 << *position),
+            _ => bits,
+        })
+    }
+
     /// A built-in function produces a column for each OUT parameter. A routine produces one column, which may be a row.
     pub fn into_set_call(self) -> SetCall {
         match (&self.found.function, self.ty.record_columns()) {
@@ -312,7 +328,15 @@ impl Binder<'_> {
 
     /// The expression for a call of a function that does not return a set.
     pub(super) fn scalar(&mut self, call: FunctionCall) -> Expr {
-        self.inline(&call).unwrap_or_else(|| call.found.function.call(call.args, call.ty))
+        if let Some(body) = self.inline(&call) {
+            return body;
+        }
+        let omitted = if self.is_definition { call.omitted() } else { 0 };
+        let mut expr = call.found.function.call(call.args, call.ty);
+        if let Expr::Routine { routine, .. } = &mut expr {
+            Arc::make_mut(routine).omitted = omitted;
+        }
+        expr
     }
 
     /// Calls a known function, such as that of a cast or an aggregate's transition function.

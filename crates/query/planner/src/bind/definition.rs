@@ -48,6 +48,23 @@ impl Definition<'_> {
         }
     }
 
+    /// Whether its calls take the defaults that their functions have when it is evaluated. A key must remain the same for
+    /// the rows that are stored under it.
+    fn follows_defaults(self) -> bool {
+        match self {
+            Definition::Default
+            | Definition::Check(_)
+            | Definition::DomainCheck(_)
+            | Definition::Generated(_)
+            | Definition::TriggerWhen(_) => true,
+            Definition::IndexKey(_)
+            | Definition::IndexPredicate(_)
+            | Definition::Transform(_)
+            | Definition::PartitionKey(_)
+            | Definition::PartitionBound => false,
+        }
+    }
+
     /// The keyword that errors name, if the expression is a condition.
     fn condition(self) -> Option<&'static str> {
         match self {
@@ -74,6 +91,9 @@ pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: E
         }
     })?;
     expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
+    if !kind.follows_defaults() {
+        expr.freeze_defaults();
+    }
     if let Definition::Check(table) = kind {
         let (width, table_oid) = (table.row_columns().count(), StoredExpr::TABLE_OID_INDEX);
         substitute(&mut expr, &mut |index| {
@@ -180,6 +200,7 @@ impl Binder<'_> {
     pub(super) fn refresh(&mut self, stored: &mut Expr) {
         stored.refresh(&self.definitions());
         if !self.is_definition {
+            stored.freeze_defaults();
             self.catalog().guard_builtin_calls(self.environment.path.database, stored);
         }
         stored.walk_mut(&mut |node| match node {

@@ -61,6 +61,7 @@ impl UserFunction {
             volatility: self.volatility,
             strict: self.strict,
             aggregate_owner: None,
+            omitted: 0,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! The one interface through which functions, operators, casts and the constraints of domains are looked up.
 
+mod defaults;
 mod function;
 mod refresh;
 

@@ -1,9 +1,11 @@
 //! Updates a stored expression to the current definitions of the functions and types that it uses.
 
+use std::sync::Arc;
+
 use types::{Definitions, FunctionId, PartTypes};
 
 use super::{ExprDefinitions, Function};
-use crate::Expr;
+use crate::{Expr, Routine};
 
 impl Expr {
     /// Gives the constants of a decoded expression the [`PartTypes`] by which they compare.
@@ -18,13 +20,15 @@ impl Expr {
     }
 
     /// Replaces the name, volatility and strictness of each routine, and the constraints of each domain. They can
-    /// change after the expression was stored. It includes [`Expr::restore_part_types`].
+    /// change after the expression was stored. It includes [`Expr::fill_defaults`] and [`Expr::restore_part_types`].
     pub fn refresh(&mut self, definitions: &dyn ExprDefinitions) {
+        self.fill_defaults(definitions);
         self.restore_part_types(definitions);
         self.walk_mut(&mut |node| match node {
             Expr::Routine { routine, .. } => {
                 if let Some(Function::User(function)) = definitions.function(FunctionId(routine.oid.0)) {
-                    *routine = function.routine();
+                    *routine =
+                        Arc::new(Routine { omitted: routine.omitted, ..Arc::unwrap_or_clone(function.routine()) });
                 }
             }
             Expr::CheckDomain { domain, .. } => {

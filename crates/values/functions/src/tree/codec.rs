@@ -50,6 +50,8 @@ mod tag {
     pub const SET_ELEMENT: u8 = 27;
     pub const SET_SLICE: u8 = 28;
     pub const SET_FIELD: u8 = 29;
+    /// Like `ROUTINE`, after the positions of the omitted arguments. Since cluster version 8.
+    pub const ROUTINE_WITH_DEFAULTS: u8 = 40;
 }
 
 impl Expr {
@@ -94,7 +96,12 @@ impl Writer<'_> {
             Expr::Param { index, ty } => self.byte(tag::PARAM).index(*index).ty(*ty),
             Expr::Call { function, args, ty } => self.byte(tag::CALL).oid(function.0).ty(*ty).list(args),
             Expr::Routine { routine, args, ty } => {
-                self.byte(tag::ROUTINE).oid(routine.oid.0).text(&routine.name);
+                let omitted: Vec<usize> = (0..args.len()).filter(|position| routine.omits(*position)).collect();
+                let out = match omitted.len() {
+                    0 => self.byte(tag::ROUTINE),
+                    count => self.byte(tag::ROUTINE_WITH_DEFAULTS).index(count),
+                };
+                omitted.into_iter().fold(out, Writer::index).oid(routine.oid.0).text(&routine.name);
                 self.choice(&VOLATILITIES, routine.volatility, routine.strict).ty(*ty).list(args)
             }
             Expr::Cast { arg, method, ty, explicit } => {
@@ -236,6 +243,9 @@ impl Reader<'_, '_> {
             tag::PARAM => Expr::Param { index: self.number()?, ty: self.ty()? },
             tag::CALL => Expr::Call { function: self.function()?, ty: self.ty()?, args: self.list()? },
             tag::ROUTINE => Expr::Routine { routine: self.routine()?, ty: self.ty()?, args: self.list()? },
+            tag::ROUTINE_WITH_DEFAULTS => {
+                Expr::Routine { routine: self.routine_with_defaults()?, ty: self.ty()?, args: self.list()? }
+            }
             tag::CAST => {
                 let (ty, (method, explicit)) = (self.ty()?, self.choice(&CAST_METHODS)?);
                 Expr::Cast { arg: self.boxed()?, method, ty, explicit }
@@ -339,7 +349,15 @@ impl Reader<'_, '_> {
 
     fn routine(&mut self) -> Result<Arc<Routine>, Malformed> {
         let (oid, name, (volatility, strict)) = (Oid(self.number()?), self.text()?, self.choice(&VOLATILITIES)?);
-        Ok(Arc::new(Routine { oid, name, volatility, strict, aggregate_owner: None }))
+        Ok(Arc::new(Routine { oid, name, volatility, strict, aggregate_owner: None, omitted: 0 }))
+    }
+
+    fn routine_with_defaults(&mut self) -> Result<Arc<Routine>, Malformed> {
+        let (positions, mut routine) = (self.repeated(Reader::number::<u32>)?, self.routine()?);
+        for position in positions {
+            Arc::make_mut(&mut routine).omitted |= 1_u128.checked_shl(position).ok_or(Malformed)?;
+        }
+        Ok(routine)
     }
 
     fn domain(&mut self) -> Result<Arc<Domain>, Malformed> {
@@ -387,6 +405,7 @@ mod tests {
             volatility: Volatility::Stable,
             strict: true,
             aggregate_owner: None,
+            omitted: 0,
         };
         let domain = Domain { oid: Oid(7), name: "d".into(), base: ty, not_null: false, checks: Vec::new() };
         let bounds = vec![(None, Some(*column(1))), (Some(*column(2)), None)];

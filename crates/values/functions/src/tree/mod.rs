@@ -191,6 +191,9 @@ pub struct Routine {
     /// In a call of an aggregate's support function, the aggregate's owner. That role needs EXECUTE instead of the current
     /// one. It is never stored.
     pub aggregate_owner: Option<Oid>,
+    /// In the expression of a definition, one bit for each argument that the call leaves to the function's default.
+    /// See [`Expr::fill_defaults`].
+    pub omitted: u128,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
