@@ -24,13 +24,20 @@ pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: 
     let mut work: Vec<(Table, &[Name])> = Vec::new();
     for target in targets {
         let table = cx.find_table(catalog, &target.table)?;
-        if may_process(cx, catalog, &table, options) {
+        let is_allowed = may_process(cx, catalog, &table, options);
+        if is_allowed {
             check_columns(&table, &target.columns)?;
-            // The estimates for a parent come from the statistics of its descendants.
-            let parts = if target.only { vec![&table] } else { catalog.with_descendants(&table) };
-            work.extend(
-                parts.into_iter().filter(|part| part.stores_rows()).map(|part| (part.clone(), &target.columns[..])),
-            );
+        }
+        // The estimates for a parent come from the statistics of its descendants. PostgreSQL treats each partition as a
+        // target of its own, and warns of no inheritance child.
+        let is_included = |part: &&Table| match table.partition_scheme() {
+            _ if part.oid == table.oid => is_allowed,
+            Some(_) => may_process(cx, catalog, part, options),
+            None => is_allowed && is_permitted(cx, catalog, part),
+        };
+        let parts = if target.only { vec![&table] } else { catalog.with_descendants(&table) };
+        for part in parts.into_iter().filter(is_included).filter(|part| part.stores_rows()) {
+            work.push((part.clone(), &target.columns[..]));
         }
     }
     if targets.is_empty() {
@@ -87,13 +94,16 @@ async fn analyze(
     cx.server().publish_statistics(table, statistics).await
 }
 
+fn is_permitted(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor) -> bool {
+    let (principal, database) = (cx.principal(catalog), catalog.database_by_oid(cx.state().database.oid));
+    principal.may_maintain(table) || database.is_some_and(|database| principal.has_privileges_of(database.owner))
+}
+
 /// Warns and returns false for a relation that is to be skipped.
 fn may_process(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor, options: Options) -> bool {
-    let (database, verb) = (cx.state().database.oid, if options.is_vacuum { "vacuum" } else { "analyze" });
-    let principal = cx.principal(catalog);
-    let owns_database = catalog.database_by_oid(database).is_some_and(|it| principal.has_privileges_of(it.owner));
+    let verb = if options.is_vacuum { "vacuum" } else { "analyze" };
     let reason = match table.kind {
-        _ if !owns_database && !principal.may_maintain(table) => {
+        _ if !is_permitted(cx, catalog, table) => {
             format!("only table or database owner can {verb} it")
         }
         RelationKind::View { .. } | RelationKind::Sequence(_) | RelationKind::Composite => {
