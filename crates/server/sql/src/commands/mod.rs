@@ -141,7 +141,7 @@ async fn run_utility(
             Utility::SetConstraints { names, deferred } => constraints::set(cx, names, *deferred).await,
             Utility::Set(variable) => variable::set(cx, variable).await,
             Utility::Reset(name) => variable::reset(cx, name.as_deref()).await,
-            Utility::Show(name) => variable::show(cx, name.as_deref()),
+            Utility::Show(name) => variable::show(cx, name.as_deref()).await,
             Utility::AlterSystem(variable) => alter_system::run(cx, variable).await,
             Utility::Prepare { name, types, statement } => {
                 prepare::prepare(cx, name.as_str(), types, statement, command.prepared).await

@@ -461,7 +461,7 @@ impl DdlHost for Host<'_> {
     }
 
     fn stored_setting(&self, catalog: &Catalog, set: &SetVariable) -> SqlResult<Option<(String, String)>> {
-        let Some(text) = variable::assigned_text(self.cx, set)? else { return Ok(None) };
+        let Some(text) = variable::assigned_text(self.cx, catalog, set)? else { return Ok(None) };
         let name = settings::stored_name(catalog, &set.name, &text)?;
         // No error, so that a dump can be restored before its groups exist.
         if name == crate::services::resource_groups::MEMBERSHIP

@@ -20,27 +20,28 @@ pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
     if *local {
         transaction::warn_outside_block(cx, "SET LOCAL");
     }
-    match assigned_text(cx, variable)? {
-        None => reset_one(cx, name, *local).await?,
-        Some(text) => set_text(cx, name, &text, *local).await?,
+    let catalog = catalog_for(cx, name).await?;
+    match assigned_text(cx, &catalog, variable)? {
+        None => reset_one(cx, &catalog, name, *local)?,
+        Some(text) => set_text(cx, &catalog, name, &text, *local)?,
     }
     Ok(Execution::done("SET"))
 }
 
 /// `None` if the setting is reset.
-pub fn assigned_text(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Option<String>> {
+pub fn assigned_text(cx: &StatementContext, catalog: &Catalog, variable: &SetVariable) -> SqlResult<Option<String>> {
     if variable.is_from_current {
+        settings::check_may_show(&cx.principal(catalog), &variable.name)?;
         return value_of(cx, &variable.name).map(Some);
     }
     variable.value.as_deref().map(|values| settings::set_text(&variable.name, values)).transpose()
 }
 
-async fn set_text(cx: &StatementContext, name: &str, text: &str, local: bool) -> SqlResult<()> {
+fn set_text(cx: &StatementContext, catalog: &Catalog, name: &str, text: &str, local: bool) -> SqlResult<()> {
     if let Some(mode) = as_transaction_mode(name, text)? {
         return transaction_control::set_transaction(cx, &[mode]);
     }
-    let catalog = catalog_for(cx, name).await?;
-    cx.state().settings(|settings| settings.set(&catalog, name, text, local))
+    cx.state().settings(|settings| settings.set(catalog, name, text, local))
 }
 
 /// Most settings need no privilege, and are changed without a request to the oracle.
@@ -63,25 +64,30 @@ fn as_transaction_mode(name: &str, text: &str) -> SqlResult<Option<TransactionMo
 pub async fn reset(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
     transaction::ensure_block(cx.session());
     match name {
-        Some(name) => reset_one(cx, name, false).await?,
+        Some(name) => reset_one(cx, &*catalog_for(cx, name).await?, name, false)?,
         None => cx.state().settings(|settings| settings.reset_all()),
     }
     Ok(Execution::done("RESET"))
 }
 
-async fn reset_one(cx: &StatementContext, name: &str, local: bool) -> SqlResult<()> {
+fn reset_one(cx: &StatementContext, catalog: &Catalog, name: &str, local: bool) -> SqlResult<()> {
     if matches!(name, "transaction_isolation" | "transaction_read_only" | "transaction_deferrable") {
         return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("parameter \"{name}\" cannot be reset")));
     }
-    let catalog = catalog_for(cx, name).await?;
-    cx.state().settings(|settings| settings.reset(&catalog, name, local))
+    cx.state().settings(|settings| settings.reset(catalog, name, local))
 }
 
-pub fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
+pub async fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
+    let catalog = if name.is_none_or(settings::is_confidential) { cx.latest_catalog().await? } else { Arc::default() };
+    let principal = cx.principal(&catalog);
     let rows = match name {
-        Some(name) => vec![vec![Datum::text(value_of(cx, name)?)]],
+        Some(name) => {
+            settings::check_may_show(&principal, name)?;
+            vec![vec![Datum::text(value_of(cx, name)?)]]
+        }
         None => {
-            let shown = settings::definitions().iter().filter(|definition| !definition.hidden);
+            let shown =
+                settings::definitions().iter().filter(|it| !it.hidden && settings::may_show(&principal, it.name));
             let row = |it: &Definition| {
                 [it.name, &value_of(cx, it.name).unwrap_or_default(), it.description()].map(Datum::text).to_vec()
             };

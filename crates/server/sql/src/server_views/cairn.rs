@@ -151,5 +151,5 @@ fn settings(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             description: "The newest version that all nodes support. It rises when the last of them is upgraded.",
         }
     });
-    stat::setting_rows(cx).into_iter().map(make).chain(version).collect()
+    stat::setting_rows(cx.views, cx.session, &cx.reader()).into_iter().map(make).chain(version).collect()
 }

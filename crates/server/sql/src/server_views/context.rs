@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 
+use catalog::Principal;
 use system_views::VirtualContext;
 
 use crate::services::providers::Views;
@@ -12,6 +13,13 @@ pub(super) struct ViewContext<'a> {
     pub views: &'a Views,
     /// `Session::id`.
     pub session: u32,
+}
+
+impl ViewContext<'_> {
+    /// The role that reads the view.
+    pub fn reader(&self) -> Principal<'_> {
+        self.catalog.principal(self.path.database, self.user)
+    }
 }
 
 impl<'a> Deref for ViewContext<'a> {

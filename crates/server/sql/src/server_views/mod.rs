@@ -97,7 +97,7 @@ async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Option<&Server>) 
         "pg_stat_activity" => sessions::activity(cx, equal).await?,
         "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,
         "pg_stat_statements_info" => statements::info(cx, equal).await,
-        "pg_settings" => all_settings(cx.views, cx.session),
+        "pg_settings" => all_settings(cx.views, cx.session, &cx.reader()),
         "pg_locks" => locks::pg_locks(cx, equal, server).await?,
         "pg_subscription" | "pg_subscription_rel" | "pg_stat_subscription" | "pg_stat_subscription_stats" => {
             subscription::rows(cx, equal).await?

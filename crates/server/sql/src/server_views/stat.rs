@@ -1,5 +1,6 @@
 //! The current session's own state: `pg_settings`, `pg_prepared_statements`, `pg_cursors` and `cairn.fast_paths`.
 
+use catalog::Principal;
 use catalog::builtin::PG_CATALOG;
 use catalog::virtual_relations::by_name;
 use env::FastPath;
@@ -8,15 +9,12 @@ use types::{Datum, Oid, Row, SqlType};
 
 use super::ViewContext;
 use crate::services::providers::{SettingRow, Views};
+use crate::settings;
 
 /// The rows of `pg_settings` and of `pg_show_all_settings()`.
-pub(crate) fn all_settings(views: &Views, session: u32) -> Vec<Row> {
+pub(crate) fn all_settings(views: &Views, session: u32, reader: &Principal<'_>) -> Vec<Row> {
     let relation = by_name(PG_CATALOG, "pg_settings").expect("pg_settings is a relation");
-    views
-        .sessions
-        .as_ref()
-        .map(|sessions| sessions.settings(session))
-        .unwrap_or_default()
+    setting_rows(views, session, reader)
         .into_iter()
         .map(|setting| {
             row! { relation;
@@ -39,8 +37,11 @@ pub(crate) fn all_settings(views: &Views, session: u32) -> Vec<Row> {
         .collect()
 }
 
-pub(super) fn setting_rows(cx: &ViewContext<'_>) -> Vec<SettingRow> {
-    cx.views.sessions.as_ref().map(|sessions| sessions.settings(cx.session)).unwrap_or_default()
+/// The settings of a session that `reader` may see.
+pub(super) fn setting_rows(views: &Views, session: u32, reader: &Principal<'_>) -> Vec<SettingRow> {
+    let mut rows = views.sessions.as_ref().map(|sessions| sessions.settings(session)).unwrap_or_default();
+    rows.retain(|row| settings::may_show(reader, &row.name));
+    rows
 }
 
 pub(super) fn prepared(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

@@ -25,7 +25,7 @@ use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlTy
 use self::sequence::StatementSequences;
 use crate::prepared::Planned;
 use crate::services::{Server, SessionState};
-use crate::settings::Active;
+use crate::settings::{self, Active};
 
 /// The functions of this module that a proxy session computes as the client's own would.
 const PROXY_FUNCTIONS: [&str; 6] = [
@@ -148,11 +148,16 @@ impl Functions {
         if let Some(value) = self.state.transaction_setting(name) {
             return Ok(Datum::text(value));
         }
+        self.check_may_show(name)?;
         match self.state.settings(|settings| settings.show(name)) {
             Ok(value) => Ok(Datum::text(value)),
             Err(_) if missing_ok => Ok(Datum::Null),
             Err(error) => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, error.0.message)),
         }
+    }
+
+    fn check_may_show(&self, name: &str) -> SqlResult<()> {
+        if settings::is_confidential(name) { settings::check_may_show(&self.principal(), name) } else { Ok(()) }
     }
 
     fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> SqlResult<Datum> {
@@ -165,6 +170,7 @@ impl Functions {
                 "a table's expression cannot change the settings of a subscription",
             ));
         }
+        self.check_may_show(name)?;
         self.state.keep_settings();
         let set = match self.state.transaction_setting(name) {
             Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),

@@ -18,6 +18,8 @@ pub(crate) struct Definition {
     pub report: bool,
     /// Not in SHOW ALL.
     pub hidden: bool,
+    /// Only members of `pg_read_all_settings` may see its value.
+    pub confidential: bool,
     /// What it does in Cairn. `None` for a parameter of PostgreSQL that has no effect.
     pub meaning: Option<&'static str>,
 }
@@ -172,6 +174,31 @@ const REPORTED: [&str; 13] = [
 
 const HIDDEN: [&str; 5] = ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"];
 
+/// Those with `GUC_SUPERUSER_ONLY` in PostgreSQL 15.
+const CONFIDENTIAL: [&str; 21] = [
+    "config_file",
+    "data_directory",
+    "dynamic_library_path",
+    "extension_destdir",
+    "external_pid_file",
+    "hba_file",
+    "ident_file",
+    "jit_provider",
+    "krb_server_keyfile",
+    "log_directory",
+    "log_filename",
+    "primary_conninfo",
+    "session_preload_libraries",
+    "shared_preload_libraries",
+    "ssl_ciphers",
+    "ssl_dh_params_file",
+    "ssl_ecdh_curve",
+    "ssl_max_protocol_version",
+    "ssl_min_protocol_version",
+    "ssl_passphrase_command",
+    "unix_socket_directories",
+];
+
 const LISTS: [&str; 9] = [
     "DateStyle",
     "search_path",
@@ -211,7 +238,8 @@ fn read(line: &'static str) -> Definition {
         _ => Context::User,
     };
     let (list, report, hidden) = (LISTS.contains(&name), REPORTED.contains(&name), HIDDEN.contains(&name));
-    Definition { name, category, context, kind, boot, list, report, hidden, meaning }
+    let confidential = CONFIDENTIAL.contains(&name);
+    Definition { name, category, context, kind, boot, list, report, hidden, confidential, meaning }
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub(crate) use cluster::{ClusterValues, cluster_setting, cluster_text};
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
 pub(crate) use login::stored_name;
 pub(crate) use overrides::{Hidden, Overridden};
-pub(crate) use privileges::{check_may_change, needs_catalog};
+pub(crate) use privileges::{check_may_change, check_may_show, is_confidential, may_show, needs_catalog};
 pub(crate) use value::{Identity, Value};
 
 use catalog::Catalog;

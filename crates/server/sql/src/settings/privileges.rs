@@ -1,5 +1,6 @@
-//! The privileges required to change a setting, and the role as which a session's statements run.
+//! The privileges required to see or change a setting, and the role as which a session's statements run.
 
+use catalog::builtin::roles;
 use catalog::{Catalog, Principal, Privileges, Securable};
 use sqlstate::{SqlError, SqlResult};
 
@@ -18,9 +19,27 @@ pub(crate) fn check_may_change(principal: &Principal<'_>, name: &str) -> SqlResu
     Err(SqlError::permission_denied(format!("permission denied to set parameter \"{name}\"")))
 }
 
+/// Fails with 42501 for a confidential parameter, unless the role may see all.
+pub(crate) fn check_may_show(principal: &Principal<'_>, name: &str) -> SqlResult<()> {
+    if may_show(principal, name) {
+        return Ok(());
+    }
+    Err(SqlError::permission_denied(format!(
+        "must be superuser or have privileges of pg_read_all_settings to examine \"{name}\""
+    )))
+}
+
+pub(crate) fn may_show(principal: &Principal<'_>, name: &str) -> bool {
+    !is_confidential(name) || principal.has_privileges_of(roles::READ_ALL_SETTINGS)
+}
+
+pub(crate) fn is_confidential(name: &str) -> bool {
+    definition::find(name).is_some_and(|id| id.definition().confidential)
+}
+
 /// True if changing this setting consults roles or privileges in the catalog.
 pub(crate) fn needs_catalog(name: &str) -> bool {
-    definition::find(name).is_some_and(|id| id.is_reserved() || id.is_identity())
+    definition::find(name).is_some_and(|id| id.is_reserved() || id.is_identity() || id.definition().confidential)
 }
 
 impl SettingId {

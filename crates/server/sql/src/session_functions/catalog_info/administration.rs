@@ -48,8 +48,9 @@ impl Functions {
     /// The set-returning function behind `pg_settings`; `None` if `source` is another function.
     pub(super) fn call_administrative_set(&self, source: &str) -> Option<Vec<Row>> {
         match source {
-            "show_all_settings" => Some(server_views::all_settings(self.server.views(), self.state.id)),
-
+            "show_all_settings" => {
+                Some(server_views::all_settings(self.server.views(), self.state.id, &self.principal()))
+            }
             _ => None,
         }
     }
