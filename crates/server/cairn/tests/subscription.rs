@@ -144,19 +144,22 @@ fn the_code_of_a_table_runs_as_its_owner() {
     let objects = "CREATE FUNCTION caller() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END';
         CREATE FUNCTION sign_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.b := current_user; RETURN NEW; END';
         CREATE TABLE t (n int, a text DEFAULT caller(), b text,
-            c tsquery DEFAULT ts_rewrite('x', $$SELECT 'x'::tsquery, current_user::text::tsquery$$));
+            c tsquery DEFAULT ts_rewrite('x', $$SELECT 'x'::tsquery, current_user::text::tsquery$$),
+            d text DEFAULT current_user);
         CREATE TRIGGER sign_row BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION sign_row();
         ALTER TABLE t ENABLE ALWAYS TRIGGER sign_row; CREATE ROLE ann; ALTER TABLE t OWNER TO ann";
     psql(to, objects);
     psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p"));
-    wait_for(to, "TABLE t", "1|ann|ann|'ann'\n");
+    wait_for(to, "TABLE t", "1|ann|ann|'ann'|ann\n");
     psql(from, "INSERT INTO t VALUES (2)");
-    wait_for(to, "SELECT * FROM t WHERE n = 2", "2|ann|ann|'ann'\n");
+    wait_for(to, "SELECT * FROM t WHERE n = 2", "2|ann|ann|'ann'|ann\n");
     psql(to, "ALTER TABLE t ALTER a SET DEFAULT set_config('role', 'ann', false)");
     psql(from, "INSERT INTO t VALUES (3)");
     wait_for(to, "SELECT count(*) FROM cairn.jobs WHERE error LIKE '%cannot change the settings%'", "1\n");
     psql(to, "CREATE SEQUENCE closed; ALTER TABLE t ALTER a SET DEFAULT nextval('closed')");
     wait_for(to, "SELECT count(*) FROM cairn.jobs WHERE error LIKE '%denied for sequence closed%'", "1\n");
+    psql(to, "REVOKE EXECUTE ON FUNCTION md5(text) FROM PUBLIC; ALTER TABLE t ALTER a SET DEFAULT md5(random()::text)");
+    wait_for(to, "SELECT count(*) FROM cairn.jobs WHERE error LIKE '%denied for function md5%'", "1\n");
 }
 
 #[test]

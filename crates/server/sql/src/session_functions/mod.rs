@@ -4,6 +4,7 @@
 
 pub mod blocking;
 mod catalog_info;
+mod code_owner;
 mod counters;
 mod ddl_scope;
 mod definitions;
@@ -48,6 +49,8 @@ pub(crate) struct Functions {
     trigger_depth: u16,
     /// The running plan.
     pub planned: Option<Arc<Planned>>,
+    /// The statement is a superuser's, and evaluates expressions of another role's table.
+    pub calls_as_owner: bool,
     ctids: Option<Arc<Ctids>>,
     path: OnceLock<SearchPath>,
     sequences: Mutex<StatementSequences>,
@@ -92,6 +95,7 @@ impl Functions {
             block,
             trigger_depth: 0,
             planned: None,
+            calls_as_owner: false,
             ctids: None,
             path: OnceLock::new(),
             sequences: Mutex::default(),
@@ -109,7 +113,8 @@ impl Functions {
     }
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
-        Functions::new(self.server.clone(), self.state.clone(), catalog).within(
+        let functions = Functions::new(self.server.clone(), self.state.clone(), catalog);
+        Functions { calls_as_owner: self.calls_as_owner, ..functions }.within(
             self.block,
             self.trigger_depth,
             self.planned.clone(),
@@ -162,9 +167,10 @@ impl Functions {
 
     fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> SqlResult<Datum> {
         // A default or a check would change the settings under which the tables of all other roles are written.
-        if self.state.runs_code_as_owners.load(Ordering::Relaxed)
-            && self.trigger_depth == 0
-            && self.state.role().oid == self.state.user.oid
+        if self.calls_as_owner
+            || self.state.runs_code_as_owners.load(Ordering::Relaxed)
+                && self.trigger_depth == 0
+                && self.state.role().oid == self.state.user.oid
         {
             return Err(SqlError::permission_denied(
                 "a table's expression cannot change the settings of a subscription",
@@ -247,6 +253,7 @@ impl Environment for Functions {
         if self.state.is_proxy() && !PROXY_FUNCTIONS.contains(&entry.source) {
             self.state.require_client()?;
         }
+        let _as_owner = self.act_as_owner();
         let schema = |schema: &Oid| self.catalog.schema_by_oid(*schema).map(|schema| schema.name.clone());
         Ok(match entry.source {
             "current_user" => Datum::text(&*self.state.role().name),

@@ -1,18 +1,14 @@
 //! Connects a running plan to its session.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::{
-    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, Table, TableDescriptor,
-};
+use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, RoutineResult, SpillSpace, StoredRows};
 use functions::{Expr, Routine};
-use planner::plan::Node;
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
@@ -38,7 +34,8 @@ pub fn executor_context(
 ) -> Context {
     let StatementSnapshot { open, catalog, reads } = snapshot;
     let config = &cx.server().config;
-    let functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
+    let mut functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
+    functions.calls_as_owner = cx.calls_as_owner();
     let memory = match &cx.caller {
         Some(caller) => caller.memory.clone(),
         None => cx.server().statement_budget(&functions.active),
@@ -90,24 +87,8 @@ impl SessionHost {
         catalog.principal(state.database.oid, role).require(&Securable::Routine(routine.oid), Privileges::EXECUTE)
     }
 
-    /// The table that the statement names for writing.
-    fn target(&self) -> Option<&Table> {
-        let mut nodes = self.functions.planned.as_ref()?.plan.nodes();
-        nodes.find_map(|node| if let Node::Modify(modify) = node { Some(&modify.table) } else { None })
-    }
-
-    /// The owner of any partition of the target may have written a call. It therefore runs as an owner whose privileges all
-    /// the others have, or else with those of PUBLIC.
-    fn owner_of_call(&self) -> Oid {
-        let (catalog, database) = (&*self.functions.catalog, self.cx.state().database.oid);
-        let Some(target) = self.target() else { return catalog::PUBLIC_ROLE };
-        let owners: BTreeSet<Oid> = catalog.partition_tree(target).into_iter().map(|table| table.owner).collect();
-        let is_common = |role: &Oid| owners.iter().all(|it| catalog.principal(database, *it).has_privileges_of(*role));
-        owners.iter().copied().find(is_common).unwrap_or(catalog::PUBLIC_ROLE)
-    }
-
     fn restrict_call(&self) -> Option<Restriction> {
-        self.cx.restrict_call(|| self.owner_of_call())
+        self.cx.restrict_call(|| self.functions.owner_of_call())
     }
 
     /// True for `nextval` of one of the target's serial columns, on which the owners of its partitions need no privilege.
@@ -116,7 +97,7 @@ impl SessionHost {
         let relation = self.functions.catalog.table(Oid(session_functions::oid(argument)));
         let Some(RelationKind::Sequence(sequence)) = relation.map(|it| &it.kind) else { return false };
         functions::by_id(function).is_some_and(|entry| entry.source == "nextval_oid")
-            && sequence.owned_by.zip(self.target()).is_some_and(|((table, _), target)| table == target.oid)
+            && sequence.owned_by.zip(self.functions.target()).is_some_and(|((table, _), target)| table == target.oid)
     }
 
     /// Some built-in functions run queries, or read large objects and files.

@@ -107,12 +107,16 @@ impl StatementContext {
         PreservedSettings { session: self.session.clone(), settings: self.state().settings(|settings| settings.mark()) }
     }
 
-    /// Restricts a call of user code to `owner` after [`SessionContext::run_code_as_owners`].
+    /// True for a superuser's own statement after [`SessionContext::run_code_as_owners`].
+    pub(super) fn calls_as_owner(&self) -> bool {
+        !self.is_nested()
+            && self.state().runs_code_as_owners.load(Ordering::Relaxed)
+            && self.catalog().is_superuser(self.state().role().oid)
+    }
+
+    /// Restricts a call of user code to `owner` if the statement [calls as the owner](Self::calls_as_owner).
     pub(super) fn restrict_call(&self, owner: impl FnOnce() -> Oid) -> Option<Restriction> {
-        if self.is_nested() || !self.state().runs_code_as_owners.load(Ordering::Relaxed) {
-            return None;
-        }
-        self.restrict_to(self.catalog().is_superuser(self.state().role().oid).then(owner)?)
+        self.restrict_to(self.calls_as_owner().then(owner)?)
     }
 
     /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already,
