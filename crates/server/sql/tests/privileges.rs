@@ -112,6 +112,8 @@ fn an_open_transaction_uses_todays_views_and_functions() {
 #[test]
 fn an_old_snapshot_gains_nothing_from_later_changes() {
     const OBJECTS: &str = "CREATE TABLE hidden AS TABLE t;
+        CREATE VIEW inner_view AS TABLE hidden; CREATE VIEW outer_view AS TABLE inner_view;
+        CREATE TABLE parent (id int); ALTER TABLE hidden INHERIT parent;
         CREATE TABLE child (id int REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES (1); ALTER TABLE child OWNER TO ann;
         CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE '%', current_user; END $$;
         CREATE TRIGGER tell BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION tell();
@@ -121,6 +123,9 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
     for (change, statement, expected) in [
         ("DROP FUNCTION tell CASCADE; ALTER TABLE child OWNER TO root", "DELETE FROM t", "40001"),
         ("TRUNCATE hidden; GRANT SELECT ON hidden TO ann", "TABLE hidden", "42501"),
+        ("TRUNCATE hidden; GRANT SELECT ON outer_view TO ann", "TABLE outer_view", "42501"),
+        ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "TABLE parent", "42501"),
+        ("GRANT SELECT ON outer_view TO ann", "SELECT count(*) FROM outer_view", "2"),
         ("ALTER FUNCTION f SECURITY DEFINER", "SELECT f()", "40001"),
         (NEW_BODY, "SELECT f()", "40001"),
     ] {

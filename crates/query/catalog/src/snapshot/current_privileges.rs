@@ -7,6 +7,7 @@
 //! today's definitions, and a grant does not open rows or columns that were removed before it.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
@@ -24,14 +25,15 @@ impl Catalog {
         }
         let mut catalog = Catalog { privileges_version: Some(now.version), ..self.clone() };
         let is_committed = |id: &DescriptorId| !self.own.contains_key(id);
+        let outdated = self.relations_with_lost_data(now);
         for (id, entry) in now.differences_from(self).filter(|(id, _)| is_committed(id)) {
             match self.objects.descriptors.get(id) {
                 _ if id.0 == DescriptorKind::Role => catalog.put(entry.committed, entry.descriptor.clone()),
                 Some(old) => {
                     let mut descriptor = with_privileges(&old.descriptor, &entry.descriptor);
-                    if let (Descriptor::Relation(shown), Descriptor::Relation(then), Descriptor::Relation(present)) =
-                        (&mut descriptor, &old.descriptor, &entry.descriptor)
-                        && (is_historic || has_lost_data(then, present))
+                    if let (Descriptor::Relation(shown), Descriptor::Relation(then)) =
+                        (&mut descriptor, &old.descriptor)
+                        && (is_historic || outdated.contains(&id.1))
                     {
                         now.keep_common_grants(Arc::make_mut(shown), then);
                     }
@@ -68,6 +70,23 @@ impl Catalog {
             }
         }
         Some(catalog)
+    }
+
+    /// The tables that have rows or columns here which `now` lacks, and the parents and views that show them.
+    fn relations_with_lost_data(&self, now: &Catalog) -> BTreeSet<Oid> {
+        let changed = self.differences_from(now).filter(|(id, _)| !self.own.contains_key(*id));
+        let tables = changed.filter_map(|(_, entry)| TableDescriptor::of(&entry.descriptor));
+        let mut pending: Vec<&Table> =
+            tables.filter(|then| now.table(then.oid).is_some_and(|present| has_lost_data(then, present))).collect();
+        let mut found = BTreeSet::new();
+        while let Some(table) = pending.pop() {
+            if found.insert(table.oid) {
+                // A view has today's definition. A materialized one has rows of its own.
+                let views = now.views_on(table.oid).into_iter().filter(|view| !view.stores_rows());
+                pending.extend(self.parent_tables(table).into_iter().chain(views));
+            }
+        }
+        found
     }
 
     /// The role as which a referential action runs the table's code. Fails with 40001 if that code is older than the owner.
