@@ -37,7 +37,7 @@ pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, KeyLimits, Named, Principal, Protection, Published, RequiredColumns,
-    Requirement, RoleUse, SearchPath,
+    Requirement, RoleUse, SearchPath, check_job_count,
 };
 pub use system_column::SystemColumn;
 pub use table_use::{TableUse, TableUses};

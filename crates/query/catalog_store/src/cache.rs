@@ -123,7 +123,9 @@ impl CatalogCache {
             let mut snapshots = self.snapshots.write();
             let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
             snapshots.insert(position, catalog.clone());
-            if snapshots.len() > SNAPSHOTS_MAX {
+            while snapshots.len() > SNAPSHOTS_MAX
+                || snapshots.len() > 1 && snapshots.back().is_some_and(|newest| newest.displaces_older_versions())
+            {
                 snapshots.pop_front();
             }
             Ok(catalog)

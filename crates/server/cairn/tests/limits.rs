@@ -153,6 +153,40 @@ fn the_column_lists_of_records_cannot_fill_the_heap() {
 }
 
 #[test]
+fn temporary_and_replaced_definitions_cannot_fill_the_heap() {
+    let (_folder, node) = small_node();
+    check(&mut Wire::session(&node.sql), "", "CREATE ROLE plain LOGIN; GRANT CREATE ON SCHEMA public TO plain");
+    let [first, second] = &mut [(); 2].map(|()| Wire::session(&node.sql));
+    check(first, "", "SET SESSION AUTHORIZATION plain");
+    check(second, "", "SET SESSION AUTHORIZATION plain");
+    let define = |name: &str, times| {
+        let statement = format!("CREATE OR REPLACE FUNCTION {name}() RETURNS int LANGUAGE sql AS ''SELECT 1 --%2$s''");
+        repeated("", times, &format!("EXECUTE format('{statement}', i, repeat('x', 400000))"))
+    };
+    check(first, "", &define("pg_temp.f%1$s", 5));
+    check(second, "53200", &define("pg_temp.f%1$s", 5));
+    check(first, "", "DISCARD TEMP");
+    check(second, "", &define("pg_temp.f%1$s", 5));
+    check(second, "", "DISCARD TEMP");
+    // Only the versions that a session keeps count.
+    (0..10).for_each(|_| check(second, "", &define("f", 1)));
+    check(second, "", "BEGIN");
+    assert!((0..10).any(|_| second.query(&format!("SAVEPOINT s; {}", define("f", 1))).state() == "53200"));
+    check(second, "", "ROLLBACK");
+    check(second, "", &define("f", 1));
+}
+
+#[test]
+fn the_number_of_jobs_is_limited() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", "CREATE ROLE plain; GRANT CREATE ON SCHEMA public TO plain; SET ROLE plain");
+    let create = "EXECUTE format('CREATE TABLE t%s (at timestamptz) WITH (ttl_column = at, ttl = ''1 day'')', i)";
+    check(wire, "53200", &repeated("", 200, create));
+    check(wire, "", &repeated("", 2, create));
+}
+
+#[test]
 fn a_role_cannot_raise_its_memory() {
     let (_folder, node) = small_node();
     let root = &mut Wire::session(&node.sql);

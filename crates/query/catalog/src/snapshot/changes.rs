@@ -75,8 +75,8 @@ impl Catalog {
         for ((kind, oid), _) in self.own.iter().filter(|(_, own)| own.is_none()) {
             catalog.remove(*kind, *oid);
         }
-        for id in self.own.keys() {
-            catalog.set_stored_size(*id, self.stored_size(*id));
+        for id in self.own.keys().chain(self.temporary.keys()) {
+            catalog.share_size(*id, self);
         }
         catalog
     }

@@ -47,6 +47,7 @@ use self::reads::Lookups;
 pub use self::requirement::{RequiredColumns, Requirement};
 pub use self::role_uses::RoleUse;
 pub use self::search_path::SearchPath;
+pub use self::size::check_job_count;
 use crate::builtin;
 use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
 

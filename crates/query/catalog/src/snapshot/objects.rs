@@ -10,6 +10,7 @@ use types::{Oid, UserType};
 
 use super::derived::DerivedValues;
 use super::edges::edges_of;
+use super::size::Size;
 use crate::descriptor::{Dependency, Descriptor, DescriptorId, NameClass, NameEntry, ObjectId};
 
 /// The objects that have one name: overloads, or at most one object in the other name classes.
@@ -44,8 +45,8 @@ pub(super) struct Objects {
     pub dependencies: OrdSet<Dependency>,
     /// The constraints of tables by schema and name.
     pub constraint_names: OrdSet<(Oid, String, Oid)>,
-    /// The sizes of the descriptors' rows, and their sum. Only the code that reads or writes those rows sets them.
-    pub sizes: OrdMap<DescriptorId, usize>,
+    /// The sizes of the descriptors, and the sum of the permanent ones. Only the code that reads or writes them sets these.
+    pub sizes: OrdMap<DescriptorId, Arc<Size>>,
     pub total_bytes: usize,
 }
 

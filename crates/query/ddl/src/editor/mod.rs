@@ -200,6 +200,11 @@ impl<'a> Editor<'a> {
         self.saved.iter().filter_map(|id| self.object_of(*id)).collect()
     }
 
+    /// All descriptors that the statement has saved or deleted.
+    pub fn edited(&self) -> &BTreeSet<DescriptorId> {
+        &self.edited
+    }
+
     /// The objects whose descriptors the statement has saved.
     pub fn edited_objects(&self) -> Vec<ObjectId> {
         self.edited.iter().filter_map(|id| self.object_of(*id)).collect()
@@ -226,6 +231,7 @@ impl<'a> Editor<'a> {
         self.saved.insert(id);
         self.edited.insert(id);
         if self.catalog.is_temporary(&descriptor) {
+            self.catalog.set_temporary_size(id, descriptor.encode().len());
             self.record_dependent(id, old.as_ref(), Some(&descriptor));
             return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
@@ -306,6 +312,7 @@ impl<'a> Editor<'a> {
         let Some(old) = self.descriptor(id) else { return };
         self.edited.insert(id);
         if self.catalog.is_temporary(&old) {
+            self.catalog.set_temporary_size(id, 0);
             self.record_dependent(id, Some(&old), None);
             self.move_temporary_storage(Some(&old), None);
         } else {

@@ -68,7 +68,7 @@ impl Editor<'_> {
         }
         let mut merged = Catalog::clone(&session);
         for &(kind, oid) in &self.edited {
-            merged.set_stored_size((kind, oid), self.catalog.stored_size((kind, oid)));
+            merged.share_size((kind, oid), &self.catalog);
             match self.descriptor((kind, oid)) {
                 Some(descriptor) => merged.put_own(descriptor),
                 None if merged.get(kind, oid).is_some() => merged.remove_own(kind, oid),

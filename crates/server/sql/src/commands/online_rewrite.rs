@@ -53,6 +53,7 @@ pub async fn abandon_rewrite(cx: &StatementContext, job: u64) -> SqlResult<()> {
 
 async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<()> {
     CatalogStep { step: RewriteStep::Check(statement), command: Some(command), lease: None }.commit(cx).await?;
+    super::job::check_room(cx).await?;
     let (jobs, new) = (&cx.guard(cx.server().job_service()).await?.jobs, new_job(cx, command)?);
     // This is not interrupted, because the client must learn of a job that exists.
     let id = jobs.create(&new).await?.id;

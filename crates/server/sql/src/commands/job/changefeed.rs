@@ -41,6 +41,7 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
         }
         feed.tables.push(followed);
     }
+    super::check_room(cx).await?;
     check(cx, &feed, &options).await?;
     cx.guard(feed.create(service, &role.name)).await
 }

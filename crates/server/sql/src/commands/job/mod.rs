@@ -127,3 +127,13 @@ async fn serve_client(
     let response = cx.guard(service.backup.serve_client(Bytes::from_owner(request.clone()), caller)).await?;
     Ok(Datum::Bytea(response[..].into()))
 }
+
+/// Fails with 53200 if a role other than a superuser would start one job too many.
+pub(super) async fn check_room(cx: &StatementContext) -> SqlResult<()> {
+    if cx.latest_catalog().await?.is_superuser(cx.state().role().oid) {
+        return Ok(());
+    }
+    let service = cx.guard(cx.server().job_service()).await?;
+    let (jobs, _) = cx.guard(service.jobs.active()).await?;
+    catalog::check_job_count(jobs.len() + 1)
+}
