@@ -107,7 +107,8 @@ impl StoredQuery {
         at | 1 << 29
     }
 
-    /// The same for the composite type of a value that `(row).*` or a function in FROM expands at `at`.
+    /// The same for the composite type of a value that `(row).*` or a function in FROM expands at `at`. Any other function
+    /// of ROWS FROM has its columns there, as a [`Referent::Star`].
     pub fn expansion_position(at: At) -> At {
         At::MAX - at
     }

@@ -75,6 +75,7 @@ impl Binder<'_> {
     ) -> SqlResult<Aggregate> {
         self.check_aggregate_syntax(call, &found.function, at)?;
         self.record_function(&found.function, at);
+        self.record_argument_casts(call, &found, &args);
         let mut order_by = self.in_clause(clause, |binder| binder.sort_keys(&call.order_by))?;
         let subqueries = &self.level().pending.subqueries;
         let position = |key: &SortKey| args.iter().position(|arg| same_value(arg, &key.expr, subqueries));

@@ -42,11 +42,14 @@ impl FunctionCall {
     fn omitted(&self) -> u128 {
         let function = &self.found.function;
         let follows = |position: usize| {
-            let types = function.default_of(position).zip(self.args.get(position)).map(|(own, arg)| (own.ty(), arg.ty()));
+            let types =
+                function.default_of(position).zip(self.args.get(position)).map(|(own, arg)| (own.ty(), arg.ty()));
             types.is_some_and(|(own, passed)| own.oid == passed.oid || !is_polymorphic(function.args()[position]))
         };
         self.found.args.iter().fold(0, |bits, source| match source {
-            ArgSource::Default(position) if *position < ARGUMENTS_MAX && follows(*position) => bits | (1_u128 << *position),
+            ArgSource::Default(position) if *position < ARGUMENTS_MAX && follows(*position) => {
+                bits | (1_u128 << *position)
+            }
             _ => bits,
         })
     }
@@ -137,6 +140,7 @@ impl Binder<'_> {
             _ => return self.aggregate(call, name, &[found.function], at).map(Called::Other),
         }
         self.record_function(&found.function, at);
+        self.record_argument_casts(call, &found, &args);
         self.plain_call(found, call.variadic, args, at)
     }
 

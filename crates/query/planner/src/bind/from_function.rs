@@ -1,9 +1,9 @@
 //! Functions in FROM: `f(…)`, `ROWS FROM (…)`, WITH ORDINALITY and column definition lists.
 
-use catalog::{ColumnUse, Referent};
+use catalog::{ColumnUse, Referent, StoredQuery};
 use functions::{Expr, Function};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, ExprKind};
+use syntax::ast::{self, ExprKind, column_name};
 use types::casts::CastContext;
 use types::{CastMethod, SqlType};
 
@@ -16,7 +16,6 @@ use super::row::{anonymous_row, field_of};
 use super::scope::{Clause, Scope};
 use super::stage::{Applied, apply_subqueries, new_field, substitute, substitute_typed};
 use super::subquery::PendingSubquery;
-use super::target::column_name;
 use super::{Binder, placeholder};
 use crate::plan::expression::map_columns;
 use crate::plan::{Apply, ApplyKind, Node, Plan, SetCall};
@@ -92,7 +91,18 @@ impl Binder<'_> {
                     // A lone function's scalar result is named after the alias.
                     let alias = written.alias.as_ref().filter(|_| written.calls.len() == 1);
                     let name = alias.map(|alias| alias.name.text.clone()).or_else(|| column_name(kind));
-                    functions.push(self.table_function(called, &name.unwrap_or_default(), function)?);
+                    let bound = self.table_function(called, &name.unwrap_or_default(), function)?;
+                    if written.calls.len() > 1 {
+                        // A stored query needs them for a column list. A composite type is recorded there already.
+                        let column = |(name, _): &(String, Expr)| ColumnUse {
+                            qualifier: None,
+                            name: name.clone(),
+                            relation: None,
+                        };
+                        let columns = || Referent::Star(bound.columns.iter().map(column).collect());
+                        self.record(StoredQuery::expansion_position(function.at), None, columns);
+                    }
+                    functions.push(bound);
                 }
             }
         }

@@ -1,9 +1,10 @@
 //! Records the implicit casts in a stored query, so that it prints with them, as in PostgreSQL.
 
 use catalog::{Referent, StoredExpr, StoredQuery};
-use functions::Expr;
+use functions::resolve::{ArgSource, FunctionMatch};
+use functions::{Expr, Function};
 use syntax::ast::{self, ExprKind, LikeKind};
-use types::{SqlType, TypeCategory, operators};
+use types::{Datum, SqlType, TypeCategory, operators};
 
 use super::Binder;
 
@@ -29,6 +30,29 @@ impl Binder<'_> {
                     self.record(StoredQuery::cast_position(operand.at), None, || Referent::Type(ty.oid));
                 }
                 _ => {}
+            }
+        }
+    }
+
+    /// The same for the arguments of a user's function or aggregate, before they are converted. Without their casts, the
+    /// printed call could mean an overload that was created later.
+    pub(super) fn record_argument_casts(&mut self, call: &ast::Call, found: &FunctionMatch, args: &[Expr]) {
+        // The sort keys of DISTINCT must be spelled like the arguments.
+        let is_repeated = call.distinct && !call.order_by.is_empty();
+        if self.recorder.is_none() || is_repeated || matches!(found.function, Function::BuiltIn(_)) {
+            return;
+        }
+        for (source, wanted) in found.args.iter().zip(&found.arg_types) {
+            let ArgSource::Given(position) = *source else { continue };
+            let Some((written, arg)) = call.args.get(position).zip(args.get(position)) else { continue };
+            let ty = SqlType::from(*wanted);
+            if ty.category() == TypeCategory::Pseudo || ty == SqlType::UNKNOWN {
+                continue;
+            }
+            if matches!(written.kind, ExprKind::Null) && self.erase_domain(ty) == ty {
+                self.record(written.at, None, || Referent::Literal(StoredExpr::constant(Datum::Null, ty)));
+            } else if ![ty.oid, SqlType::UNKNOWN.oid].contains(&self.declared_type(arg).oid) {
+                self.record(StoredQuery::cast_position(written.at), None, || Referent::Type(ty.oid));
             }
         }
     }
@@ -59,6 +83,8 @@ fn operands<'e>(written: &'e ast::Expr, bound: &'e Expr) -> Vec<Operand<'e>> {
         {
             pairs([&binary.left, &binary.right], args)
         }
+        (ExprKind::Binary(binary), Expr::Routine { args, .. }) => pairs([&binary.left, &binary.right], args),
+        (ExprKind::Prefix(_, arg), Expr::Routine { args, .. }) => pairs([&**arg], args),
         (ExprKind::Like(like), Expr::Call { args, .. })
             if like.escape.is_none() && !matches!(like.kind, LikeKind::SimilarTo) =>
         {
@@ -67,10 +93,6 @@ fn operands<'e>(written: &'e ast::Expr, bound: &'e Expr) -> Vec<Operand<'e>> {
         (ExprKind::Call(call), Expr::Call { function, args, .. }) if call.arg_names.is_empty() && !call.sql_syntax => {
             let name = functions::by_id(*function).map(|entry| entry.name);
             if name == call.name.last().map(ast::Name::as_str) { pairs(&call.args, args) } else { Vec::new() }
-        }
-        (ExprKind::Call(call), Expr::Routine { routine, args, .. }) if call.arg_names.is_empty() => {
-            let is_same = call.name.last().is_some_and(|name| name.text == routine.name);
-            if is_same { pairs(&call.args, args) } else { Vec::new() }
         }
         (ExprKind::Coalesce(list), Expr::Coalesce { args, .. })
         | (ExprKind::Greatest(list) | ExprKind::Least(list), Expr::Extreme { args, .. })

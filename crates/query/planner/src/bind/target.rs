@@ -9,7 +9,7 @@ use super::pending::same_value;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, Direction, ExprKind, OrderItem};
+use syntax::ast::{self, Direction, ExprKind, OrderItem, column_name};
 
 /// PostgreSQL's limit (MaxTupleAttributeNumber).
 const COLUMNS_MAX: usize = 1664;
@@ -182,55 +182,5 @@ impl Binder<'_> {
         };
         self.require_ordering(expr.ty(), item.expr.at)?;
         Ok(SortKey { expr, descending, nulls_first: item.nulls_first.unwrap_or(descending) })
-    }
-}
-
-/// The name that PostgreSQL gives a column without an alias.
-pub(super) fn column_name(kind: &ExprKind) -> Option<String> {
-    weighted_name(kind).map(|(name, _)| name)
-}
-
-/// The name and its strength, as in PostgreSQL's `FigureColname`: a name from inside a cast wins over the cast's type.
-fn weighted_name(kind: &ExprKind) -> Option<(String, u8)> {
-    let strong = |name: &str| Some((name.to_owned(), 2));
-    match kind {
-        ExprKind::Column(names) | ExprKind::Star(names) => names.last().and_then(|name| strong(&name.text)),
-        ExprKind::Field(_, name) => strong(&name.text),
-        ExprKind::Subscript(arg, _) | ExprKind::Collate(arg, _) => weighted_name(&arg.kind),
-        ExprKind::Call(call) => call.name.last().and_then(|name| strong(&name.text)),
-        ExprKind::NullIf(_) => strong("nullif"),
-        ExprKind::Coalesce(_) => strong("coalesce"),
-        ExprKind::Greatest(_) => strong("greatest"),
-        ExprKind::Least(_) => strong("least"),
-        ExprKind::Grouping(_) => strong("grouping"),
-        ExprKind::Special(value, _) => strong(value.name()),
-        ExprKind::Exists(_) => strong("exists"),
-        ExprKind::ArrayQuery(_) | ExprKind::Array(_) => strong("array"),
-        ExprKind::Row(_) => strong("row"),
-        ExprKind::Subquery(query) => subquery_name(query).and_then(|name| strong(&name)),
-        ExprKind::Cast(arg, ty) => match weighted_name(&arg.kind) {
-            Some((name, 2)) => Some((name, 2)),
-            _ => ty.names.last().map(|name| (name.text.clone(), 1)),
-        },
-        ExprKind::Case(case) => match case.otherwise.as_ref().and_then(|otherwise| weighted_name(&otherwise.kind)) {
-            Some((name, 2)) => Some((name, 2)),
-            _ => Some(("case".to_owned(), 1)),
-        },
-        _ => None,
-    }
-}
-
-fn subquery_name(query: &ast::Query) -> Option<String> {
-    let select = match &query.body {
-        ast::QueryBody::Select(select) => select,
-        ast::QueryBody::Values(_) => return Some("column1".to_owned()),
-        ast::QueryBody::SetOperation { left: first, .. } | ast::QueryBody::Nested(first) => {
-            return subquery_name(first);
-        }
-    };
-    let target = select.targets.first().filter(|target| !super::row::is_star(&target.expr))?;
-    match &target.alias {
-        Some(alias) => Some(alias.text.clone()),
-        None => column_name(&target.expr.kind).or_else(|| Some("?column?".to_owned())),
     }
 }

@@ -242,8 +242,8 @@ impl QueryWriter<'_> {
                 self.separated(columns, ", ", Self::qualified_column);
             }
             ExprKind::Star(names) => {
-                names.last().into_iter().for_each(|range| self.push(quote_ident(self.naming.range(&range.text)) + "."));
-                self.push("*");
+                let range = self.range_name(names);
+                self.push(if range.is_empty() { "*".to_owned() } else { range + ".*" });
             }
             ExprKind::Field(arg, name) if let Some(function) = self.called_as_field(name) => {
                 self.list(&format!("{function}("), [&**arg], ")");
@@ -335,15 +335,19 @@ impl QueryWriter<'_> {
                 self.push(text);
             }
             // A whole row, or an argument of a function.
-            (_, [name]) => {
-                self.naming.unqualified.insert(name.text.clone());
-                self.push(quote_ident(self.naming.range(&name.text)));
+            (_, [_]) => {
+                let range = self.range_name(names);
+                self.push(range);
             }
-            (_, [row, name]) if let Some(function) = self.called_as_field(name) => {
-                self.push(format!("{function}({})", quote_ident(self.naming.range(&row.text))));
+            (_, [row @ .., name]) if let Some(function) = self.called_as_field(name) => {
+                let range = self.range_name(row);
+                self.push(format!("{function}({range})"));
             }
             // A field of a function's argument.
-            (_, [argument @ .., field]) => self.push(format!("{}.{}", dotted(argument), self.field_name(field))),
+            (_, [argument @ .., field]) => {
+                self.naming.unqualified.insert(argument[0].text.clone());
+                self.push(format!("{}.{}", dotted(argument), self.field_name(field)));
+            }
             (_, []) => {}
         }
     }
@@ -360,12 +364,16 @@ impl QueryWriter<'_> {
             namesakes.next().is_none_or(|(_, relation)| relation.is_some() && *relation == column.relation);
         let may_be_hidden = !was_qualified && !is_innermost && namesakes.next().is_some();
         self.naming.matches_columns |= may_be_hidden;
+        if was_qualified && !is_innermost && column.relation.is_some() {
+            let range = column.qualifier.clone().map(|name| (name, column.relation));
+            self.naming.ambiguous.extend(range.filter(|range| self.ranges.contains(range)));
+        }
         let is_implied = self.has_implicit_range && self.ranges.len() == 1;
         let qualifier = column
             .qualifier
             .as_ref()
             .filter(|_| !may_be_hidden && !is_implied)
-            .map(|range| quote_ident(self.naming.range(range)) + ".");
+            .map(|range| quote_ident(&self.naming.range(range, column.relation)) + ".");
         qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
     }
 

@@ -1,11 +1,14 @@
 //! The items of a FROM clause.
 
+use std::collections::BTreeMap;
+
 use syntax::ast::{
-    Alias, ColumnDefinition, ExprKind, FunctionRef, FunctionsRef, JoinConstraint, JoinRef, JoinType, ObjectName,
+    Alias, ColumnDefinition, ExprKind, FunctionRef, FunctionsRef, JoinConstraint, JoinRef, JoinType, Name, ObjectName,
     TableRef,
 };
 
-use super::naming::columns_differ;
+use super::column_lists::ColumnList;
+use super::naming::{Range, columns_differ};
 use super::{QueryWriter, dotted, name_list};
 use crate::deparse::relation::join;
 use crate::descriptor::{Referent, RelationReference, StoredQuery, Table};
@@ -24,8 +27,19 @@ impl<'a> QueryWriter<'a> {
         }
     }
 
-    /// Brings the names of a FROM item into scope.
-    pub(super) fn enter(&mut self, item: &TableRef) {
+    /// Brings the names of a FROM clause into scope.
+    pub(super) fn enter_all(&mut self, items: &[TableRef]) {
+        let outer = self.ranges.len();
+        items.iter().for_each(|item| self.enter(item));
+        let mut first_with_name = BTreeMap::new();
+        for (name, relation) in self.ranges[outer..].iter().filter(|range| range.1.is_some()) {
+            if *first_with_name.entry(name).or_insert(relation) != relation {
+                self.naming.ambiguous.insert((name.clone(), *relation));
+            }
+        }
+    }
+
+    fn enter(&mut self, item: &TableRef) {
         let (name, relation) = match item {
             TableRef::Relation { name, alias, .. } => (
                 Some(alias.as_ref().map_or(&name.name, |alias| &alias.name)),
@@ -41,37 +55,72 @@ impl<'a> QueryWriter<'a> {
         self.ranges.extend(name.map(|name| (name.text.clone(), relation)));
     }
 
+    /// The printed name of the FROM item that `t` or `s.t` means, or else of a function's argument.
+    pub(super) fn range_name(&mut self, names: &[Name]) -> String {
+        let Some((name, qualifiers)) = names.split_last() else { return String::new() };
+        self.naming.unqualified.insert(name.text.clone());
+        let catalog = self.deparser.catalog;
+        let is_in_schema = |range: &&Range| {
+            let table = range.1.and_then(|oid| catalog.table(oid));
+            table.zip(qualifiers.last()).is_some_and(|(table, schema)| catalog.schema_name(table.schema) == schema.text)
+        };
+        let mut namesakes = self.ranges.iter().rev().filter(|range| range.0 == name.text);
+        let innermost = namesakes.clone().next();
+        let found = namesakes.find(is_in_schema).or(innermost);
+        self.naming.ambiguous.extend(found.filter(|_| found != innermost).cloned());
+        quote_ident(&self.naming.range(&name.text, found.and_then(|range| range.1)))
+    }
+
+    /// Prints a relation or functions. `print` returns the column list that it has used.
+    fn leaf(&mut self, is_lateral: bool, print: impl FnOnce(&mut Self) -> Option<ColumnList>) {
+        let mut columns = None;
+        let text = self.captured(|writer| columns = print(writer));
+        let subquery = columns.filter(|_| self.hides_added_columns).and_then(|columns| columns.without_added(&text));
+        self.push_if(is_lateral && subquery.is_some(), "LATERAL ");
+        self.push(subquery.unwrap_or(text));
+    }
+
     pub(super) fn table_ref(&mut self, item: &TableRef) {
         match item {
-            TableRef::Relation { name, only, alias, sampled } => {
-                self.push_if(*only, "ONLY ");
-                self.relation(name, alias.as_ref());
+            TableRef::Relation { name, only, alias, sampled } => self.leaf(false, |writer| {
+                writer.push_if(*only, "ONLY ");
+                let columns = writer.relation(name, alias.as_ref());
                 if let Some(sample) = sampled {
-                    self.push(format!(" TABLESAMPLE {} ", dotted(&sample.method)));
-                    self.list("(", &sample.args, ")");
-                    sample.seed.iter().for_each(|seed| self.list(" REPEATABLE (", [seed], ")"));
+                    writer.push(format!(" TABLESAMPLE {} ", dotted(&sample.method)));
+                    writer.list("(", &sample.args, ")");
+                    sample.seed.iter().for_each(|seed| writer.list(" REPEATABLE (", [seed], ")"));
                 }
-            }
+                columns
+            }),
             TableRef::Query { query, lateral, alias, .. } => {
                 self.push_if(*lateral, "LATERAL ");
                 self.subquery(query);
                 self.alias(alias.as_ref());
             }
-            TableRef::Functions(functions) => self.functions(functions),
+            TableRef::Functions(functions) => self.leaf(true, |writer| writer.functions(functions)),
             TableRef::Join(join) => {
                 self.naming.matches_columns |= join.alias.is_some();
                 let encloses = !self.deparser.pretty || join.alias.is_some();
+                let outer = self.hides_added_columns;
+                self.hides_added_columns |= join.alias.as_ref().is_some_and(|alias| {
+                    !alias.columns.is_empty() || self.naming.unqualified.contains(&alias.name.text)
+                });
                 stacker::maybe_grow(64 << 10, 1 << 20, || self.enclosed_if(encloses, |writer| writer.join(join)));
+                self.hides_added_columns = outer;
                 self.alias(join.alias.as_ref());
             }
         }
     }
 
-    pub(super) fn alias(&mut self, alias: Option<&Alias>) {
+    fn alias(&mut self, alias: Option<&Alias>) {
         let Some(alias) = alias else { return };
         self.naming.add_range(&alias.name.text);
-        self.push(format!(" {}", quote_ident(&alias.name.text)));
-        self.push_if(!alias.columns.is_empty(), &format!("({})", name_list(&alias.columns)));
+        self.named(&self.naming.range(&alias.name.text, None), &alias.columns);
+    }
+
+    fn named(&mut self, range: &str, columns: &[Name]) {
+        self.push(format!(" {}", quote_ident(range)));
+        self.push_if(!columns.is_empty(), &format!("({})", name_list(columns)));
     }
 
     /// The relation that a name was bound to; `None` for a CTE.
@@ -86,30 +135,34 @@ impl<'a> QueryWriter<'a> {
         Some((self.deparser.catalog.table(bound.oid).filter(|table| columns_differ(table, bound))?, bound))
     }
 
-    pub(super) fn relation(&mut self, name: &ObjectName, alias: Option<&Alias>) {
+    fn relation(&mut self, name: &ObjectName, alias: Option<&Alias>) -> Option<ColumnList> {
+        let written = &alias.map_or(&name.name, |alias| &alias.name).text;
+        let aliases = alias.map_or(&[][..], |alias| &alias.columns[..]);
         let Some((table, bound)) = self.bound_relation(name) else {
             self.push(quote_ident(&name.name.text));
-            return self.alias(alias);
+            let own = Alias { name: name.name.clone(), columns: Vec::new() };
+            self.alias(alias.or(Some(&own).filter(|_| self.naming.range(written, None) != *written)));
+            return None;
         };
-        self.naming.add_relation(table, bound, alias.is_none().then_some(&name.name.text));
-        self.naming.matches_columns |= alias.is_some_and(|alias| !alias.columns.is_empty());
+        self.naming.add_relation(table, bound, written, alias.is_some());
+        self.naming.matches_columns |= !aliases.is_empty();
         let qualified =
             self.naming.is_cte(&table.name).then(|| self.deparser.catalog.qualified_name(table.schema, &table.name));
         self.push(qualified.unwrap_or_else(|| self.deparser.relation_name(table)));
-        let range = quote_ident(&alias.map_or(&name.name, |alias| &alias.name).text);
-        match alias {
-            _ if self.naming.uses_aliases
-                && !self.naming.targets.contains(&table.oid)
-                && columns_differ(table, bound) =>
-            {
-                self.push(format!(" {range}({})", restored_columns(table, bound, alias)))
-            }
-            None if self.naming.uses_aliases && name.name.text != table.name => self.push(format!(" {range}")),
-            alias => self.alias(alias),
+        let range = self.naming.range(written, Some(table.oid));
+        if self.naming.uses_aliases && !self.naming.targets.contains(&table.oid) && columns_differ(table, bound) {
+            let mut columns = ColumnList::new(&range);
+            self.restore_columns(&mut columns, table, bound, aliases);
+            self.push(columns.alias());
+            return Some(columns);
         }
+        if alias.is_some() || range != table.name {
+            self.named(&range, aliases);
+        }
+        None
     }
 
-    fn functions(&mut self, functions: &FunctionsRef) {
+    fn functions(&mut self, functions: &FunctionsRef) -> Option<ColumnList> {
         self.push_if(functions.lateral, "LATERAL ");
         let single = match &functions.calls[..] {
             [only] if !functions.ordinality || only.columns.is_empty() => Some(only),
@@ -135,11 +188,12 @@ impl<'a> QueryWriter<'a> {
         });
         let implied = implied.map(|name| Alias { name: name.clone(), columns: Vec::new() });
         let alias = functions.alias.as_ref().or(implied.as_ref());
-        if let Some((alias, (table, bound))) = alias.zip(single.and_then(|only| self.changed_expansion(only.at))) {
-            let ordinality = alias.columns.get(bound.columns.len()).map(|name| quote_ident(&name.text));
-            let columns = join([restored_columns(table, bound, Some(alias))].into_iter().chain(ordinality));
+        if let Some(alias) = alias
+            && let Some(columns) = self.function_columns(functions, alias)
+        {
             self.naming.add_range(&alias.name.text);
-            return self.push(format!(" {}({columns})", quote_ident(&alias.name.text)));
+            self.push(columns.alias());
+            return Some(columns);
         }
         self.alias(alias);
         if let Some(alias) = functions.alias.as_ref().filter(|alias| alias.columns.is_empty())
@@ -148,6 +202,7 @@ impl<'a> QueryWriter<'a> {
             self.push(format!("({})", join(columns.iter().map(|column| quote_ident(&column.name)))));
         }
         single.into_iter().for_each(|only| self.column_definitions(&only.columns));
+        None
     }
 
     /// The grammar of FROM has no `::`.
@@ -192,20 +247,11 @@ impl<'a> QueryWriter<'a> {
             JoinConstraint::Using { columns, alias } => {
                 self.naming.unqualified.extend(columns.iter().map(|column| column.text.clone()));
                 self.push(format!(" USING ({})", name_list(columns)));
-                alias.iter().for_each(|alias| self.push(format!(" AS {}", quote_ident(&alias.text))));
+                if let Some(alias) = alias {
+                    self.push(" AS");
+                    self.alias(Some(&Alias { name: alias.clone(), columns: Vec::new() }));
+                }
             }
         }
     }
-}
-
-/// A column list that gives a relation's columns the names that they have in the query. A column that was added later gets
-/// a name that the query does not use.
-fn restored_columns(table: &Table, bound: &RelationReference, alias: Option<&Alias>) -> String {
-    join(table.visible_columns().map(|column| match bound.columns.iter().position(|(id, _)| *id == column.id) {
-        Some(position) => {
-            let renamed = alias.and_then(|alias| alias.columns.get(position));
-            quote_ident(renamed.map_or(&bound.columns[position].1, |name| &name.text))
-        }
-        None => quote_ident(&format!("{}_{}", alias.map_or(&table.name, |alias| &alias.name.text), column.attnum)),
-    }))
 }

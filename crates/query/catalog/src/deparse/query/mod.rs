@@ -2,6 +2,7 @@
 //!
 //! The text is parsed, and the syntax tree is printed with the current name of every object that it was bound to.
 
+mod column_lists;
 mod expression;
 mod from;
 mod json;
@@ -10,10 +11,11 @@ mod policy;
 mod select;
 mod write;
 
-use syntax::ast::{self, At, Name, QueryBody, Statement};
-use types::Oid;
+use std::collections::BTreeSet;
 
-use self::naming::Naming;
+use syntax::ast::{self, At, Name, QueryBody, Statement};
+
+use self::naming::{Naming, Range};
 use super::Deparser;
 use super::relation::join;
 use crate::descriptor::{Referent, StoredQuery};
@@ -26,8 +28,12 @@ struct QueryWriter<'a> {
     deparser: Deparser<'a>,
     stored: &'a StoredQuery,
     naming: Naming,
-    /// The FROM items of the enclosing SELECTs, the innermost last: their names, and their relations if they have any.
-    ranges: Vec<(String, Option<Oid>)>,
+    /// The FROM items of the enclosing SELECTs, the innermost last.
+    ranges: Vec<Range>,
+    /// The FROM items are part of a join whose columns count by position, so they must not show any new ones.
+    hides_added_columns: bool,
+    /// The sort and group keys as they were printed. An output column with such a name would take the key's place.
+    keys: BTreeSet<String>,
     /// The first of `ranges` is the table of a policy, whose columns are qualified only within subqueries.
     has_implicit_range: bool,
     /// The position of the expression whose implicit cast is being printed.
@@ -68,8 +74,10 @@ impl Deparser<'_> {
         let mut writer = QueryWriter {
             deparser: self,
             stored,
-            naming: Naming::default(),
+            naming: Naming::new(&stored.text),
             ranges: Vec::new(),
+            hides_added_columns: false,
+            keys: BTreeSet::new(),
             has_implicit_range: false,
             converted: None,
             indent: 0,
@@ -143,12 +151,19 @@ impl<'a> QueryWriter<'a> {
         self.stored.referent(at)
     }
 
-    /// A query whose output columns get the names in `columns`. If it has no select list for them, it becomes a subquery.
+    /// A query whose output columns get the names in `columns`. If its select list cannot have them, it becomes a subquery.
     fn named_query(&mut self, query: &ast::Query, columns: &[&str]) {
         let mut outputs = Vec::new();
-        let text = self.captured(|writer| outputs = writer.query(query, columns));
+        self.keys.clear();
+        let mut text = self.captured(|writer| outputs = writer.query(query, columns));
+        let takes_key = outputs.iter().zip(columns).any(|(output, name)| {
+            let printed = quote_ident(name);
+            output.text != printed && self.keys.contains(&printed)
+        });
         let is_default = |(position, name): (usize, &&str)| **name == format!("column{}", position + 1);
-        if outputs.len() == columns.len() || columns.iter().enumerate().all(is_default) {
+        if takes_key {
+            text = self.captured(|writer| drop(writer.query(query, &[])));
+        } else if outputs.len() == columns.len() || columns.iter().enumerate().all(is_default) {
             return self.push(text);
         }
         let columns = join(columns.iter().map(|name| quote_ident(name)));

@@ -1,13 +1,20 @@
-//! The names under which a printed query refers to its relations and their columns.
+//! The names under which a printed query refers to its FROM items and their columns.
 //!
-//! These are normally the current names. If one of them could change the meaning of the query, every changed relation gets an
-//! alias that restores the names from the time when the query was bound.
+//! These are normally the current names. A relation keeps its old name as an alias if the query uses the new one otherwise.
+//! If the name of a column could change the meaning of the query, every changed relation gets a column list that restores
+//! the names from the time when the query was bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use types::Oid;
 
 use crate::descriptor::{RelationReference, TableDescriptor};
+
+/// Leaves room for a number in an identifier.
+const STEM_BYTES_MAX: usize = 50;
+
+/// A FROM item: its name or alias in the text, and its relation if it is one.
+pub(super) type Range = (String, Option<Oid>);
 
 #[derive(Default)]
 pub(super) struct Naming {
@@ -21,19 +28,32 @@ pub(super) struct Naming {
     changed_columns: BTreeSet<String>,
     /// The targets of writes and the table of a policy. They can have no column aliases.
     pub targets: BTreeSet<Oid>,
+    /// The table of a policy, which can have no alias at all.
+    pub fixed: Option<Range>,
+    /// The FROM items that only their schema tells from a namesake. They get names of their own.
+    pub ambiguous: BTreeSet<Range>,
     has_changes: bool,
-    /// The old and new names of renamed relations without an alias.
-    renamed_relations: BTreeMap<String, String>,
+    ranges: BTreeSet<Range>,
+    /// The current names of renamed relations without an alias.
+    renamed_relations: BTreeMap<Range, String>,
     renamed_columns: BTreeMap<(Oid, String), String>,
-    /// The names of all other FROM items.
-    ranges: BTreeSet<String>,
     ctes: BTreeSet<String>,
+    /// The FROM items that are printed under another name than in the text.
+    printed: BTreeMap<Range, String>,
+    /// The text of the query in lower case, and the names that it may use without spelling them.
+    text: String,
+    taken: BTreeSet<String>,
+    invented: BTreeSet<String>,
     is_decided: bool,
 }
 
 impl Naming {
+    pub fn new(text: &str) -> Naming {
+        Naming { text: text.to_lowercase(), ..Naming::default() }
+    }
+
     pub fn add_range(&mut self, name: &str) {
-        self.ranges.insert(name.to_owned());
+        self.ranges.insert((name.to_owned(), None));
     }
 
     pub fn add_cte(&mut self, name: &str) {
@@ -46,22 +66,26 @@ impl Naming {
         self.ctes.contains(name)
     }
 
-    /// `written` is the name in the query, if the relation has no alias there.
-    pub fn add_relation(&mut self, table: &TableDescriptor, bound: &RelationReference, written: Option<&str>) {
-        match written {
-            Some(written) if written != table.name => {
-                let other = self.renamed_relations.insert(written.to_owned(), table.name.clone());
-                self.matches_columns |= other.is_some_and(|other| other != table.name);
-                self.has_changes = true;
-            }
-            Some(written) => self.add_range(written),
-            None => {}
+    /// `written` is its alias if `is_alias`, and otherwise its name in the text.
+    pub fn add_relation(&mut self, table: &TableDescriptor, bound: &RelationReference, written: &str, is_alias: bool) {
+        let range = (written.to_owned(), Some(table.oid));
+        if !is_alias && written != table.name {
+            self.renamed_relations.insert(range.clone(), table.name.clone());
+            self.has_changes = true;
         }
+        self.ranges.insert(range);
+        self.taken.insert(table.name.clone());
+        self.add_columns(table, bound);
+    }
+
+    /// Notes the columns of a relation, or of the composite type that a function returns.
+    pub fn add_columns(&mut self, table: &TableDescriptor, bound: &RelationReference) {
         self.has_changes |= columns_differ(table, bound);
         let is_bound = |id, name: &String| bound.columns.iter().any(|known| (known.0, &known.1) == (id, name));
         let changed = table.visible_columns().filter(|column| !is_bound(column.id, &column.name));
         self.changed_columns.extend(changed.map(|column| column.name.clone()));
         for (id, name) in &bound.columns {
+            self.taken.insert(name.clone());
             if let Some(column) = table.column(*id).filter(|column| column.name != *name) {
                 self.changed_columns.insert(name.clone());
                 self.renamed_columns.insert((table.oid, name.clone()), column.name.clone());
@@ -71,28 +95,53 @@ impl Naming {
 
     /// Ends the first pass. Returns true if the query must be printed again.
     pub fn decide(&mut self) -> bool {
-        let is_ambiguous = |(old, new): (&String, &String)| self.ranges.contains(old) || self.ranges.contains(new);
-        self.uses_aliases = self.matches_columns
-            || !self.unqualified.is_disjoint(&self.changed_columns)
-            || self.renamed_relations.iter().any(is_ambiguous);
+        self.uses_aliases = self.matches_columns || !self.unqualified.is_disjoint(&self.changed_columns);
         self.is_decided = true;
-        self.has_changes
+        self.invented.clear();
+        let mut used: BTreeSet<String> =
+            self.ranges.iter().map(|range| &range.0).chain(&self.unqualified).cloned().collect();
+        if let Some(fixed) = self.fixed.take() {
+            self.ambiguous.remove(&fixed);
+            if let Some(current) = self.renamed_relations.remove(&fixed) {
+                self.ambiguous.extend(self.ranges.iter().filter(|range| range.0 == current).cloned());
+                used.insert(current.clone());
+                self.printed.insert(fixed, current);
+            }
+        }
+        for (range, current) in &self.renamed_relations {
+            // A column could hide the new name of a whole row.
+            if !self.unqualified.contains(&range.0) && used.insert(current.clone()) {
+                self.printed.insert(range.clone(), current.clone());
+            }
+        }
+        for range in std::mem::take(&mut self.ambiguous) {
+            let name = self.invent(&range.0, 1);
+            self.printed.insert(range, name);
+        }
+        self.has_changes || !self.printed.is_empty()
+    }
+
+    /// A name that means nothing else in the query: `stem_first`, or one with a higher number.
+    pub fn invent(&mut self, stem: &str, first: i32) -> String {
+        let stem = &stem[..stem.floor_char_boundary(STEM_BYTES_MAX)];
+        let is_free = |name: &String| {
+            !self.text.contains(&name.to_lowercase()) && !self.taken.contains(name) && !self.invented.contains(name)
+        };
+        let name = (first..).map(|number| format!("{stem}_{number}")).find(is_free).expect("the numbers do not end");
+        self.invented.insert(name.clone());
+        name
     }
 
     /// The printed name of a FROM item.
-    pub fn range<'n>(&'n self, name: &'n str) -> &'n str {
-        self.renamed_relations.get(name).filter(|_| self.uses_current_names()).map_or(name, String::as_str)
+    pub fn range(&self, name: &str, relation: Option<Oid>) -> String {
+        self.printed.get(&(name.to_owned(), relation)).map_or(name, String::as_str).to_owned()
     }
 
     /// The printed name of a column of a relation.
     pub fn column(&self, relation: Option<Oid>, name: &str) -> String {
         let renamed = relation.and_then(|relation| self.renamed_columns.get(&(relation, name.to_owned())));
         let is_target = relation.is_some_and(|relation| self.targets.contains(&relation));
-        renamed.filter(|_| self.uses_current_names() || is_target).map_or(name, String::as_str).to_owned()
-    }
-
-    fn uses_current_names(&self) -> bool {
-        self.is_decided && !self.uses_aliases
+        renamed.filter(|_| self.is_decided && !self.uses_aliases || is_target).map_or(name, String::as_str).to_owned()
     }
 }
 

@@ -16,7 +16,8 @@ impl Deparser<'_> {
         let range = named.qualifier.as_ref().unwrap_or(&table.name);
         self.print_query(stored, |writer| {
             writer.naming.targets.insert(table.oid);
-            writer.naming.add_relation(table, bound, Some(range));
+            writer.naming.add_relation(table, bound, range, false);
+            writer.naming.fixed = Some((range.clone(), Some(table.oid)));
             writer.ranges = vec![(range.clone(), Some(table.oid))];
             writer.has_implicit_range = true;
             writer.expr(&condition);

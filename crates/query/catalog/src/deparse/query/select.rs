@@ -2,7 +2,7 @@
 
 use syntax::ast::{
     self, Cte, Direction, Distinctness, ExprKind, GroupItem, LockWait, OrderItem, Query, QueryBody, Select, SetKind,
-    Target,
+    Target, column_name,
 };
 
 use super::{LEVEL, QueryWriter, dotted, name_list};
@@ -25,10 +25,11 @@ impl QueryWriter<'_> {
     pub(super) fn query(&mut self, query: &Query, columns: &[&str]) -> Vec<Output> {
         stacker::maybe_grow(64 << 10, 1 << 20, || {
             let (indent, ranges) = (self.indent, self.ranges.len());
+            let hides_added_columns = std::mem::take(&mut self.hides_added_columns);
             self.with(query.with.as_ref());
             let outputs = self.body(&query.body, columns);
             self.tail(query, &outputs);
-            self.indent = indent;
+            (self.indent, self.hides_added_columns) = (indent, hides_added_columns);
             self.ranges.truncate(ranges);
             outputs
         })
@@ -131,7 +132,7 @@ impl QueryWriter<'_> {
     fn select(&mut self, select: &Select, columns: &[&str]) -> Vec<Output> {
         self.indent += LEVEL;
         self.push(" SELECT");
-        select.from.iter().for_each(|item| self.enter(item));
+        self.enter_all(&select.from);
         let outputs = self.outputs(&select.targets);
         let known = known(&outputs, &select.targets);
         match &select.distinct {
@@ -205,7 +206,7 @@ impl QueryWriter<'_> {
                 }
                 (kind, _) => outputs.push(Output {
                     text: self.captured(|writer| writer.expr(expr)),
-                    name: alias.or_else(|| implied_name(kind)),
+                    name: alias.or_else(|| column_name(kind).filter(|_| !matches!(kind, ExprKind::Star(_)))),
                     column: None,
                     needs_position: matches!(
                         kind,
@@ -251,13 +252,23 @@ impl QueryWriter<'_> {
             }
             _ => None,
         };
+        // A column without a qualifier would mean the output of that name.
+        let is_hidden = |output: &Output| {
+            let has_name = |other: &Output| other.name.as_deref().is_some_and(|name| quote_ident(name) == output.text);
+            outputs.iter().any(|other| other.text != output.text && has_name(other))
+        };
+        let start = self.out.len();
         match position.and_then(|position| Some((position, outputs.get(position)?))) {
-            Some((position, Output { needs_position: true, .. })) => self.push((position + 1).to_string()),
+            Some((position, output)) if output.needs_position || is_hidden(output) => {
+                self.push((position + 1).to_string())
+            }
             Some((_, output)) => self.enclosed_if(output.column.is_none() && !output.text.starts_with('('), |writer| {
                 writer.push(&output.text)
             }),
             None => self.enclosed_if(matches!(key.kind, ExprKind::Call(_)), |writer| writer.expr(key)),
         }
+        let printed = self.out.get(start..).unwrap_or_default();
+        self.keys.insert(printed.trim_matches(['(', ')']).to_owned());
     }
 
     fn group_item(&mut self, item: &GroupItem, outputs: &[Output]) {
@@ -324,7 +335,8 @@ impl QueryWriter<'_> {
             self.clause(0, &format!(" {}", locking.strength.sql()));
             self.push_if(!locking.of.is_empty(), " OF ");
             self.separated(&locking.of, ", ", |writer, range| {
-                writer.push(quote_ident(writer.naming.range(&range.name.text)))
+                let name = writer.range_name(std::slice::from_ref(&range.name));
+                writer.push(name)
             });
             self.push_if(locking.wait == LockWait::NoWait, " NOWAIT");
             self.push_if(locking.wait == LockWait::SkipLocked, " SKIP LOCKED");
@@ -335,16 +347,4 @@ impl QueryWriter<'_> {
 /// The number of outputs, or 0 if `(row).*` makes their positions unknown.
 fn known(outputs: &[Output], targets: &[Target]) -> usize {
     if targets.iter().any(|target| matches!(target.expr.kind, ExprKind::FieldStar(_))) { 0 } else { outputs.len() }
-}
-
-/// The name of an output column without an alias, in the cases in which a rename could change it.
-fn implied_name(kind: &ExprKind) -> Option<String> {
-    match kind {
-        ExprKind::Column(names) => names.last().map(|name| name.text.clone()),
-        ExprKind::Call(call) => call.name.last().map(|name| name.text.clone()),
-        ExprKind::Field(_, name) => Some(name.text.clone()),
-        ExprKind::Coalesce(_) => Some("coalesce".to_owned()),
-        ExprKind::Cast(arg, _) | ExprKind::Subscript(arg, _) | ExprKind::Collate(arg, _) => implied_name(&arg.kind),
-        _ => None,
-    }
 }

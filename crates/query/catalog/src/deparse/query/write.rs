@@ -1,8 +1,8 @@
 //! INSERT, UPDATE, DELETE and MERGE, which the SQL-standard body of a routine can contain.
 
 use syntax::ast::{
-    Alias, AssignTarget, Assignment, ConflictTarget, Indirection, Insert, Merge, MergeAction, MergeMatch, Name,
-    ObjectName, OnConflict, Overriding, PreparableStatement, Returning,
+    AssignTarget, Assignment, ConflictTarget, Indirection, Insert, Merge, MergeAction, MergeMatch, Name, ObjectName,
+    OnConflict, Overriding, PreparableStatement, Returning,
 };
 
 use super::{LEVEL, QueryWriter};
@@ -99,13 +99,11 @@ impl QueryWriter<'_> {
         self.push(keywords);
         let Some((found, bound)) = self.bound_relation(table) else { return self.push(quote_ident(&table.name.text)) };
         self.naming.targets.insert(found.oid);
-        self.naming.add_relation(found, bound, alias.is_none().then_some(&table.name.text));
+        let written = &alias.unwrap_or(&table.name).text;
+        self.naming.add_relation(found, bound, written, alias.is_some());
         self.push(self.deparser.relation_name(found));
-        let kept = Some(&table.name).filter(|name| self.naming.uses_aliases && name.text != found.name);
-        if let Some(name) = alias.or(kept) {
-            self.push(" AS");
-            self.alias(Some(&Alias { name: name.clone(), columns: Vec::new() }));
-        }
+        let range = self.naming.range(written, Some(found.oid));
+        self.push_if(alias.is_some() || range != found.name, &format!(" AS {}", quote_ident(&range)));
     }
 
     fn insert(&mut self, insert: &Insert) {

@@ -1,0 +1,108 @@
+//! The column lists that give a changed FROM item the columns that it had when the query was bound.
+
+use syntax::ast::{Alias, Expr, ExprKind, FunctionRef, FunctionsRef, Name};
+use types::FunctionId;
+
+use super::QueryWriter;
+use super::naming::columns_differ;
+use crate::deparse::relation::join;
+use crate::descriptor::{Referent, RelationReference, StoredQuery, Table};
+use crate::quote::quote_ident;
+
+/// The alias of a FROM item, with a name for each column that it has now. All names are quoted.
+pub(super) struct ColumnList {
+    range: String,
+    columns: Vec<String>,
+    /// Those of `columns` that the query can see. The others were added later.
+    known: Vec<String>,
+}
+
+impl ColumnList {
+    pub fn new(range: &str) -> ColumnList {
+        ColumnList { range: quote_ident(range), columns: Vec::new(), known: Vec::new() }
+    }
+
+    fn push_known(&mut self, name: &str) {
+        self.columns.push(quote_ident(name));
+        self.known.push(quote_ident(name));
+    }
+
+    /// ` t(a, b)`
+    pub fn alias(&self) -> String {
+        match self.columns.is_empty() {
+            true => format!(" {}", self.range),
+            false => format!(" {}({})", self.range, self.columns.join(", ")),
+        }
+    }
+
+    /// A subquery that returns only the known columns of the printed `item`; `None` if it has no others.
+    pub fn without_added(&self, item: &str) -> Option<String> {
+        let (range, known) = (&self.range, &self.known);
+        let outputs = join(known.iter().map(|column| format!("{range}.{column}")));
+        (known.len() < self.columns.len()).then(|| format!("( SELECT {outputs} FROM {item}) {range}"))
+    }
+}
+
+impl QueryWriter<'_> {
+    /// Appends the columns of a relation or composite type. `aliases` are the names that the text gives them.
+    pub(super) fn restore_columns(
+        &mut self,
+        list: &mut ColumnList,
+        table: &Table,
+        bound: &RelationReference,
+        aliases: &[Name],
+    ) {
+        for column in table.visible_columns() {
+            match bound.columns.iter().position(|(id, _)| *id == column.id) {
+                Some(position) => {
+                    list.push_known(aliases.get(position).map_or(&bound.columns[position].1, |it| &it.text))
+                }
+                None => list.columns.push(quote_ident(&self.naming.invent(&table.name, column.attnum.into()))),
+            }
+        }
+    }
+
+    /// The column list of functions in FROM, if a result type or the name of a function has changed their columns.
+    pub(super) fn function_columns(&mut self, functions: &FunctionsRef, alias: &Alias) -> Option<ColumnList> {
+        let mut list = ColumnList::new(&self.naming.range(&alias.name.text, None));
+        let (mut aliases, mut has_changed) = (&alias.columns[..], false);
+        for function in &functions.calls {
+            let width = match self.referent(StoredQuery::expansion_position(function.at))? {
+                Referent::Relation(bound) => {
+                    let table = self.deparser.catalog.table(bound.oid)?;
+                    self.naming.add_columns(table, bound);
+                    self.restore_columns(&mut list, table, bound, aliases);
+                    has_changed |= columns_differ(table, bound);
+                    bound.columns.len()
+                }
+                Referent::Star(columns) => {
+                    for (position, column) in columns.iter().enumerate() {
+                        list.push_known(aliases.get(position).map_or(&column.name, |alias| &alias.text));
+                    }
+                    has_changed |= self.is_renamed(&function.expr);
+                    columns.len()
+                }
+                _ => return None,
+            };
+            aliases = aliases.get(width..).unwrap_or_default();
+        }
+        if functions.ordinality && !functions.calls.iter().any(unnests_several) {
+            list.push_known(aliases.first().map_or("ordinality", Name::as_str));
+        }
+        has_changed.then_some(list)
+    }
+
+    fn is_renamed(&self, function: &Expr) -> bool {
+        let (ExprKind::Call(call), Some(Referent::Routine(oid))) = (&function.kind, self.referent(function.at)) else {
+            return false;
+        };
+        let current = functions::ExprDefinitions::function(&self.deparser.definitions(), FunctionId(oid.0));
+        current.is_some_and(|current| Some(current.name()) != call.name.last().map(Name::as_str))
+    }
+}
+
+/// Only the columns of the first array are recorded for such a call.
+fn unnests_several(function: &FunctionRef) -> bool {
+    matches!(&function.expr.kind, ExprKind::Call(call)
+        if call.args.len() > 1 && call.name.last().is_some_and(|name| name.text == "unnest"))
+}
