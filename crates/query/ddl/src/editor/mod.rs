@@ -74,6 +74,8 @@ pub struct Editor<'a> {
     edited: BTreeSet<DescriptorId>,
     /// The foreign keys to check once all tables have been altered, by table and OID. True if the rows need validation too.
     pub unchecked_keys: BTreeMap<(Oid, Oid), bool>,
+    /// A saved descriptor is beyond the limits of its format. Once committed, it would keep every node from loading the catalog.
+    has_unreadable: bool,
     /// See [`Editor::reserve`].
     reserved: BTreeSet<DescriptorId>,
     /// The session's catalog when the statement last looked at it.
@@ -106,6 +108,7 @@ impl<'a> Editor<'a> {
             changed: BTreeSet::new(),
             edited: BTreeSet::new(),
             unchecked_keys: BTreeMap::new(),
+            has_unreadable: false,
             reserved: BTreeSet::new(),
         }
     }
@@ -231,7 +234,9 @@ impl<'a> Editor<'a> {
         self.saved.insert(id);
         self.edited.insert(id);
         if self.catalog.is_temporary(&descriptor) {
-            self.catalog.set_temporary_size(id, descriptor.encode().len());
+            let encoded = descriptor.encode();
+            self.has_unreadable |= Descriptor::decode(&encoded).is_none();
+            self.catalog.set_temporary_size(id, encoded.len());
             self.record_dependent(id, old.as_ref(), Some(&descriptor));
             return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
@@ -338,6 +343,7 @@ impl<'a> Editor<'a> {
         if let Descriptor::Relation(table) = descriptor {
             self.cx.used.define(table);
         }
+        self.has_unreadable |= value.as_ref().is_some_and(|row| Descriptor::decode(row).is_none());
         self.catalog.set_stored_size(descriptor.id(), value.as_ref().map_or(0, Bytes::len));
         self.writes.insert(descriptor_key(descriptor.kind(), descriptor.oid()), value);
         self.changed.insert(descriptor.id());
@@ -408,6 +414,10 @@ impl<'a> Editor<'a> {
 
     /// Takes the locks and writes the changes so far to the transaction's buffer.
     pub async fn flush(&mut self) -> SqlResult<()> {
+        if self.has_unreadable {
+            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "the definition is too complex to be stored")
+                .with_hint("Nest its expressions less deeply, including the default arguments of their functions."));
+        }
         self.check_cluster_version().await?;
         if !self.cx.catalog.is_superuser(self.cx.user) {
             self.catalog.check_growth(self.cx.catalog)?;
