@@ -12,7 +12,7 @@ mod privileges;
 pub(crate) mod size;
 
 use catalog::quote::split_name;
-use catalog::{Deparser, OperatorClass, RelationKind};
+use catalog::{Deparser, OperatorClass, Privileges, RelationKind, Securable};
 use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
 
@@ -193,6 +193,8 @@ impl Functions {
         let Some(RelationKind::Sequence(sequence)) = self.catalog.table(relation).map(|table| &table.kind) else {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("relation {relation} is not a sequence")));
         };
+        self.principal()
+            .require(&Securable::Relation(relation), Privileges::SELECT | Privileges::UPDATE | Privileges::USAGE)?;
         let range = [sequence.start, sequence.min, sequence.max, sequence.increment].map(Datum::Int8);
         let others = [Datum::Bool(sequence.cycle), Datum::Int8(sequence.cache), Datum::Oid(sequence.ty.oid.0)];
         Ok(Datum::tuple(range.into_iter().chain(others)))
