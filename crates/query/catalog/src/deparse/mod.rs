@@ -13,7 +13,7 @@ mod statistics;
 use std::sync::LazyLock;
 
 use functions::Expr;
-use types::Settings;
+use types::{Oid, Settings};
 
 use self::expression::{Columns, ExprWriter};
 pub use self::relation::action_keywords;
@@ -30,12 +30,14 @@ pub struct Deparser<'a> {
     settings: &'a Settings,
     /// `regclass` constants are printed as numbers, so that a rename does not change the text.
     for_storage: bool,
+    /// The routine whose body is printed.
+    body_of: Option<Oid>,
 }
 
 impl<'a> Deparser<'a> {
     pub fn new(catalog: &'a Catalog, path: &'a SearchPath) -> Deparser<'a> {
         static DEFAULT: LazyLock<Settings> = LazyLock::new(Settings::default);
-        Deparser { catalog, path, pretty: false, settings: &DEFAULT, for_storage: false }
+        Deparser { catalog, path, pretty: false, settings: &DEFAULT, for_storage: false, body_of: None }
     }
 
     pub fn pretty(self, pretty: bool) -> Deparser<'a> {

@@ -46,10 +46,11 @@ impl Deparser<'_> {
     /// `pg_get_function_sqlbody`; `None` unless the body is in SQL-standard form.
     pub fn routine_body(self, routine: &RoutineDescriptor) -> Option<String> {
         let body = routine.standard_body.as_ref()?;
+        let deparser = Deparser { body_of: Some(routine.oid), ..self };
         if body.is_return {
-            return Some(format!("RETURN {}", self.returned_expression(body.statements.first()?)?));
+            return Some(format!("RETURN {}", deparser.returned_expression(body.statements.first()?)?));
         }
-        let statements = body.statements.iter().map(|statement| self.body_statement(statement) + ";\n");
+        let statements = body.statements.iter().map(|statement| deparser.body_statement(statement) + ";\n");
         Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<String>()))
     }
 

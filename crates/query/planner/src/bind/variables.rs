@@ -119,7 +119,14 @@ impl Binder<'_> {
     fn find_variable<'n>(&self, names: &'n [ast::Name]) -> SqlResult<Option<(Variable, &'n [ast::Name])>> {
         let Some(variables) = self.environment.variables else { return Ok(None) };
         let parts: Vec<&str> = names.iter().map(ast::Name::as_str).collect();
-        Ok(variables.named(&parts)?.map(|(variable, used)| (variable, &names[used..])))
+        let found = match variables.named(&parts)? {
+            // A stored body qualifies an argument by the name that its routine had then.
+            None if self.expansion.stored.is_some() && parts.len() > 1 => {
+                variables.named(&parts[1..])?.map(|(variable, used)| (variable, used + 1))
+            }
+            found => found,
+        };
+        Ok(found.map(|(variable, used)| (variable, &names[used..])))
     }
 
     pub(super) fn variable(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {

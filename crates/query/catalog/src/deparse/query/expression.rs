@@ -344,12 +344,23 @@ impl QueryWriter<'_> {
                 self.push(format!("{function}({range})"));
             }
             // A field of a function's argument.
-            (_, [argument @ .., field]) => {
-                self.naming.unqualified.insert(argument[0].text.clone());
-                self.push(format!("{}.{}", dotted(argument), self.field_name(field)));
+            (_, [first, others @ .., field]) => {
+                let first = self.argument_or_routine(first);
+                self.push(quote_ident(&first) + ".");
+                others.iter().for_each(|name| self.push(quote_ident(&name.text) + "."));
+                self.push(self.field_name(field));
+                self.naming.unqualified.insert(first);
             }
             (_, []) => {}
         }
+    }
+
+    /// The first part of a dotted name in a routine's body. Unless it is an argument, it is the routine's name of that time.
+    fn argument_or_routine(&self, written: &Name) -> String {
+        let routine = self.deparser.body_of.and_then(|oid| self.deparser.catalog.routine(oid));
+        let named =
+            routine.filter(|routine| routine.parameters.iter().all(|it| it.name.as_ref() != Some(&written.text)));
+        named.map_or(&written.text, |routine| &routine.name).clone()
     }
 
     fn qualified_column(&mut self, column: &ColumnUse) {
