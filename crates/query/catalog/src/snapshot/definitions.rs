@@ -1,5 +1,6 @@
 //! Types, functions, operators and casts as name resolution sees them: the built-in ones and those in the catalog.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use functions::{Domain, DomainCheck, Expr, ExprDefinitions, Function, FunctionKind, Operator, UserFunction};
@@ -139,20 +140,42 @@ impl CatalogDefinitions<'_> {
 
     fn domain_check(&self, ty: &TypeDescriptor, check: &CheckDescriptor) -> Option<DomainCheck> {
         let mut condition = check.condition.to_expr().ok()?;
-        // Only older domains are expanded, so that conditions which cast to each other's domains cannot recurse.
+        // Conditions that cast to each other's domains must not be expanded. Such a cycle includes a newer domain.
         let is_older = |object: &ObjectId| {
             !matches!(object, ObjectId::Type(_)) || object.age_order() < ObjectId::Type(ty.oid).age_order()
         };
         condition.fill_defaults(self);
         let mut objects = Vec::new();
         condition.walk(&mut |node| ObjectId::used_by(node, &mut objects));
-        if objects.iter().all(is_older) {
+        if objects.iter().all(is_older) || !self.leads_to(objects, ty.oid) {
             condition.refresh(self);
         } else {
             condition.restore_part_types(self);
         }
         self.catalog.guard_builtin_calls(self.path.database, &mut condition);
         Some(DomainCheck { name: check.name.clone(), condition })
+    }
+
+    /// True if expanding the domains and the default arguments among `pending` may come to the domain `target`.
+    fn leads_to(&self, mut pending: Vec<ObjectId>, target: Oid) -> bool {
+        let mut seen = BTreeSet::new();
+        while let Some(object) = pending.pop() {
+            match object {
+                ObjectId::Type(oid) if oid == target => return true,
+                _ if !seen.insert(object) => {}
+                ObjectId::Type(oid) => {
+                    let Some(domain) = self.catalog.user_type(oid).and_then(|ty| ty.domain()) else { continue };
+                    pending.extend(ObjectId::of_type(domain.base.oid));
+                    pending.extend(domain.checks.iter().flat_map(|check| check.condition.objects()));
+                }
+                ObjectId::Routine(oid) => {
+                    let parameters = self.catalog.routine(oid).into_iter().flat_map(|routine| &routine.parameters);
+                    pending.extend(parameters.flat_map(|it| &it.default).flat_map(StoredExpr::objects));
+                }
+                _ => {}
+            }
+        }
+        false
     }
 
     fn user_function(&self, routine: &RoutineDescriptor) -> Function {
