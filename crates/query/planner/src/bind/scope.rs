@@ -12,7 +12,7 @@ use super::select::Locked;
 use super::stage::substitute_typed;
 use crate::plan::Field;
 use crate::plan::expression::map_columns;
-use catalog::SystemColumn;
+use catalog::{Referent, SystemColumn};
 use sqlstate::SqlResult;
 use syntax::ast;
 
@@ -269,9 +269,17 @@ impl Binder<'_> {
         let scope = &self.scopes.levels[depth].scope;
         let mut found = scope.relation(schema.map(ast::Name::as_str), name.as_str());
         // The schema in the text of a stored query may have been renamed since.
-        if found.is_empty() && self.expansion.stored.is_some() {
-            found = scope.relation(None, name.as_str());
-            found.retain(|relation| relation.schema.is_some());
+        if let Some(schema) = schema.filter(|_| self.expansion.stored.is_some()) {
+            let bound = match self.referent(at) {
+                Some(Referent::Column(column)) => column.relation,
+                Some(Referent::Star(columns)) => columns.first().and_then(|column| column.relation),
+                _ => None,
+            };
+            let has_name = |level: &Level| !level.scope.relation(Some(schema.as_str()), name.as_str()).is_empty();
+            if bound.is_some() || !self.scopes.levels.iter().any(has_name) {
+                found = scope.relation(None, name.as_str());
+                found.retain(|relation| relation.schema.is_some() && bound.is_none_or(|oid| relation.table == Some(oid)));
+            }
         }
         match found[..] {
             [] => Ok(None),
