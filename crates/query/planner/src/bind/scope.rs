@@ -278,7 +278,9 @@ impl Binder<'_> {
             let has_name = |level: &Level| !level.scope.relation(Some(schema.as_str()), name.as_str()).is_empty();
             if bound.is_some() || !self.scopes.levels.iter().any(has_name) {
                 found = scope.relation(None, name.as_str());
-                found.retain(|relation| relation.schema.is_some() && bound.is_none_or(|oid| relation.table == Some(oid)));
+                found.retain(|relation| {
+                    relation.schema.is_some() && bound.is_none_or(|oid| relation.table == Some(oid))
+                });
             }
         }
         match found[..] {
