@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::sync::Mutex;
-use env::{BoxFuture, Env};
+use env::{BoxFuture, Env, Mono};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, ClusterState, PlacementLine, Versions, Wish};
 use rpc::retention::Hold;
@@ -202,7 +202,7 @@ impl Shared {
                 Ok(ClusterReply::Located { descriptor, leader })
             }
             ClusterRequest::ClusterState => match self.leading() {
-                Some(leading) => Ok(ClusterReply::ClusterState(leading.cluster_state(self.env.now()))),
+                Some(leading) => self.confirmed_state(&leading).await.map(ClusterReply::ClusterState),
                 // A node outside the cluster learns which other nodes it can ask.
                 None if from == NodeId(0) => {
                     Ok(ClusterReply::ClusterState(ClusterState { nodes: self.peers.list(), ranges: Vec::new() }))
@@ -251,6 +251,14 @@ impl Shared {
             }
             _ => Err(KvError::NotSupported { what: "a request for the node itself".into() }),
         }
+    }
+
+    /// The cluster's state, in which every node that is not live has been declared dead durably. Table locks skip such a node.
+    async fn confirmed_state(&self, leading: &Leading) -> KvResult<ClusterState> {
+        let now = self.env.now();
+        self.expire_dead_nodes(leading, now).await?;
+        self.range.confirm(leading.term()).await?;
+        Ok(leading.cluster_state(now))
     }
 
     async fn take_wish(&self, range: RangeId, wish: Wish) -> ClusterResponse {
@@ -367,7 +375,9 @@ impl Shared {
     async fn watch(&self, leading: Arc<Leading>) {
         while self.still_leads(&leading) {
             self.break_deadlocks(&leading).await;
-            self.expire_dead_nodes(&leading).await;
+            if let Err(error) = self.expire_dead_nodes(&leading, self.env.now()).await {
+                tracing::debug!(%error, "declaring nodes dead failed, and will be retried");
+            }
             self.reject_new_sessions(&leading).await;
             self.env.sleep(leading::WATCH).await;
         }
@@ -395,17 +405,16 @@ impl Shared {
         }
     }
 
-    /// Ends the sessions of nodes whose heartbeats have expired, up to a fresh timestamp.
-    async fn expire_dead_nodes(&self, leading: &Leading) {
+    /// Ends the sessions of nodes whose heartbeats had expired by `now`, up to a fresh timestamp.
+    async fn expire_dead_nodes(&self, leading: &Leading, now: Mono) -> KvResult<()> {
         let last_timestamps = self.last_timestamps.lock().clone();
-        let dead = leading.newly_dead(&last_timestamps, self.env.now());
-        if dead.is_empty() {
-            return;
-        }
-        if let Ok(reply) = self.oracle.timestamps(1).await {
+        let dead = leading.newly_dead(&last_timestamps, now);
+        if !dead.is_empty() {
+            let before = self.oracle.timestamps(1).await?.first;
             tracing::warn!(?dead, "node heartbeats have expired: ending their sessions");
-            leading.bury(&dead, reply.first, self.env.now());
+            leading.bury(&dead, before, now);
         }
+        leading.persist_deaths(self).await
     }
 
     /// Returns false if the same decision for this range has just been executed or has just failed.

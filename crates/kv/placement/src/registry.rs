@@ -3,7 +3,8 @@
 //! Membership is persisted, and heartbeats are not. They are timed on the leader's monotonic clock, and a new leader
 //! gives every node one full expiry period.
 //!
-//! When a node is declared dead or restarts, its earlier sessions end, and their locks are released.
+//! When a node is declared dead or restarts, its earlier sessions end, and their locks are released. A death is
+//! persisted before other nodes learn of it, so that any later leader can tell the node itself (protocol.md, rule 59).
 //!
 //! A node that an offline recovery has excluded is no longer a member, and can never rejoin under its old id.
 
@@ -31,9 +32,16 @@ pub const LOCALITIES: &str = "localities";
 /// The metadata key of the nodes that an offline recovery has excluded.
 pub const LOST_NODES: &str = "given up";
 
+/// The metadata key of the nodes that have been declared dead, each with the timestamp of the last time.
+pub const DEATHS: &str = "deaths";
+
 #[derive(Clone, Debug)]
 pub struct Registry {
     nodes: BTreeMap<NodeId, Member>,
+    /// The sessions that began before a node's timestamp have ended, even if the node has returned.
+    deaths: BTreeMap<NodeId, Timestamp>,
+    /// Those of `deaths` that are known to be persisted.
+    persisted_deaths: BTreeMap<NodeId, Timestamp>,
     lost_nodes: BTreeSet<NodeId>,
     expiry: Duration,
 }
@@ -46,15 +54,13 @@ struct Member {
     heard: Mono,
     /// Its oldest read timestamp. `None` until it has reported to this leader.
     reads: Option<Reads>,
-    /// Its sessions that began before this timestamp have ended.
-    sessions_over: Timestamp,
     /// True if it was declared dead and has not been heard since.
     is_declared_dead: bool,
     mode: NodeMode,
     locality: Locality,
     /// The free bytes on its disk, if it reports that as low.
     low_disk: Option<u64>,
-    /// The incarnation of its process, once it has reported one.
+    /// The incarnation of its process, once it has reported one. Earlier sessions have ended.
     life: Timestamp,
     /// The versions that its build supports. `None` until it has reported to this leader.
     versions: Option<Versions>,
@@ -79,7 +85,6 @@ impl Member {
             info,
             heard: now,
             reads: None,
-            sessions_over: Timestamp::ZERO,
             is_declared_dead: false,
             mode: NodeMode::Active,
             locality: Locality::default(),
@@ -88,6 +93,16 @@ impl Member {
             versions: None,
         }
     }
+
+    /// Its sessions that began before this timestamp have ended.
+    fn sessions_over(&self, deaths: &BTreeMap<NodeId, Timestamp>) -> Timestamp {
+        deaths.get(&self.info.node).map_or(self.life, |death| self.life.max(*death))
+    }
+}
+
+fn raise(deaths: &mut BTreeMap<NodeId, Timestamp>, node: NodeId, before: Timestamp) {
+    let known = deaths.entry(node).or_insert(before);
+    *known = before.max(*known);
 }
 
 impl Registry {
@@ -95,7 +110,13 @@ impl Registry {
     pub fn load(persisted: Option<Bytes>, expiry: Duration, now: Mono) -> Result<Registry, DecodeError> {
         let members: Vec<(u64, NodeInfo)> = persisted.map(codec::decode_record).transpose()?.unwrap_or_default();
         let nodes = members.into_iter().map(|(token, info)| (info.node, Member::new(token, info, now))).collect();
-        Ok(Registry { nodes, lost_nodes: BTreeSet::new(), expiry })
+        Ok(Registry {
+            nodes,
+            deaths: BTreeMap::new(),
+            persisted_deaths: BTreeMap::new(),
+            lost_nodes: BTreeSet::new(),
+            expiry,
+        })
     }
 
     pub fn encode(&self, cluster_version: u32) -> Bytes {
@@ -258,7 +279,6 @@ impl Registry {
         member.is_declared_dead = false;
         member.reads = Some(Reads { oldest: status.oldest_read });
         member.versions = Some(status.versions);
-        member.sessions_over = member.sessions_over.max(status.life);
         member.life = member.life.max(status.life);
         let mut modes = false;
         if let NodeMode::Draining { life } = &mut member.mode
@@ -300,12 +320,16 @@ impl Registry {
     }
 
     /// The nodes whose heartbeats have expired and that are not declared dead yet. A dead node that has fetched
-    /// timestamps since, without a heartbeat, is included again, so that its new locks are released too.
+    /// timestamps since, without a heartbeat, is included again, so that its new locks are released too. The only member
+    /// never dies, because no other node could want its locks.
     pub fn newly_dead(&self, last_timestamps: &LastTimestamps, now: Mono) -> Vec<NodeId> {
+        if self.nodes.len() == 1 {
+            return Vec::new();
+        }
         let has_expired = |sign: Mono| now.since(sign) >= self.expiry;
         let was_back = |member: &Member| {
             let last = last_timestamps.get(&member.info.node);
-            last.is_some_and(|(number, at)| *number >= member.sessions_over && has_expired(*at))
+            last.is_some_and(|(number, at)| *number >= member.sessions_over(&self.deaths) && has_expired(*at))
         };
         let is_dead = |member: &&Member| has_expired(member.heard) && (!member.is_declared_dead || was_back(member));
         self.nodes.values().filter(is_dead).map(|member| member.info.node).collect()
@@ -318,15 +342,35 @@ impl Registry {
                 && now.since(member.heard) >= self.expiry
             {
                 member.is_declared_dead = true;
-                member.sessions_over = member.sessions_over.max(before);
+                raise(&mut self.deaths, *node, before);
             }
         }
     }
 
-    pub fn sessions_over(&self) -> Vec<(NodeId, Timestamp)> {
-        let over = self.nodes.iter().filter(|(_, member)| member.sessions_over > Timestamp::ZERO);
+    pub fn deaths(&self) -> Vec<(NodeId, Timestamp)> {
+        self.deaths.iter().map(|(node, before)| (*node, *before)).collect()
+    }
+
+    /// [`Registry::deaths`], unless all are persisted.
+    pub fn deaths_to_persist(&self) -> Option<Vec<(NodeId, Timestamp)>> {
+        (self.deaths != self.persisted_deaths).then(|| self.deaths())
+    }
+
+    /// Records deaths that this leader or an earlier one has persisted.
+    pub fn note_persisted_deaths(&mut self, deaths: Vec<(NodeId, Timestamp)>) {
+        for (node, before) in deaths {
+            raise(&mut self.deaths, node, before);
+            raise(&mut self.persisted_deaths, node, before);
+        }
+    }
+
+    /// For each node, the timestamp before which its sessions have ended. `recipient` learns of its own death at once, and of
+    /// the others only when they are persisted.
+    pub fn sessions_over(&self, recipient: NodeId) -> Vec<(NodeId, Timestamp)> {
+        let deaths = |node: NodeId| if node == recipient { &self.deaths } else { &self.persisted_deaths };
+        let over = self.nodes.iter().map(|(node, member)| (*node, member.sessions_over(deaths(*node))));
         let lost_nodes = self.lost_nodes.iter().map(|node| (*node, Timestamp::MAX));
-        over.map(|(node, member)| (*node, member.sessions_over)).chain(lost_nodes).collect()
+        over.filter(|(_, before)| *before > Timestamp::ZERO).chain(lost_nodes).collect()
     }
 
     /// The highest GC threshold up to `wanted` that is below the reads of all sessions. Zero while a node that may have
@@ -342,7 +386,7 @@ impl Registry {
         may_read.filter_map(|member| Some((oldest(member)?, member.info.node))).min()
     }
 
-    /// Table locks rely on a node that is not `live` having no sessions. So a new leader reports every node as live for
+    /// Table locks rely on a node that is not `live` having no lease. So a new leader reports every node as live for
     /// one expiry period, even one that was decommissioned long ago.
     pub fn list(&self, now: Mono) -> Vec<NodeInfo> {
         let seen_now = |member: &Member| {
@@ -447,7 +491,7 @@ mod tests {
         let before = registry.encode(0);
         registry.mark_lost([NodeId(2)]);
         assert!(!registry.knows(NodeId(2)) && registry.with_token(2).is_none());
-        assert_eq!(registry.sessions_over(), [(NodeId(2), Timestamp::MAX)]);
+        assert_eq!(registry.sessions_over(NodeId(2)), [(NodeId(2), Timestamp::MAX)]);
 
         // The persisted members may be older.
         let mut loaded = Registry::load(Some(before), expiry, Mono(0)).unwrap();
@@ -479,7 +523,7 @@ mod tests {
         assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp::ZERO, "node 2 has not spoken");
         registry.heartbeat(&status(2, 200, Some(500)), Mono(0));
         assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp(499));
-        assert_eq!(registry.sessions_over(), [(NodeId(1), Timestamp(100)), (NodeId(2), Timestamp(200))]);
+        assert_eq!(registry.sessions_over(NodeId(2)), [(NodeId(1), Timestamp(100)), (NodeId(2), Timestamp(200))]);
 
         let later = Mono(0) + expiry;
         let asked = |number| LastTimestamps::from([(NodeId(2), (Timestamp(number), later))]);
@@ -487,8 +531,12 @@ mod tests {
         assert_eq!(registry.newly_dead(&asked(700), later), [NodeId(2)]);
         registry.bury(&[NodeId(2)], Timestamp(800), later);
         assert!(registry.newly_dead(&asked(700), later).is_empty());
-        assert_eq!(registry.sessions_over()[1], (NodeId(2), Timestamp(800)));
+        assert_eq!(registry.sessions_over(NodeId(2))[1], (NodeId(2), Timestamp(800)));
         assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp(900));
+        assert_eq!(registry.sessions_over(NodeId(1))[1], (NodeId(2), Timestamp(200)), "it is not persisted yet");
+        registry.note_persisted_deaths(registry.deaths_to_persist().unwrap());
+        assert_eq!(registry.sessions_over(NodeId(1))[1], (NodeId(2), Timestamp(800)));
+        assert_eq!(registry.deaths_to_persist(), None);
 
         let dies_again = |number, now| registry.newly_dead(&asked(number), now).contains(&NodeId(2));
         assert!(!dies_again(700, later + expiry), "it has begun nothing since");
@@ -496,7 +544,7 @@ mod tests {
         assert!(dies_again(810, later + expiry));
 
         registry.heartbeat(&status(2, 850, None), later);
-        assert_eq!(registry.sessions_over()[1], (NodeId(2), Timestamp(850)), "it lives another life");
+        assert_eq!(registry.sessions_over(NodeId(2))[1], (NodeId(2), Timestamp(850)), "it lives another life");
     }
 
     #[test]

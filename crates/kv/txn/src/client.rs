@@ -12,6 +12,7 @@ use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeRepl
 use rpc::{KvError, KvResult, Network};
 
 use crate::error::unexpected;
+use crate::lease::Lease;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
@@ -48,6 +49,7 @@ impl TxnClient {
             router,
             metrics,
             lockers,
+            lease: Arc::default(),
             spare_ids: Default::default(),
             received_ids: Default::default(),
             recent: Mutex::default(),
@@ -90,6 +92,10 @@ impl TxnClient {
     pub fn with_budget(mut self, budget: Budget) -> TxnClient {
         self.before_use().budget = Some(budget);
         self
+    }
+
+    pub fn lease(&self) -> &Arc<Lease> {
+        &self.shared.lease
     }
 
     fn before_use(&mut self) -> &mut Client {

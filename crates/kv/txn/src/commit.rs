@@ -173,6 +173,7 @@ impl<'a> Commit<'a> {
             return Ok(self.timestamp.at);
         }
         self.within_deadline(self.timestamp)?;
+        self.core.confirm_lease().await?;
         self.write_ahead().await?;
         let positions = self.core.state.lock().positions;
         let needs_space = positions >= Timestamp::SPACING as usize;
@@ -282,6 +283,7 @@ impl<'a> Commit<'a> {
         }
         let fresh = self.core.fresh_timestamp().await?;
         self.within_deadline(fresh)?;
+        self.core.confirm_lease().await?;
         self.timestamp = fresh;
         self.is_behind = true;
         let may_write_over = match self.core.isolation {

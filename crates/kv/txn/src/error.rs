@@ -73,6 +73,8 @@ pub enum Conflict {
     GaveWay,
     #[error("The transaction was aborted because its heartbeats had expired.")]
     Aborted,
+    #[error("The transaction lost its locks when its node was declared dead.")]
+    DeclaredDead,
     #[error("The commit timestamp was pushed by concurrent reads too many times.")]
     Attempts,
 }

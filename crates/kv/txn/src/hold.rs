@@ -61,6 +61,23 @@ impl Transaction {
         self.hold(key, mode, LockWait::NoWait, Keep::ToTheEnd).await.is_ok()
     }
 
+    /// Declares that the transaction relies on locks that end with its node's [`Lease`](crate::Lease): its own, and those
+    /// that its session has held from `since` on. It then commits only at a timestamp that the lease covers.
+    pub fn depend_on_lease(&self, since: Timestamp) {
+        let core = self.core();
+        core.state.lock().leased_since = (!core.historic).then(|| since.min(core.id.start()));
+    }
+
+    /// False if [`Transaction::confirm_lease`] would wait or fail.
+    pub fn has_lease(&self) -> bool {
+        self.core().unconfirmed_since().is_none()
+    }
+
+    /// Waits while the node may count as dead, and fails if it has been declared dead since the transaction's locks began.
+    pub async fn confirm_lease(&self) -> TxnResult<()> {
+        self.core().confirm_lease().await
+    }
+
     /// True after [`LockHandle::reveal_id`].
     pub fn is_id_revealed(&self) -> bool {
         self.core().state.lock().is_id_revealed

@@ -38,6 +38,7 @@
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
 //! | `export.rs`, `changes.rs` | all versions of a span, for backups and change streams |
 //! | `hold.rs` | locks on objects other than rows |
+//! | `lease.rs` | whether the node's sessions still hold the locks that no commit validates |
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
 //! | `snapshot_reads.rs`, `copies.rs` | the reads of schema changes that need not stay valid |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
@@ -88,6 +89,7 @@ mod copies;
 mod hold;
 mod implicit_locks;
 mod inserts;
+mod lease;
 mod lock_set;
 mod lockers;
 mod moving;
@@ -122,6 +124,7 @@ pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
 pub use forward::{Forwarded, Forwarding, ProxyTicket};
 pub use hold::{Keep, LockHandle, TxnSummary};
+pub use lease::Lease;
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;

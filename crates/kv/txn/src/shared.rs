@@ -9,6 +9,7 @@ use keyspace::{Timestamp, TxnId};
 
 use crate::buffer::Buffer;
 use crate::forwarded_ids::{ReceivedIds, SpareIds};
+use crate::lease::Lease;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
@@ -26,6 +27,7 @@ pub(crate) struct Client {
     pub router: Router,
     pub metrics: Arc<Metrics>,
     pub lockers: Lockers,
+    pub lease: Arc<Lease>,
     pub spare_ids: SpareIds,
     pub received_ids: ReceivedIds,
     pub recent: Mutex<RecentSnapshot>,

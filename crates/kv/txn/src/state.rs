@@ -57,6 +57,8 @@ pub(crate) struct State {
     pub pinned_lock_table: Option<LockTableId>,
     /// The locks that were granted with `Keep::ToTheEnd`, and not released since.
     pub unvalidated_locks: BTreeMap<Key, LockMode>,
+    /// See `Transaction::depend_on_lease`.
+    pub leased_since: Option<Timestamp>,
     /// The command that new writes and locks are tagged with.
     pub command: CommandId,
     pub boundaries: Boundaries,
@@ -136,6 +138,7 @@ impl State {
             is_id_revealed: false,
             pinned_lock_table: None,
             unvalidated_locks: BTreeMap::new(),
+            leased_since: None,
             commit_floor: Timestamp::ZERO,
             commit_deadline: Timestamp::MAX,
             command: CommandId::FIRST,
@@ -274,6 +277,20 @@ impl Core {
         state.reread = None;
         self.may_lock(&mut state);
         Ok(())
+    }
+
+    /// The start of the transaction's locks, unless the node's lease covers them now.
+    pub fn unconfirmed_since(&self) -> Option<Timestamp> {
+        let since = self.state.lock().leased_since;
+        since.filter(|since| !self.client.lease.covers(*since))
+    }
+
+    /// Succeeds only if every timestamp so far was issued before any other session could take over the transaction's locks.
+    pub async fn confirm_lease(&self) -> TxnResult<()> {
+        match self.unconfirmed_since() {
+            Some(since) => Box::pin(self.client.lease.confirm(since)).await,
+            None => Ok(()),
+        }
     }
 
     /// Registers the transaction as a possible lock holder, so that waiters learn that it is alive.

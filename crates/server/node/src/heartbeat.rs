@@ -175,15 +175,18 @@ impl Heartbeat {
             let (node, info) = (self.node, self.info.clone());
             ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })
         };
-        // Thousands of idle ranges need not be reported twice a second.
-        let ask = |versions: Versions| match reported.replicas.knows(leader.leader()) {
-            true => {
-                report(versions, reported.replicas.news(&marks).filter_map(|range| self.store.status(range)).collect())
-            }
-            false => report(versions, self.store.statuses()),
+        // The lease starts with the attempt that is acknowledged.
+        let sent = Mutex::new(env.now());
+        let ask = |versions: Versions| {
+            *sent.lock() = env.now();
+            // Thousands of idle ranges need not be reported twice a second.
+            let replicas = match reported.replicas.knows(leader.leader()) {
+                true => reported.replicas.news(&marks).filter_map(|range| self.store.status(range)).collect(),
+                false => self.store.statuses(),
+            };
+            report(versions, replicas)
         };
         let offered = offer(self.versions, self.contact.version(), self.sql.cluster_version_max());
-        let sent = env.now();
         let mut answer = leader.ask_within(env.knobs().node_expiry, || ask(offered)).await;
         if let Err(KvError::Refused { why }) = &answer
             && let Some(raised) = raised_offer(self.versions, offered, why)
@@ -202,16 +205,17 @@ impl Heartbeat {
                 self.learn_version(version).await;
                 *self.contact.gc_threshold.lock() = gc_threshold;
                 for (node, before) in sessions_over {
-                    if reported.sessions_over.get(&node) != Some(&before) {
-                        self.store.end_sessions(node, before);
+                    if reported.sessions_over.get(&node).is_none_or(|known| *known < before) {
                         if node == self.node {
                             self.sql.end_lost_sessions(before);
                         }
+                        self.store.end_sessions(node, before);
                         self.contact.sessions_over.lock().insert(node, before);
                         reported.sessions_over.insert(node, before);
                     }
                 }
-                if self.sql.note_heartbeat(sent) || was_silent {
+                let sent = *sent.lock();
+                if self.txn.lease().renew(sent) || was_silent {
                     self.contact.restored.notify_one();
                 }
                 self.learn(&nodes).await;

@@ -230,6 +230,9 @@ impl Node {
         self.0.contact.set_life(life.first);
         self.0.contact.note_response(self.0.env.now());
         catalog_store::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
+        // Table locks skip this node until its first heartbeat, so those that it has missed are fetched after that.
+        let leased = self.0.env.timeout(self.0.env.knobs().node_heartbeat, self.0.txn.lease().confirm(life.first));
+        leased.await.ok_or("no heartbeat has been acknowledged")?.map_err(|error| error.to_string())?;
         self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())?;
         self.0.txn.accept_forwarded(life.first);
         Ok(())

@@ -64,6 +64,14 @@ async fn an_update_is_one_request_and_a_block_begins_with_its_lock() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_holder_of_an_advisory_lock_commits_on_its_own_node() {
+    let (cluster, client) = start(VERSIONS).await;
+    client.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
+    let (outcome, sent) = requests(&cluster, GATEWAY, run(&client, INCREMENT)).await;
+    assert_eq!((&outcome[..], sent.last()), ("1 rows", Some(&"commit")));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_of_version_7_gets_only_its_own_requests() {
     let (cluster, client) = start(Versions { max: V7, ..VERSIONS }).await;
     for text in [INCREMENT, BLOCK] {

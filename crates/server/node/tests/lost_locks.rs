@@ -1,10 +1,13 @@
-//! Which open transactions can commit after the leader that held their row locks is cut off (protocol.md, rule 19).
+//! Which open transactions can go on after the leader that held their locks, or their own node, is cut off (protocol.md, rules
+//! 19 and 59).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
 use node::{Cluster, ClusterOptions, Disk};
+use rpc::cluster::ClusterRequest;
+use rpc::{Fate, Request};
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
@@ -145,4 +148,97 @@ async fn a_session_ends_with_the_advisory_lock_that_it_has_lost() {
     sleep(Duration::from_secs(10)).await;
     assert!(holder.is_closed());
     assert_eq!(run(&bystander, "SELECT sum(n) FROM t").await, "0");
+}
+
+/// The third node's heartbeats fail, and so do the announcements to it. All else works, so it does not learn that it is dead.
+fn silence_third_node(cluster: &Cluster) {
+    let address = cluster.address(2).to_owned();
+    cluster.network().set_judge(move |passage| match passage.request.filter(|_| !passage.is_answer) {
+        Some(Request::Cluster(ClusterRequest::Heartbeat(_))) if passage.from == address => Fate::Refuse,
+        Some(Request::Cluster(ClusterRequest::Sessions { .. })) if passage.to == address => Fate::Refuse,
+        _ => Fate::Deliver,
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_open_transactions_of_a_node_that_was_dead_fail() {
+    let (cluster, locker) = led_by_first_node().await;
+    let (reader, historic) = (connect(cluster.node(2)).await, connect(cluster.node(2)).await);
+    sleep(Duration::from_secs(2)).await;
+    reader.batch_execute("BEGIN; TABLE t").await.unwrap();
+    historic.batch_execute("BEGIN AS OF SYSTEM TIME '-1s'; TABLE t").await.unwrap();
+    silence_third_node(&cluster);
+    locker.batch_execute("BEGIN; LOCK TABLE t; COMMIT").await.unwrap();
+    cluster.network().heal();
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(run(&reader, "SELECT count(*) FROM t").await, "40001");
+    assert_eq!(run(&reader, "ROLLBACK; SELECT count(*) FROM t").await, "19");
+    assert_eq!(run(&historic, "SELECT count(*) FROM t").await, "19");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_may_be_dead_commits_nothing() {
+    let (cluster, locker) = led_by_first_node().await;
+    let (writer, holder) = (connect(cluster.node(2)).await, connect(cluster.node(2)).await);
+    // The leader of the rows must not hear of the death either.
+    locker.batch_execute("CALL cairn.move_leader(2, 3)").await.unwrap();
+    writer.batch_execute("BEGIN; INSERT INTO t VALUES (50, 0, 50)").await.unwrap();
+    holder.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(1); INSERT INTO child VALUES (NULL)").await.unwrap();
+    silence_third_node(&cluster);
+    locker.batch_execute("BEGIN; LOCK TABLE t IN SHARE MODE; SELECT pg_advisory_lock(1)").await.unwrap();
+    let outcomes = tokio::join!(run(&writer, "COMMIT"), run(&holder, "COMMIT"));
+    assert_eq!([outcomes.0, outcomes.1], ["57P03"; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_the_whole_cluster_ends_no_transaction() {
+    let (cluster, holder) = led_by_first_node().await;
+    holder.batch_execute("SELECT pg_advisory_lock(1); BEGIN; TABLE t").await.unwrap();
+    cluster.network().set_judge(|_| Fate::Drop);
+    sleep(Duration::from_secs(10)).await;
+    cluster.network().heal();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(run(&holder, "INSERT INTO t VALUES (50, 0, 50); COMMIT; SELECT count(*) FROM t").await, "20");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_leader_tells_a_node_that_it_was_dead() {
+    let (cluster, successor) = led_by_first_node().await;
+    let holder = connect(cluster.node(2)).await;
+    holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
+    silence_third_node(&cluster);
+    successor.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
+    successor.batch_execute("CALL cairn.move_leader(1, 2)").await.unwrap();
+    cluster.network().heal();
+    sleep(Duration::from_secs(3)).await;
+    assert!(holder.is_closed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_was_dead_once_is_not_skipped_while_it_is_live() {
+    let (cluster, locker) = led_by_first_node().await;
+    let writer = connect(cluster.node(2)).await;
+    locker.batch_execute("BEGIN; SET lock_timeout = '2s'; TABLE child").await.unwrap();
+    silence_third_node(&cluster);
+    sleep(Duration::from_secs(8)).await;
+    cluster.network().heal();
+    sleep(Duration::from_secs(2)).await;
+    writer.batch_execute("BEGIN; INSERT INTO t VALUES (50, 0, 50)").await.unwrap();
+    silence_third_node(&cluster);
+    assert_eq!(run(&locker, "LOCK TABLE t IN SHARE MODE").await, "55P03");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_starting_node_learns_of_the_table_locks_before_its_first_heartbeat() {
+    let (mut cluster, locker) = led_by_first_node().await;
+    cluster.stop(2).await;
+    sleep(Duration::from_secs(8)).await;
+    silence_third_node(&cluster);
+    cluster.launch(2).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    locker.batch_execute("BEGIN; LOCK TABLE t IN SHARE MODE").await.unwrap();
+    cluster.network().heal();
+    cluster.node(2).until_ready().await;
+    let writer = connect(cluster.node(2)).await;
+    assert_eq!(run(&writer, "SET lock_timeout = '1s'; INSERT INTO t VALUES (50, 0, 50)").await, "55P03");
 }

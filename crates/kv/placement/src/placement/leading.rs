@@ -22,7 +22,7 @@ use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
-use crate::registry::{LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, News};
+use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, News};
 use crate::replicas::{lacking_voters, rules_for, rules_in, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
@@ -152,6 +152,9 @@ impl Leading {
         }
         if let Some(lost_nodes) = range.metadata(LOST_NODES)? {
             registry.load_lost_nodes(lost_nodes).map_err(corrupt)?;
+        }
+        if let Some(deaths) = range.metadata(DEATHS)? {
+            registry.note_persisted_deaths(codec::decode_record(deaths).map_err(corrupt)?);
         }
         registry.mark_lost(range.lost_nodes());
         let rules: Option<Vec<(Span, PlacementRules)>> =
@@ -301,6 +304,8 @@ impl Leading {
         if addresses_are_news || modes_changed {
             self.settle_members(shared).await?;
         }
+        // The response is a lease, which a deposed leader must not grant.
+        shared.range.confirm(self.term).await?;
         let mut changed = Vec::new();
         let next = shared.oracle.next();
         let version = u32::try_from(shared.range.number(VERSION)?).unwrap_or(u32::MAX);
@@ -315,7 +320,7 @@ impl Leading {
             let unread = state.registry.gc_threshold(expired);
             ClusterReply::Heartbeat {
                 nodes: state.registry.list(now),
-                sessions_over: state.registry.sessions_over(),
+                sessions_over: state.registry.sessions_over(status.node),
                 gc_threshold: state.protections.publish(unread, next).common_threshold(),
                 version,
             }
@@ -406,6 +411,13 @@ impl Leading {
 
     pub fn bury(&self, dead: &[NodeId], before: Timestamp, now: Mono) {
         self.state.lock().registry.bury(dead, before, now);
+    }
+
+    pub async fn persist_deaths(&self, shared: &Shared) -> KvResult<()> {
+        let Some(deaths) = self.state.lock().registry.deaths_to_persist() else { return Ok(()) };
+        self.keep(shared, DEATHS, |state| state.registry.deaths()).await?;
+        self.state.lock().registry.note_persisted_deaths(deaths);
+        Ok(())
     }
 
     pub fn locate(&self, key: &Key) -> KvResult<(RangeDescriptor, Option<NodeId>)> {

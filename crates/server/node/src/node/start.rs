@@ -277,6 +277,7 @@ impl Parts {
             .with_scratch(home.scratch())
             .with_pinned_memory(self.pinned_memory.clone())
             .with_budget(memory.child(config.sql_memory_bytes / WRITE_BUFFERS_DIVISOR));
+        txn.lease().require(env);
         let outside = Arc::new(StoreClusterAccess::new(env.clone(), network.clone(), placement.clone(), txn.clone()));
         store.connect(outside.clone());
         let sql = Server::new(ServerConfig {

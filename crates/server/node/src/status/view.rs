@@ -46,6 +46,11 @@ impl ClusterSight {
         if let Some(cluster_state) = self.placement.cluster_state() {
             return Ok(cluster_state);
         }
+        self.confirmed_state().await
+    }
+
+    /// Unlike the local state, this cannot come from a deposed leader.
+    async fn confirmed_state(&self) -> SqlResult<ClusterState> {
         match self.placement.leader().ask(|| ClusterRequest::ClusterState).await {
             Ok(ClusterReply::ClusterState(cluster_state)) => Ok(cluster_state),
             Ok(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "unexpected kind of response from the system range")),
@@ -196,6 +201,10 @@ impl ClusterView for ClusterSight {
             };
             answers.into_iter().filter_map(told).collect()
         })
+    }
+
+    fn liveness(&self) -> BoxFuture<'_, SqlResult<BTreeMap<NodeId, bool>>> {
+        Box::pin(async move { Ok(self.confirmed_state().await?.nodes.iter().map(|it| (it.node, it.live)).collect()) })
     }
 
     fn link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, Vec<TxnId>> {

@@ -1,5 +1,6 @@
 //! The interfaces through which system views get the rows that are not in the catalog.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,6 +36,11 @@ pub struct Views {
 
 pub trait ClusterView: Send + Sync {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>>;
+
+    /// Whether each node is live. One that is not has been declared dead, and learns that before it uses its locks again.
+    fn liveness(&self) -> BoxFuture<'_, SqlResult<BTreeMap<NodeId, bool>>> {
+        Box::pin(async { Ok(self.nodes().await?.iter().map(|row| (NodeId(row.node), row.live)).collect()) })
+    }
 
     /// What the live nodes report about their processes now, and what the others last did. It asks every node.
     fn processes(&self) -> BoxFuture<'_, Vec<ProcessRow>> {

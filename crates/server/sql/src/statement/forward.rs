@@ -74,6 +74,10 @@ impl Expected {
     }
 
     async fn forward(&self, cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
+        // The proxy would commit even if this node had lost the session's advisory locks by then (protocol.md, rule 59).
+        if cx.state().advisory.holds_any() {
+            return Ok(None);
+        }
         let Some(statement) = self.encode(cx, request) else { return Ok(None) };
         let unused = cx.session.transaction().prefetched.take().map(|prefetched| prefetched.timestamp.at);
         let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(&self.key, unused)).await?;

@@ -50,14 +50,11 @@ pub async fn lock_for_plan(
     }
     let (open, table_locks) = (&snapshot.open, &cx.server().table_locks);
     let wanted = || weak_locks_of(&planned.tables);
-    if table_locks.were_announced() {
-        Box::pin(cx.guard(cx.state().advisory.confirm(cx.server()))).await?;
-        cx.state().cancel.check()?;
-        // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
-        if !contested(cx, open, &wanted()).is_empty() {
-            Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
-            return Ok(false);
-        }
+    confirm_lease(cx, open).await?;
+    // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
+    if table_locks.were_announced() && !contested(cx, open, &wanted()).is_empty() {
+        Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
+        return Ok(false);
     }
     let recorded = open.used.record_all(&snapshot.catalog, &planned.tables);
     let are_announced = table_locks.are_announced();
@@ -95,6 +92,16 @@ pub async fn lock_for_plan(
     Ok(true)
 }
 
+/// Fails if the transaction has lost its locks with its node (protocol.md, rule 59), and waits while that is unknown.
+async fn confirm_lease(cx: &StatementContext, open: &Open) -> SqlResult<()> {
+    if open.txn.has_lease() {
+        return Ok(());
+    }
+    let confirmed = Box::pin(cx.guard(open.txn.confirm_lease())).await;
+    // A session that has lost an advisory lock is terminated.
+    cx.state().cancel.check().and(confirmed)
+}
+
 /// Requests the weak locks again that were granted before their uses were recorded. If the queue was lost in between, an
 /// announcement has found neither.
 async fn are_still_held(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)]) -> SqlResult<bool> {
@@ -113,6 +120,7 @@ async fn are_still_held(cx: &StatementContext, open: &Open, wanted: &[(Oid, Lock
 /// Like [`lock_for_plan`], for the query in a schema change, which can be planned again only by a restart.
 pub async fn lock_for_query(cx: &StatementContext, catalog: &Arc<Catalog>, tables: &TableUses) -> SqlResult<()> {
     let open = snapshot::open_transaction(cx).await?;
+    confirm_lease(cx, &open).await?;
     let recorded = open.used.record_all(catalog, tables);
     let mut has_waited = false;
     for (table, mode) in contested(cx, &open, &weak_locks_of(tables)) {
@@ -189,6 +197,7 @@ pub async fn lock_table(
         }
         error
     };
+    confirm_lease(cx, open).await?;
     let held = open.used.lock_held(table.oid);
     let mode = held.map_or(mode, |held| held.with(mode));
     let wait = if nowait { LockWait::NoWait } else { BLOCK };

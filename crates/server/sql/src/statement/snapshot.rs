@@ -115,6 +115,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         }
     };
     txn.set_schema_guard(used.clone());
+    txn.depend_on_lease(cx.state().advisory.held_since());
     let announcer = Announcer::new(server.clone(), txn.id());
     let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), ctids: Arc::default(), announcer };
     cx.session.block(|block| block.set_open(open.clone()));

@@ -1,6 +1,6 @@
 //! Runs migrations as frameworks do: one transaction changes the schema and records that in a table. Several run at once,
 //! beside writers. The schema must match the record on every node, and `CHECK TABLE` must pass. Run numbers,
-//! which only LOCK TABLE protects, must be unique.
+//! which only LOCK TABLE or an advisory lock protects, must be unique.
 
 use super::scripted::Script;
 use crate::Random;
@@ -11,6 +11,7 @@ pub(super) const MIGRATIONS: Script =
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS migrations (name text PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS migration_runs (number bigint);
+    CREATE TABLE IF NOT EXISTS advisory_runs (number bigint);
     CREATE TABLE IF NOT EXISTS model0 (id int PRIMARY KEY, amount int);
     CREATE TABLE IF NOT EXISTS model1 (id int PRIMARY KEY, amount int);
     CREATE TABLE IF NOT EXISTS model2 (id int PRIMARY KEY, amount int)";
@@ -27,6 +28,7 @@ const AUDIT: &str = "
             WHERE name IS NULL OR object IS NULL
         ), 'the schema differs from the recorded migrations';
         ASSERT (SELECT count(*) = count(DISTINCT number) FROM migration_runs), 'two transactions have held one table lock';
+        ASSERT (SELECT count(*) = count(DISTINCT number) FROM advisory_runs), 'two sessions have held one advisory lock';
     END $$;
     CHECK TABLE migrations, model0, model1, model2";
 
@@ -34,6 +36,14 @@ const NUMBER_A_RUN: &str = "
     LOCK TABLE migration_runs IN EXCLUSIVE MODE;
     INSERT INTO migration_runs SELECT count(*) FROM migration_runs;
     SELECT pg_sleep(0.2)";
+
+/// At another level the snapshot would be older than the lock.
+const NUMBER_AN_ADVISORY_RUN: &str = "
+    BEGIN ISOLATION LEVEL READ COMMITTED;
+    SELECT pg_advisory_xact_lock(1);
+    INSERT INTO advisory_runs SELECT count(*) FROM advisory_runs;
+    SELECT pg_sleep(0.2);
+    COMMIT";
 
 fn next_statement(random: &mut Random) -> String {
     let (table, id, amount) = (format!("model{}", random.below(3)), random.below(12), random.below(100));
@@ -44,6 +54,7 @@ fn next_statement(random: &mut Random) -> String {
         7 | 8 => return AUDIT.to_owned(),
         9 => format!("DELETE FROM {table} WHERE id = {id}"),
         10 | 11 => NUMBER_A_RUN.to_owned(),
+        12 => return NUMBER_AN_ADVISORY_RUN.to_owned(),
         _ => format!("INSERT INTO {table} VALUES ({id}, {amount}) ON CONFLICT (id) DO UPDATE SET amount = {amount}"),
     };
     format!("BEGIN ISOLATION LEVEL {isolation}; {work}; COMMIT")

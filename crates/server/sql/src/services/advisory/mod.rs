@@ -44,23 +44,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 impl Server {
     /// Call it when the cluster has released the locks that this node's sessions took before `before`.
     pub fn end_lost_sessions(&self, before: Timestamp) {
+        self.config.txn.lease().end_sessions(before);
         self.sessions.terminate_advisory_holders(before);
     }
 }
 
 impl AdvisoryLocks {
-    /// Delays a holder while its node may count as dead. The next heartbeat terminates it if its locks are lost.
-    pub async fn confirm(&self, server: &Server) -> SqlResult<()> {
-        let env = &server.config.env;
-        let deadline = env.now() + env.knobs().range_unavailable;
-        while server.table_locks.lease.has_lapsed() && self.holds_any() {
-            if env.now() >= deadline {
-                let message = "could not confirm that the session still holds its advisory locks";
-                return Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, message).with_hint(sqlstate::NO_QUORUM));
-            }
-            env.sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+    /// The timestamp from which on the session has held its locks, or the highest one if it has none.
+    pub fn held_since(&self) -> Timestamp {
+        if self.is_used.load(Ordering::Relaxed) && self.holds_any() { self.owner().start() } else { Timestamp::MAX }
     }
 
     // ---- deadlocks ----
@@ -121,6 +113,11 @@ impl AdvisoryLocks {
         *held.locks.lock().entry(wanted.name).or_default().of(wanted.scope, wanted.is_shared) += 1;
         held.taken.push(wanted);
         held.taken_by_session += u64::from(wanted.scope == Scope::Session);
+        // A heartbeat may have looked for the holders of lost locks just before this one was counted.
+        let ended_before = server.config.txn.lease().ended_before();
+        if self.owner().start() < ended_before {
+            server.end_lost_sessions(ended_before);
+        }
         Ok(true)
     }
 
@@ -271,6 +268,8 @@ impl Held {
             }
             env.sleep(POLL_INTERVAL).await;
         }
+        // Other sessions ignore the record of a node that has been declared dead.
+        server.config.txn.lease().confirm(me.began).await?;
         Ok(true)
     }
 

@@ -4,16 +4,15 @@
 //! outlives its transaction costs time and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 
 use env::sync::Mutex;
 use keyspace::{NodeId, TxnId};
-use txn::LockMode;
+use txn::{Lease, LockMode};
 use types::Oid;
 
 use catalog::{Table, TableUse};
-
-use super::lease::Lease;
 
 /// Stands for the node of a prepared transaction, which has none. Its announcements last until it is decided.
 pub(super) const NO_NODE: NodeId = NodeId(0);
@@ -34,11 +33,27 @@ pub(crate) struct TableLocks {
     /// Counts removals from the list.
     ends: AtomicU64,
     listed: Mutex<BTreeMap<(Oid, TxnId), Announcement>>,
-    /// While the list may be incomplete, every table counts as locked.
-    pub lease: Lease,
+    /// Announcers may skip this node while its lease has lapsed.
+    lease: Arc<Lease>,
+    /// The lease's count of lapses when the last successful fetch of the list began.
+    repaired: AtomicU64,
 }
 
 impl TableLocks {
+    pub fn new(lease: Arc<Lease>) -> TableLocks {
+        TableLocks { lease, ..TableLocks::default() }
+    }
+
+    /// While the list may be incomplete, every table counts as locked.
+    fn may_have_missed(&self) -> bool {
+        self.lease.has_lapsed() || self.lease.lapses() > self.repaired.load(Ordering::SeqCst)
+    }
+
+    /// Records that the list has been fetched after this many lapses.
+    pub fn repair(&self, lapses: u64) {
+        self.repaired.fetch_max(lapses, Ordering::SeqCst);
+    }
+
     /// True if a statement that has recorded its tables must check for conflicting locks.
     pub fn are_announced(&self) -> bool {
         // Either this load sees the announcement, or the announcer sees the recorded use.
@@ -48,7 +63,7 @@ impl TableLocks {
 
     /// Like [`TableLocks::are_announced`] without its fence, so it may miss an announcement that is being made.
     pub fn were_announced(&self) -> bool {
-        self.lease.may_have_missed() || self.count.load(Ordering::Acquire) > 0
+        self.may_have_missed() || self.count.load(Ordering::Acquire) > 0
     }
 
     /// Makes the statements that have not recorded their tables yet act as if a lock had ended.
@@ -96,7 +111,7 @@ impl TableLocks {
 
     /// True if another transaction than `owner` may have announced a lock that conflicts with `mode`.
     pub fn is_against(&self, table: Oid, mode: LockMode, owner: TxnId) -> bool {
-        if self.lease.may_have_missed() {
+        if self.may_have_missed() {
             return true;
         }
         let listed = self.listed.lock();

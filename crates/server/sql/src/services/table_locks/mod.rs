@@ -9,10 +9,9 @@
 //! ```
 //!
 //! Either the announcement finds the use, or the statement finds the announcement. While no strong lock exists, a
-//! statement pays one fence, a few loads and two readings of the clock.
+//! statement pays one fence, and a few loads and readings of the clock.
 
 mod announced;
-mod lease;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,8 +21,8 @@ use std::time::Duration;
 use catalog::cluster_version::V8;
 use catalog_store::UsedTables;
 use catalog_store::rows::{barrier_key, table_lock_key};
+use env::BoxFuture;
 use env::sync::Mutex;
-use env::{BoxFuture, Mono};
 use futures::future::join_all;
 use keyspace::{Key, NodeId, TxnId};
 use sqlstate::{SqlError, SqlResult};
@@ -123,19 +122,24 @@ impl Announcer {
 
     async fn send_to_others(&self, request: &PeerRequest) -> SqlResult<()> {
         let Some(cluster) = self.server.views().cluster.clone() else { return Ok(()) };
-        let nodes = cluster.nodes().await?;
-        let others = nodes.iter().filter(|row| row.node != self.server.config.node.0);
-        let sends = others.map(|row| self.send(NodeId(row.node), row.live, request));
+        let others = cluster.liveness().await?.into_iter().filter(|(node, _)| *node != self.server.config.node);
+        let sends = others.map(|(node, is_live)| self.send(node, is_live, request));
         join_all(sends).await.into_iter().collect()
     }
 
-    /// Retries until the node has responded or its sessions are known to have ended.
-    async fn send(&self, node: NodeId, is_live: bool, request: &PeerRequest) -> SqlResult<()> {
+    /// Retries until the node has responded or has been declared dead. Its open transactions then fail, and its later ones
+    /// take real weak locks until it has queried the others.
+    async fn send(&self, node: NodeId, mut is_live: bool, request: &PeerRequest) -> SqlResult<()> {
         let Some(cluster) = &self.server.views().cluster else { return Ok(()) };
         loop {
-            let response = self.server.ask(node, request).await;
-            // A node that is not live takes real weak locks until it has queried the others.
-            if response.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
+            if self.server.ask(node, request).await.is_ok() {
+                return Ok(());
+            }
+            // The leader must confirm the death, because the node may have returned before this announcement began.
+            if is_live && cluster.is_session_over(node, self.owner.start()) {
+                is_live = cluster.liveness().await?.get(&node) == Some(&true);
+            }
+            if !is_live {
                 return Ok(());
             }
             self.server.config.env.sleep(RETRY_INTERVAL).await;
@@ -153,28 +157,31 @@ impl Drop for Announcer {
 }
 
 impl Server {
-    /// Call it when the response to a heartbeat has been applied. If it returns true, call [`Server::learn_table_locks`].
-    pub fn note_heartbeat(&self, sent: Mono) -> bool {
-        self.table_locks.lease.renew(&self.config.env, sent)
-    }
-
-    /// Fetches the announcements of all other nodes, before this node's first session and after it may have counted as dead.
+    /// Fetches the announcements of all other nodes, after a heartbeat has begun this node's lease or renewed a lapsed one.
     /// Later announcers wait for this node.
     pub fn learn_table_locks(self: &Arc<Self>) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
-            let Some(cluster) = self.views().cluster.clone() else { return Ok(()) };
-            let lapses = self.table_locks.lease.lapses();
-            for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != self.config.node.0) {
-                if let PeerResponse::Announced(list) = self.ask(NodeId(node.node), &PeerRequest::Announced).await? {
+            if self.views().cluster.is_none() {
+                return Ok(());
+            }
+            let lapses = self.config.txn.lease().lapses();
+            for node in self.live_peers().await? {
+                if let PeerResponse::Announced(list) = self.ask(node, &PeerRequest::Announced).await? {
                     list.into_iter().for_each(|announcement| self.table_locks.announce(announcement));
                 }
             }
             self.follow_prepared_locks().await?;
             // A lock may have come and gone unnoticed.
             self.table_locks.count_end();
-            self.table_locks.lease.repair(lapses);
+            self.table_locks.repair(lapses);
             Ok(())
         })
+    }
+
+    async fn live_peers(&self) -> SqlResult<Vec<NodeId>> {
+        let Some(cluster) = &self.views().cluster else { return Ok(Vec::new()) };
+        let nodes = cluster.liveness().await?.into_iter();
+        Ok(nodes.filter(|(node, is_live)| *is_live && *node != self.config.node).map(|(node, _)| node).collect())
     }
 
     /// Brings the announcements of prepared transactions in step with the stored list.
@@ -278,9 +285,8 @@ fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>) {
 }
 
 async fn send_to_all(server: &Arc<Server>, request: &PeerRequest) -> SqlResult<()> {
-    let Some(cluster) = server.views().cluster.clone() else { return Ok(()) };
-    for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != server.config.node.0) {
-        server.ask(NodeId(node.node), request).await?;
+    for node in server.live_peers().await? {
+        server.ask(node, request).await?;
     }
     Ok(())
 }
