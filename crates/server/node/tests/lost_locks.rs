@@ -242,3 +242,23 @@ async fn a_starting_node_learns_of_the_table_locks_before_its_first_heartbeat() 
     let writer = connect(cluster.node(2)).await;
     assert_eq!(run(&writer, "SET lock_timeout = '1s'; INSERT INTO t VALUES (50, 0, 50)").await, "55P03");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deadlock_of_advisory_locks_that_have_outlived_their_queues_is_detected() {
+    for other_node in [1, 2] {
+        let (cluster, one) = led_by_first_node().await;
+        let two = connect(cluster.node(other_node)).await;
+        one.batch_execute("SET lock_timeout = '20s'; SELECT pg_advisory_lock(1)").await.unwrap();
+        two.batch_execute("SET lock_timeout = '20s'; SELECT pg_advisory_lock(2)").await.unwrap();
+        cluster.network().isolate(&[cluster.address(0)]);
+        sleep(Duration::from_secs(3)).await;
+        let lock = async |client: &Client, key: u32| {
+            let outcome = run(client, &format!("SELECT 'locked' FROM pg_advisory_lock({key})")).await;
+            client.batch_execute("SELECT pg_advisory_unlock_all()").await.unwrap();
+            outcome
+        };
+        let mut outcomes = <[String; 2]>::from(tokio::join!(lock(&one, 2), lock(&two, 1)));
+        outcomes.sort();
+        assert_eq!(outcomes, ["40P01", "locked"]);
+    }
+}

@@ -13,7 +13,7 @@
 //!
 //! The session's transaction and the owner have different ids, so a link connects them for the deadlock detector.
 //! While a statement runs, the owner waits for the transaction. While an advisory lock is awaited, the transaction
-//! waits for the owner.
+//! waits for the owner. An owner at the head of a queue is linked to the holders that only the record names.
 //!
 //! A session never waits for itself: its locks of both scopes have one owner and are counted. A lock that is held in
 //! both modes stays exclusive until both are released, or until ROLLBACK TO undoes the upgrade.
@@ -28,7 +28,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use env::BoxFuture;
+use env::{BoxFuture, Mono};
+use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Timestamp, TxnId};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, TxnError, TxnOptions};
 
@@ -246,8 +247,7 @@ impl Held {
         let Some(owner) = &self.owner else {
             return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an advisory lock has no owner"));
         };
-        let env = &server.config.env;
-        let deadline = timeout.map(|timeout| env.now() + timeout);
+        let deadline = timeout.map(|timeout| server.config.env.now() + timeout);
         owner.begin_statement().await?;
         let mode = if wanted.is_shared { LockMode::Share } else { LockMode::Update };
         let wait = if wanted.wait { LockWait::Block { timeout } } else { LockWait::NoWait };
@@ -258,15 +258,8 @@ impl Held {
             Err(error) => return Err(error.into()),
         }
         let me = record::Holder { node: server.config.node, began: owner.id().start(), is_shared: wanted.is_shared };
-        while !record::join(server, wanted.name, me).await? {
-            env::probe!("advisory_lock_outlived_its_queue");
-            if !wanted.wait {
-                return Ok(false);
-            }
-            if deadline.is_some_and(|deadline| env.now() >= deadline) {
-                return Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
-            }
-            env.sleep(POLL_INTERVAL).await;
+        if !join_when_free(server, wanted, me, deadline).await? {
+            return Ok(false);
         }
         // Other sessions ignore the record of a node that has been declared dead.
         server.config.txn.lease().confirm(me.began).await?;
@@ -313,5 +306,40 @@ impl Held {
             owner.rollback().await;
         }
         Ok(())
+    }
+}
+
+/// Adds `me` to the lock's record, after the holders whose queue was lost have left it. Returns false if that needs a wait
+/// which is not wanted.
+async fn join_when_free(
+    server: &Arc<Server>,
+    wanted: Wanted,
+    me: record::Holder,
+    deadline: Option<Mono>,
+) -> SqlResult<bool> {
+    let env = &server.config.env;
+    let (mut awaited, mut links) = (Vec::new(), FuturesUnordered::new());
+    loop {
+        let holders = record::join(server, wanted.name, me).await?;
+        if holders.is_empty() {
+            return Ok(true);
+        }
+        env::probe!("advisory_lock_outlived_its_queue");
+        if !wanted.wait {
+            return Ok(false);
+        }
+        if deadline.is_some_and(|deadline| env.now() >= deadline) {
+            return Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
+        }
+        // A cycle across nodes is confirmed only if its links last.
+        if let Some(cluster) = server.views().cluster.as_ref().filter(|_| holders != awaited) {
+            links = holders.iter().map(|holder| cluster.link(TxnId(me.began.0), TxnId(holder.began.0))).collect();
+            awaited = holders;
+        }
+        tokio::select! {
+            biased;
+            Some(cycle) = links.next() => return Err(TxnError::Deadlock { cycle }.into()),
+            () = env.sleep(POLL_INTERVAL) => {}
+        }
     }
 }

@@ -28,18 +28,18 @@ pub(crate) struct Holder {
     pub is_shared: bool,
 }
 
-/// Adds `me` to the holders, or upgrades its mode. Returns false if another holder conflicts.
-pub(crate) fn join(server: &Arc<Server>, name: LockName, me: Holder) -> BoxFuture<'_, SqlResult<bool>> {
+/// Adds `me` to the holders, or upgrades its mode. If other holders conflict, it returns them instead.
+pub(crate) fn join(server: &Arc<Server>, name: LockName, me: Holder) -> BoxFuture<'_, SqlResult<Vec<Holder>>> {
     Box::pin(async move {
         change(server, name, |holders| {
             let others = holders.iter().filter(|holder| holder.began != me.began);
-            let mut conflicting = others.filter(|holder| !(holder.is_shared && me.is_shared));
-            if conflicting.next().is_some() {
-                return false;
+            let conflicting: Vec<Holder> =
+                others.filter(|holder| !(holder.is_shared && me.is_shared)).copied().collect();
+            if conflicting.is_empty() {
+                holders.retain(|holder| holder.began != me.began);
+                holders.push(me);
             }
-            holders.retain(|holder| holder.began != me.began);
-            holders.push(me);
-            true
+            conflicting
         })
         .await
     })
