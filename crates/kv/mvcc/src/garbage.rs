@@ -3,7 +3,7 @@
 //! Reads happen only above the GC threshold. So each key keeps all versions above it, and the newest one at or below it
 //! unless that is a deletion. The state that readers see does not change. It also keeps what [`Pins`] ask for.
 
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Key, Span, Timestamp, TxnId};
 use storage::{Batch, Family, Snapshot, after_entries, entries_end};
 
 use crate::pins::{Pin, Pins};
@@ -217,8 +217,10 @@ pub struct CollectedRecords {
     pub batch: Batch,
     /// The key to resume at.
     pub resume: Option<Vec<u8>>,
-    /// The lowest GC threshold at which a visited record that stays becomes garbage.
+    /// The lowest GC threshold at which a visited record that stays becomes garbage or abandoned.
     pub next_threshold: Option<Timestamp>,
+    /// The anchors and ids of the transactions at or below the threshold that their coordinators have not finished.
+    pub abandoned: Vec<(Key, TxnId)>,
 }
 
 /// Finds the records at or below the GC threshold that are aborted, or committed with all intents resolved. It visits
@@ -243,7 +245,10 @@ pub fn collect_records(
         let is_settled = matches!(record, Record::Aborted | Record::Committed { resolved: true, .. });
         if is_settled && txn.start() <= threshold {
             remove_record(&mut collected.batch, &anchor, txn);
-        } else if is_settled {
+        } else if record != Record::Prepared {
+            if txn.start() <= threshold {
+                collected.abandoned.push((anchor, txn));
+            }
             let next = collected.next_threshold.unwrap_or(txn.start());
             collected.next_threshold = Some(next.min(txn.start()));
         }

@@ -54,7 +54,7 @@ mod status_index;
 pub mod store;
 
 pub use consensus::Vote;
-pub use evaluate::garbage::{Collected, Forecast};
+pub use evaluate::garbage::{Abandoned, Collected, Forecast};
 pub use peer_message::vote_on_the_wire;
 pub use replica::StatusMark;
 pub use replica::checksums::Comparison;

@@ -94,6 +94,12 @@ impl TxnClient {
         self
     }
 
+    /// Resolves the intents of a decided transaction whose coordinator has died, so that its record can be collected. Returns
+    /// false if a range does not respond.
+    pub async fn finish_abandoned(&self, txn: TxnId, anchor: &Key, commit_at: Option<Timestamp>) -> bool {
+        crate::resolve::finish_abandoned(&self.shared, txn, anchor, commit_at).await
+    }
+
     pub fn lease(&self) -> &Arc<Lease> {
         &self.shared.lease
     }

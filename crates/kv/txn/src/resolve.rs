@@ -1,6 +1,7 @@
 //! Resolving the intents of a decided transaction, after which its record can be collected.
 //!
-//! This runs in the background. If a range does not respond, its intents and the record stay for readers to resolve.
+//! This runs in the background. If a range does not respond, its intents and the record stay for readers, and
+//! finally for garbage collection.
 
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
@@ -32,6 +33,12 @@ pub(crate) async fn finish(
     if all_applied && let Err(error) = record(client, txn, anchor, RecordOp::Forget).await {
         tracing::debug!(%txn, %error, "could not release a transaction record");
     }
+}
+
+/// [`finish`] for the transaction of another coordinator. A record does not list the keys, so every range is asked.
+pub(crate) async fn finish_abandoned(client: &Client, txn: TxnId, anchor: &Key, commit_at: Option<Timestamp>) -> bool {
+    resolve(client, txn, Written::Within(Span::all()), commit_at).await
+        && record(client, txn, anchor, RecordOp::Forget).await.is_ok()
 }
 
 /// `true` when every range has applied it.

@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keyspace::cluster_version::V7;
-use keyspace::{RangeId, Timestamp};
+use keyspace::{NodeId, RangeId, Timestamp};
 use node::{Cluster, LocalCluster};
 use placement::version::VERSIONS;
-use rpc::KvError;
 use rpc::cluster::Versions;
+use rpc::range::{RangeBody, RangeReply, RecordOp, RecordRequest, TxnState};
 use rpc::retention::retention_request::Change;
+use rpc::{Fate, KvError, Request};
 use tokio_postgres::{Client, NoTls};
 use txn::TxnOptions;
 
-use crate::cluster::{key, limited, options, start_in_virtual_time, until, write};
+use crate::cluster::{key, limited, options, read, start_in_virtual_time, until, write};
 
 const USER_RANGE: RangeId = RangeId(2);
 
@@ -97,4 +98,52 @@ async fn a_restarted_leader_reads_a_range_only_if_it_may_have_garbage() {
     assert!((1..1_200_000).contains(&read_bytes), "only the system range is read: {read_bytes}");
     write(&cluster, 0, "00", "new").await;
     until("collecting", || versions(&cluster) == 12).await;
+}
+
+/// The gateway dies after it has acknowledged the commit, while the record says Staging or Committed.
+#[tokio::test(start_paused = true)]
+async fn the_record_of_a_dead_gateway_is_collected_after_its_intents() {
+    for commits_record in [false, true] {
+        let mut options = options(3);
+        options.knobs.gc_ttl = Duration::from_secs(1);
+        let mut cluster = start_in_virtual_time(options).await;
+        cluster.until_replicated().await;
+        let client = cluster.node(0).txn().clone();
+        client.split_and_keep_at(key("m")).await.unwrap();
+        for name in ["a", "z"] {
+            client.move_leader(&key(name), NodeId(1)).await.unwrap();
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let gateway = cluster.address(2).to_owned();
+        cluster.network().set_judge(move |passage| match passage.request {
+            Some(Request::Range(request)) if passage.from == gateway && !passage.is_answer => match request.body {
+                RangeBody::Resolve(_) => Fate::Drop,
+                RangeBody::Record(_) if !commits_record => Fate::Drop,
+                _ => Fate::Deliver,
+            },
+            _ => Fate::Deliver,
+        });
+        let txn = cluster.node(2).txn().begin(TxnOptions::default()).await.unwrap();
+        for name in ["a", "z"] {
+            txn.put(key(name), Some(Bytes::from("written")), false).unwrap();
+        }
+        let query = RecordRequest { txn: txn.id(), anchor: key("a"), op: RecordOp::Query { wait: Duration::ZERO } };
+        txn.commit().await.unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        cluster.stop(2).await;
+        // Below the GC threshold, a transaction without a record counts as aborted.
+        let is_collected = async || match client.ask(&key("a"), RangeBody::Record(query.clone())).await {
+            Ok(RangeReply::Record(record)) => record.state == TxnState::Aborted,
+            _ => false,
+        };
+        limited("collecting", async {
+            while !is_collected().await {
+                tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+        })
+        .await;
+        for name in ["a", "z"] {
+            assert_eq!(read(&cluster, 0, name).await.as_deref(), Some("written"));
+        }
+    }
 }

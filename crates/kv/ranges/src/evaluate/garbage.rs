@@ -5,18 +5,18 @@
 //! the replicas identical.
 //!
 //! A transaction that began at or below the threshold can no longer commit, so its record is removed too once no intent
-//! needs it.
+//! needs it. If its coordinator has died, the caller finishes it first ([`abandoned`]).
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use env::Priority;
-use keyspace::{Span, Timestamp};
-use mvcc::Pins;
+use keyspace::{Key, Span, Timestamp, TxnId};
+use mvcc::{Pins, Record};
 use rpc::{KvError, KvResult};
 use storage::{Batch, Operation, Snapshot};
 
-use super::{Evaluation, engine_error, size};
+use super::{Evaluation, engine_error, record, recovery, size};
 use crate::format::command::{Body, MetadataChange};
 use crate::input::Input;
 use crate::proposal::Held;
@@ -27,6 +27,9 @@ pub const VERSIONS_PER_COMMAND: u64 = 2_000;
 const VISITED_PER_COMMAND: u64 = 50_000;
 const RECORDS_PER_COMMAND: usize = 10_000;
 
+/// The most abandoned transactions that one pass finishes. Each costs a request to every range.
+const ABANDONED_PER_PASS: usize = 64;
+
 /// The metadata key under which a leader leaves the result of its last pass.
 pub const LAST_PASS: &[u8] = b"collected";
 
@@ -35,6 +38,15 @@ pub struct Collected {
     pub versions: u64,
     pub records: u64,
     pub left: Forecast,
+}
+
+/// A decided transaction whose coordinator has not resolved its intents.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Abandoned {
+    pub txn: TxnId,
+    pub anchor: Key,
+    /// `None` if it is aborted.
+    pub commit_at: Option<Timestamp>,
 }
 
 /// The versions and records of a range that become garbage as the GC threshold rises.
@@ -124,6 +136,33 @@ pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp, pin
         env::probe!("records_collected");
     }
     Ok(collected)
+}
+
+/// Some of the transactions at or below `threshold` whose records cannot be collected yet. It recovers the undecided ones.
+pub async fn abandoned(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Vec<Abandoned>> {
+    let span = request.replica.descriptor().span.clone();
+    let (mut unfinished, mut from) = (Vec::new(), Some(span.start.to_vec()));
+    while let Some(start) = from.filter(|_| unfinished.len() < ABANDONED_PER_PASS) {
+        let snapshot = request.shared.engine.snapshot();
+        let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
+        let found = found.map_err(engine_error)?;
+        unfinished.extend(found.abandoned);
+        from = found.resume;
+    }
+    unfinished.truncate(ABANDONED_PER_PASS);
+    let recoveries = unfinished.iter().map(|(anchor, txn)| recovery::recover_if_expired(request, *txn, anchor));
+    futures::future::try_join_all(recoveries).await?;
+    let mut decided = Vec::new();
+    for (anchor, txn) in unfinished {
+        // Intents are resolved only after the record has the decision (rule 2).
+        let commit_at = match record::read(request, txn, &anchor)? {
+            Some(Record::Committed { at, resolved: false }) => Some(at),
+            Some(Record::Aborted) => None,
+            _ => continue,
+        };
+        decided.push(Abandoned { txn, anchor, commit_at });
+    }
+    Ok(decided)
 }
 
 /// Replicates the GC threshold. Every later writer sees it, under any leader.

@@ -104,7 +104,7 @@ pub fn settle_or<'r>(
             if !request.replica.intents.still_has(key, &intent) {
                 return Ok(());
             }
-            let outcome = fate(request, &intent, wait);
+            let outcome = fate(request, intent.txn, &intent.anchor, wait);
             let outcome = match &mut edge {
                 None => outcome.await?,
                 Some(edge) => tokio::select! {
@@ -181,7 +181,16 @@ fn check_still_wanted(request: &Evaluation<'_>, waiter: Option<TxnId>, began: Mo
 
 /// True if the intent's transaction has committed. It does not wait for a decision.
 pub async fn has_committed(request: &Evaluation<'_>, intent: &IntentHead) -> KvResult<bool> {
-    Ok(matches!(fate(request, intent, Duration::ZERO).await?, Fate::Committed(_)))
+    Ok(matches!(fate(request, intent.txn, &intent.anchor, Duration::ZERO).await?, Fate::Committed(_)))
+}
+
+/// Recovers a transaction, unless its coordinator still sends heartbeats.
+pub async fn recover_if_expired(request: &Evaluation<'_>, txn: TxnId, anchor: &Key) -> KvResult<()> {
+    let env = &request.shared.env;
+    // The leader of the record may count the silence only from the first query.
+    let deadline = env.now() + env.knobs().txn_expiry + QUERY_WAIT;
+    while env.now() < deadline && matches!(fate(request, txn, anchor, QUERY_WAIT).await?, Fate::Undecided) {}
+    Ok(())
 }
 
 enum Fate {
@@ -195,23 +204,23 @@ enum Fate {
 }
 
 /// The transaction's outcome according to its record, after recovery if necessary.
-async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> KvResult<Fate> {
-    if let Some(at) = request.shared.committed.at(intent.txn) {
+async fn fate(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration) -> KvResult<Fate> {
+    if let Some(at) = request.shared.committed.at(txn) {
         return Ok(Fate::Committed(at));
     }
-    let mut record = ask_record(request, intent, RecordOp::Query { wait }).await?;
+    let mut record = ask_record(request, txn, anchor, RecordOp::Query { wait }).await?;
     loop {
         match record.state {
             TxnState::Committed { at } => {
-                request.shared.committed.learn(intent.txn, at);
+                request.shared.committed.learn(txn, at);
                 return Ok(Fate::Committed(at));
             }
             TxnState::Aborted => return Ok(Fate::Aborted),
             TxnState::Missing | TxnState::Pending => return Ok(Fate::Undecided),
-            TxnState::Prepared => return Box::pin(read_decision(request, intent)).await,
+            TxnState::Prepared => return Box::pin(read_decision(request, anchor)).await,
             TxnState::Staging { at, attempt, keys } => {
                 probe!("recovered_a_staging_transaction");
-                let commit = all_present(request, intent.txn, at, &keys).await?;
+                let commit = all_present(request, txn, at, &keys).await?;
                 moment!(&request.shared.env, "recovering");
                 hesitate!(&request.shared.env, "hesitated_in_recovery", 0.05);
                 if commit {
@@ -219,7 +228,7 @@ async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> 
                 } else {
                     probe!("recovered_as_aborted")
                 }
-                record = ask_record(request, intent, RecordOp::Recover { commit, at, attempt }).await?;
+                record = ask_record(request, txn, anchor, RecordOp::Recover { commit, at, attempt }).await?;
                 if matches!(record.state, TxnState::Staging { attempt: now, .. } if now != attempt) {
                     // It was staged again meanwhile, so its coordinator is alive.
                     return Ok(Fate::Undecided);
@@ -230,11 +239,11 @@ async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> 
 }
 
 /// The read pushes a decision that is being made above its timestamp (rule 58). A decision is deleted only when no intent is left.
-async fn read_decision(request: &Evaluation<'_>, intent: &IntentHead) -> KvResult<Fate> {
+async fn read_decision(request: &Evaluation<'_>, anchor: &Key) -> KvResult<Fate> {
     let (at, bytes_max) = (request.fresh_timestamp().await?.first, request.shared.env.knobs().scan_page_bytes);
-    let reads = vec![ReadOp::Get { key: intent.anchor.clone(), program: None }];
+    let reads = vec![ReadOp::Get { key: anchor.clone(), program: None }];
     let read = RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max, layer: None });
-    let row = match ask(request, &intent.anchor, read).await? {
+    let row = match ask(request, anchor, read).await? {
         RangeReply::Read(mut reply) => reply.results.pop().and_then(|mut result| result.rows.pop()),
         other => return Err(unexpected(&other)),
     };
@@ -244,9 +253,9 @@ async fn read_decision(request: &Evaluation<'_>, intent: &IntentHead) -> KvResul
     Ok(if is_committed { Fate::Committed(row.at) } else { Fate::Aborted })
 }
 
-async fn ask_record(request: &Evaluation<'_>, intent: &IntentHead, op: RecordOp) -> KvResult<TxnRecord> {
-    let body = RangeBody::Record(RecordRequest { txn: intent.txn, anchor: intent.anchor.clone(), op });
-    match ask(request, &intent.anchor, body).await? {
+async fn ask_record(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnRecord> {
+    let body = RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op });
+    match ask(request, anchor, body).await? {
         RangeReply::Record(record) => Ok(record),
         other => Err(unexpected(&other)),
     }

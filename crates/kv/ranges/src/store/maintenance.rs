@@ -11,7 +11,7 @@ use rpc::{KvError, KvResult};
 
 use super::Store;
 use crate::evaluate::consistency::Checker;
-use crate::evaluate::garbage::{self, Collected, Forecast};
+use crate::evaluate::garbage::{self, Abandoned, Collected, Forecast};
 use crate::evaluate::{Evaluation, engine_error, size};
 use crate::format::state;
 use crate::replica::checksums::Comparison;
@@ -50,6 +50,11 @@ impl Store {
     /// Raises the GC threshold and removes the garbage below it. After a failure the next call does the rest.
     pub async fn collect_garbage(&self, range: RangeId, threshold: Timestamp, pins: &Arc<Pins>) -> KvResult<Collected> {
         garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, threshold, pins).await
+    }
+
+    /// Some of the transactions that must be finished before their records can be collected at `threshold`.
+    pub async fn abandoned_transactions(&self, range: RangeId, threshold: Timestamp) -> KvResult<Vec<Abandoned>> {
+        garbage::abandoned(&Evaluation::local(&self.shared, range)?, threshold).await
     }
 
     /// True if at least `versions` or `bytes` of a span in the range are garbage at `threshold`.

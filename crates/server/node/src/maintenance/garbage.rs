@@ -14,7 +14,7 @@ use keyspace::cluster_version::V8;
 use keyspace::{RangeId, Timestamp};
 use mvcc::Pins;
 use prost::Message;
-use ranges::Forecast;
+use ranges::{Abandoned, Forecast};
 use rpc::cluster::ReplicaStatus;
 use rpc::retention::{Retention, StoredPass};
 use tokio::sync::watch;
@@ -184,6 +184,12 @@ impl GarbageCollection {
                 (collected.versions, collected.left)
             }
         };
+        // Only the records of abandoned transactions outlast a pass at their threshold.
+        if forecast.garbage_at(threshold).is_some()
+            && let Err(error) = Box::pin(self.finish_abandoned(range, threshold)).await
+        {
+            tracing::debug!(%range, %error, "abandoned transactions are finished in a later pass");
+        }
         let pins = self.pins.fingerprint(span);
         let (span, versions) = (status.descriptor.epoch.span, status.keys.saturating_sub(removed));
         let mut pass = Pass { span, applied: status.applied, versions, forecast, pins, split_checked, rounds: 0 };
@@ -191,6 +197,17 @@ impl GarbageCollection {
             pass.applied += 1;
         }
         Ok(Some((range, pass)))
+    }
+
+    /// Resolves the intents that dead gateways have left, so that the next pass removes their records.
+    async fn finish_abandoned(&self, range: RangeId, threshold: Timestamp) -> TxnResult<()> {
+        for Abandoned { txn, anchor, commit_at } in self.history.store.abandoned_transactions(range, threshold).await? {
+            if !self.history.txn.finish_abandoned(txn, &anchor, commit_at).await {
+                // The others would wait for the same range.
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns true if it has written a log entry.
