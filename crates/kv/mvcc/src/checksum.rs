@@ -1,5 +1,5 @@
-//! A checksum of a span, for consistency checks. It covers the versions that are visible above the GC threshold, so
-//! that uncollected garbage does not matter, and the intents and records of undecided transactions.
+//! A checksum of a span, for consistency checks. It covers the versions that are visible above a threshold, which
+//! are all of them if that is zero, and the intents and records of undecided transactions.
 
 use keyspace::{Span, Timestamp};
 use storage::{Family, Snapshot, entries_end};

@@ -36,6 +36,7 @@ use rpc::cluster::Versions;
 /// | 8 | settings and statistics in the catalog layers of backups |
 /// | 8 | branches: their links, layered reads and the copies of inherited rows (`proto/branch.proto`) |
 /// | 8 | incremental materialized views: their state and their jobs |
+/// | 8 | consistency checks of the versions below the GC threshold |
 /// | 8 | resource groups |
 /// | 8 | vector indexes, `halfvec`, and the distances of bit strings |
 /// | 8 | large values outside their rows; large objects |

@@ -70,6 +70,20 @@ async fn a_replica_that_differs_is_found_and_replaced() {
     }
 }
 
+/// A branch may still read such a version.
+#[tokio::test(start_paused = true)]
+async fn versions_below_the_gc_threshold_are_compared() {
+    let (cluster, client) = three_nodes(305).await;
+    let leader = cluster.leader("k").await;
+    let (store, follower) = (cluster.store(leader), 1 + leader % 3);
+    store.raise_gc_threshold(RANGE, client.put("k07", "newer").await.unwrap()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.falsify_version(follower, "k07", 1);
+    assert_eq!(store.compare_replicas(RANGE).await.unwrap().agree.len(), 3, "older nodes could not take part");
+    store.learn_cluster_version(keyspace::cluster_version::V8);
+    assert_eq!(store.compare_replicas(RANGE).await.unwrap().differ, [ReplicaId(200 + follower)]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_divergent_leader_steps_down() {
     let (cluster, client) = three_nodes(310).await;

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use env::probe;
 use futures::future::join_all;
 use keyspace::RangeId;
+use keyspace::cluster_version::V8;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply, RangeRequest, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult, Request, Response};
 
@@ -27,7 +28,7 @@ use crate::format::command::{Body, MetadataChange};
 use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::Replica;
-use crate::replica::checksums::{COMPARED, Comparison};
+use crate::replica::checksums::{COMPARED, ChecksumRequest, Comparison};
 use crate::shared::Shared;
 
 /// How long a replica may take to compute its checksum.
@@ -75,7 +76,7 @@ impl Checker<'_> {
         let _turn = replica.comparisons.turn.lock().await;
         let ticket = request.admit().await?;
         let id = self.shared.env.random_u64();
-        let value = Bytes::copy_from_slice(&id.to_be_bytes());
+        let value = Bytes::from(ChecksumRequest { id, has_all_versions: self.shared.cluster_version() >= V8 }.encode());
         let body = Body::Metadata { name: Bytes::from_static(COMPARED), change: MetadataChange::Put(value) };
         let encoded = body.encode(ticket.term, ticket.epoch);
         request.send_proposal(&ticket, encoded, Held::default(), Input::propose).await?;

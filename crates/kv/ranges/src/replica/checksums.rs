@@ -4,8 +4,32 @@ use env::sync::Mutex;
 use keyspace::ReplicaId;
 use rpc::KvResult;
 
-/// The metadata key that requests checksums. Its value is the id of the check.
+/// The metadata key that requests checksums. Its value is a [`ChecksumRequest`].
 pub const COMPARED: &[u8] = b"compared";
+
+/// What every replica is asked for in one consistency check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChecksumRequest {
+    pub id: u64,
+    /// True if the versions below the GC threshold count too, some of which branches read. It needs cluster version 8.
+    pub has_all_versions: bool,
+}
+
+/// Follows the id if the request is for all versions.
+const ALL_VERSIONS: u8 = 1;
+
+impl ChecksumRequest {
+    pub fn encode(self) -> Vec<u8> {
+        self.id.to_be_bytes().into_iter().chain(self.has_all_versions.then_some(ALL_VERSIONS)).collect()
+    }
+
+    /// `None` for a request of a later release, in which this replica takes no part.
+    pub fn decode(value: &[u8]) -> Option<ChecksumRequest> {
+        let (id, rest) = value.split_first_chunk()?;
+        let request = ChecksumRequest { id: u64::from_be_bytes(*id), has_all_versions: !rest.is_empty() };
+        matches!(rest, [] | [ALL_VERSIONS]).then_some(request)
+    }
+}
 
 /// The most results that are kept for callers to fetch.
 const OUTCOMES_MAX: usize = 16;

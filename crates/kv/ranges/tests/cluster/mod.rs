@@ -291,12 +291,20 @@ impl Cluster {
 
     /// Silently corrupts a value on this node, as a bad disk would.
     pub fn falsify(&self, node: u64, key: &str) {
+        self.falsify_version(node, key, 0);
+    }
+
+    /// Like [`Cluster::falsify`], for the version below this many newer ones.
+    pub fn falsify_version(&self, node: u64, key: &str, newer_versions: usize) {
         let engine = self.nodes[&NodeId(node)].engine.as_ref().expect("it runs");
         let snapshot = engine.snapshot();
         // Versions lie behind their key.
         let end = [key.as_bytes(), &[0xff; 9]].concat();
         let mut iter = snapshot.iter(Family::Data, key.as_bytes(), &end);
         iter.seek(key.as_bytes()).unwrap();
+        for _ in 0..newer_versions {
+            iter.next().unwrap();
+        }
         let mut value = iter.value().to_vec();
         *value.last_mut().expect("it has a value") ^= 1;
         let mut batch = Batch::new();

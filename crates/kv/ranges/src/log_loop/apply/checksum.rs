@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
+use keyspace::Timestamp;
+
 use crate::format::state::Identity;
 use crate::replica::Replica;
-use crate::replica::checksums::Checksum;
+use crate::replica::checksums::{Checksum, ChecksumRequest};
 use crate::shared::Shared;
 
 /// Takes a snapshot of the engine now, and computes the replica's checksum in the background.
-pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, comparison: u64) {
+pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, request: ChecksumRequest) {
     let snapshot = shared.engine.snapshot();
-    let (span, threshold) = (identity.descriptor.span.clone(), identity.gc_threshold);
+    let (span, comparison) = (identity.descriptor.span.clone(), request.id);
+    // Garbage is removed through the log, so the replicas have the same at this entry.
+    let threshold = if request.has_all_versions { Timestamp::ZERO } else { identity.gc_threshold };
     let (shared, replica) = (shared.clone(), replica.clone());
     replica.checksum.set(comparison, Checksum::Running);
     shared.env.clone().spawn("checksum", async move {

@@ -32,7 +32,7 @@ use crate::format::size::{COUNTED, Counted};
 use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::proposal::Completion;
 use crate::replica::Replica;
-use crate::replica::checksums::COMPARED;
+use crate::replica::checksums::{COMPARED, ChecksumRequest};
 use crate::replica::intents::IntentHead;
 use crate::shared::Shared;
 pub use job::{ApplyJob, detach, finish_job, run_jobs};
@@ -69,7 +69,7 @@ pub enum Effect {
     /// A consistency check wants the checksum of the current state.
     Compare {
         range: RangeId,
-        id: u64,
+        request: ChecksumRequest,
     },
     /// An entry that followers must apply promptly: a split needs their votes, a merge and a comparison their state.
     BroadcastCommit {
@@ -281,9 +281,9 @@ fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effec
             lifecycle::merge(replicas, left, &right, low_water)?;
             moment!(&replicas.shared.env, "merge_applied");
         }
-        Effect::Compare { range, id } => {
+        Effect::Compare { range, request } => {
             if let Some(peer) = replicas.peers.get(&range) {
-                checksum::take_checksum(&replicas.shared, &peer.replica, &peer.identity, id);
+                checksum::take_checksum(&replicas.shared, &peer.replica, &peer.identity, request);
             }
         }
         Effect::BroadcastCommit { range } => replicas.broadcast_commit(range),
@@ -571,9 +571,9 @@ fn apply_metadata(
     if name == COMPARED
         && peer.applied.index > peer.opened_at
         && let MetadataChange::Put(value) = &change
-        && let Ok(id) = value[..].try_into()
+        && let Some(request) = ChecksumRequest::decode(value)
     {
-        changes.effects.push(Effect::Compare { range, id: u64::from_be_bytes(id) });
+        changes.effects.push(Effect::Compare { range, request });
     }
     let value = match change {
         MetadataChange::Put(value) => value,
