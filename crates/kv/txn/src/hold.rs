@@ -45,6 +45,20 @@ impl Transaction {
         Box::pin(async move { Ok(self.core().hold(key, mode, wait, keep).await?.waited) })
     }
 
+    /// Locks rows for update ahead of the statement that reads and changes them. The commit validates only the locks that
+    /// the statement requests again. A rollback to an earlier savepoint releases all.
+    pub async fn reserve(&self, keys: &[Key], wait: LockWait) -> TxnResult<()> {
+        let (since, mut outcome) = (self.next_command(), Ok(()));
+        for key in keys {
+            outcome = self.hold(key, LockMode::Update, wait, Keep::Validated).await.map(drop);
+            if outcome.is_err() {
+                break;
+            }
+        }
+        self.core().state.lock().locks.restart(since);
+        outcome
+    }
+
     /// Makes later [validated](Keep::Validated) locks fail unless the lock table that has `key` now grants them. Call it before
     /// other transactions are enqueued: a new lock table would have forgotten them. `key` must never be locked strongly.
     pub async fn pin_lock_table(&self, key: &Key) -> TxnResult<()> {

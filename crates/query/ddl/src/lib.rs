@@ -69,7 +69,7 @@ pub use self::event_trigger::event_tag;
 pub use self::extension::{ExtensionStep, PLPGSQL};
 pub use self::ids::IdPool;
 pub use self::index::online::IndexStep;
-pub use self::locks::{Locking, locks_needed};
+pub use self::locks::{Locking, locks_needed, redefines_tables};
 pub use self::online_rewrite::{RewriteStep, rewritten_tables};
 pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;

@@ -83,6 +83,18 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
     locks
 }
 
+/// Whether the statement is going to lock the descriptors of the tables whose writers [`locks_needed`] blocks.
+pub fn redefines_tables(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> bool {
+    match statement {
+        Ddl::AlterDomain { .. } | Ddl::RefreshMaterializedView { concurrently: true, .. } => false,
+        Ddl::CreateIndex(create) if create.if_not_exists => {
+            let schema = create.table.schema.as_ref().map(|schema| schema.as_str());
+            create.name.as_ref().is_none_or(|name| catalog.index_by_name(path, schema, name.as_str()).is_none())
+        }
+        _ => true,
+    }
+}
+
 /// Whether the statement also changes the tables that inherit from `table`.
 fn reaches_children(statement: &Ddl, catalog: &Catalog, path: &SearchPath, table: Oid) -> bool {
     let recurses =

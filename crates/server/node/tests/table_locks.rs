@@ -38,3 +38,47 @@ async fn the_first_query_sees_all_commits_before_its_table_locks() {
         assert_eq!(run(&locker, "LOCK TABLE t IN SHARE MODE; TABLE t; COMMIT").await, written, "{level}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_change_that_waits_for_a_new_dependent_does_not_block_its_writes() {
+    let dependents = [
+        "CREATE VIEW v AS SELECT n FROM t",
+        "CREATE MATERIALIZED VIEW v AS SELECT n FROM t",
+        "CREATE FUNCTION f() RETURNS int RETURN (SELECT max(n) FROM t)",
+    ];
+    let changes = [
+        ("ALTER TABLE t ADD m int", "0 rows"),
+        ("ALTER TABLE t ADD FOREIGN KEY (n) REFERENCES parent NOT VALID", "0 rows"),
+        ("CREATE TABLE child (n int REFERENCES t (n))", "0 rows"),
+        ("CREATE INDEX ON t (n)", "0 rows"),
+        ("CREATE INDEX CONCURRENTLY ON t (n)", "0 rows"),
+        ("TRUNCATE t", "0 rows"),
+        ("DROP TABLE t", "2BP01"),
+    ];
+    for (dependent, (change, outcome)) in dependents.into_iter().flat_map(|it| changes.map(|change| (it, change))) {
+        let (_cluster, creator, changer) = two_sessions().await;
+        creator.batch_execute("CREATE TABLE parent (n int PRIMARY KEY); CREATE UNIQUE INDEX ON t (n)").await.unwrap();
+        creator.batch_execute(&format!("BEGIN; {dependent}")).await.unwrap();
+        let write = async {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            run(&creator, "INSERT INTO t VALUES (1); COMMIT").await
+        };
+        let (changed, written) = tokio::join!(run(&changer, change), write);
+        assert_eq!([changed, written], [outcome, "0 rows"], "{dependent}, beside {change}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_change_holds_no_descriptor_that_it_does_not_change() {
+    let (_cluster, changer, creator) = two_sessions().await;
+    creator.batch_execute("SET lock_timeout = '1s'").await.unwrap();
+    for change in [
+        "CREATE INDEX IF NOT EXISTS t_n ON t (n)",
+        "LOCK TABLE t IN EXCLUSIVE MODE",
+        "DO $$ BEGIN ALTER TABLE t DROP missing; EXCEPTION WHEN undefined_column THEN END $$",
+    ] {
+        changer.batch_execute(&format!("BEGIN; {change}")).await.unwrap();
+        assert_eq!(run(&creator, "BEGIN; CREATE VIEW v AS TABLE t; ROLLBACK").await, "0 rows", "{change}");
+        changer.batch_execute("ROLLBACK").await.unwrap();
+    }
+}

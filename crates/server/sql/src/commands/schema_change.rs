@@ -176,11 +176,13 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
     if let Some(statement) = statement {
         attempt.authorize(cx, &snapshot)?;
         let needed = |catalog: &Catalog| ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
-        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::of(statement), needed)).await?;
+        let redefines = ddl::redefines_tables(statement, &snapshot.catalog, &cx.search_path(&snapshot.catalog));
+        Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::of(statement), redefines, needed))
+            .await?;
         constraints::require_idle_tables(cx, statement, &snapshot.catalog)?;
     } else if let Change::IndexStep(step) = change {
-        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, |catalog| step.locks(catalog)))
-            .await?;
+        let needed = |catalog: &Catalog| step.locks(catalog);
+        Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::Concurrently, true, needed)).await?;
     } else if let Change::RewriteStep(step) = change {
         let needed = |catalog: &Catalog| step.locks(catalog, &cx.search_path(catalog));
         Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::BetweenTransactions, needed)).await?;

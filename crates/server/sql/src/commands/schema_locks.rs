@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use catalog::{Catalog, Table};
-use catalog_store::rows::barrier_key;
+use catalog::{Catalog, DescriptorKind, Table};
+use catalog_store::rows::{barrier_key, descriptor_key};
 use ddl::{DdlOutcome, Locking};
+use keyspace::Key;
 use sqlstate::SqlResult;
-use txn::{Isolation, Keep, LockMode, LockWait};
+use txn::{Isolation, Keep, LockMode, LockWait, TxnError};
 
 use crate::statement::StatementContext;
 use crate::statement::block::{Block, Open};
@@ -37,6 +38,17 @@ pub async fn acquire(
     locking: Locking,
     needed: impl Fn(&Catalog) -> Vec<Lock>,
 ) -> SqlResult<()> {
+    acquire_for_change(cx, snapshot, locking, false, needed).await
+}
+
+/// Like [`acquire`]. If the change `redefines` the tables whose writers it blocks, it also locks their descriptors.
+pub async fn acquire_for_change(
+    cx: &StatementContext,
+    snapshot: &mut StatementSnapshot,
+    locking: Locking,
+    redefines: bool,
+    needed: impl Fn(&Catalog) -> Vec<Lock>,
+) -> SqlResult<()> {
     // A nested statement has a snapshot of its own, but the rows that it validates are pinned at the transaction's timestamp.
     let is_ahead = cx.is_nested() && snapshot.open.txn.isolation() == Isolation::ReadCommitted;
     let mut must_advance = is_ahead;
@@ -53,11 +65,9 @@ pub async fn acquire(
             }
             break;
         }
-        let has_waited = match locking {
-            Locking::InOrder => in_order(cx, open, &missing).await?,
-            Locking::Together | Locking::Concurrently | Locking::BetweenTransactions => {
-                together(cx, open, &missing, locking).await?
-            }
+        let has_waited = match redefines {
+            true => with_descriptors(cx, open, &missing, locking).await?,
+            false => lock_tables(cx, open, &missing, locking).await?,
         };
         // Even without a wait, a writer may have committed between the snapshot and the lock.
         let stops_writers = missing.iter().any(freezes);
@@ -101,6 +111,50 @@ pub async fn wait_for_users(cx: &StatementContext, open: &Open, wanted: &[Lock])
     cx.guard(open.txn.hold(&key, LockMode::AccessExclusive, BLOCK, Keep::ToTheEnd)).await?;
     cx.guard(open.txn.release_lock(&key)).await?;
     Box::pin(two_phase::wait_for_users(cx, wanted)).await
+}
+
+/// Takes the table locks, and then the descriptors of the tables whose writers they block. A transaction that has created a
+/// dependent of a table holds its descriptor, and may go on to write its rows. So the table locks are released during a wait for
+/// a descriptor. Returns true if it had to wait for a table.
+async fn with_descriptors(cx: &StatementContext, open: &Open, wanted: &[Lock], locking: Locking) -> SqlResult<bool> {
+    let blocking = wanted.iter().filter(|(_, mode)| !mode.is_compatible_with(LockMode::RowExclusive));
+    let descriptors: Vec<Key> =
+        blocking.map(|(table, _)| descriptor_key(DescriptorKind::Relation, table.oid)).collect();
+    if descriptors.is_empty() {
+        return lock_tables(cx, open, wanted, locking).await;
+    }
+    let (savepoint, modes) = (open.txn.savepoint(), open.used.modes_at_savepoint());
+    let mut has_waited = false;
+    for attempt in 0.. {
+        has_waited |= lock_tables(cx, open, wanted, locking).await?;
+        let wait = if attempt < ATTEMPTS_MAX { LockWait::NoWait } else { BLOCK };
+        let Some(busy) = cx.guard(first_busy(open, &descriptors, wait)).await? else { break };
+        open.used.rollback_modes_to(modes.clone());
+        cx.guard(open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used))).await?;
+        cx.guard(open.txn.reserve(&[busy], BLOCK)).await?;
+        // It is not kept, because a writer that the table lock has to wait for may want it too.
+        cx.guard(open.txn.rollback_to(savepoint)).await?;
+    }
+    open.txn.release_savepoint(savepoint);
+    Ok(has_waited)
+}
+
+/// Locks `descriptors`, up to the first that needs a wait which `wait` does not allow.
+async fn first_busy(open: &Open, descriptors: &[Key], wait: LockWait) -> Result<Option<Key>, TxnError> {
+    match open.txn.reserve(descriptors, wait).await {
+        Err(TxnError::LockNotAvailable { key, timed_out: false, .. }) => Ok(Some(key)),
+        reserved => reserved.map(|()| None),
+    }
+}
+
+/// Returns true if it had to wait.
+async fn lock_tables(cx: &StatementContext, open: &Open, wanted: &[Lock], locking: Locking) -> SqlResult<bool> {
+    match locking {
+        Locking::InOrder => in_order(cx, open, wanted).await,
+        Locking::Together | Locking::Concurrently | Locking::BetweenTransactions => {
+            together(cx, open, wanted, locking).await
+        }
+    }
 }
 
 /// Returns true if it had to wait.
