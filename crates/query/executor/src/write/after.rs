@@ -101,6 +101,8 @@ struct StatementEvent {
     is_closed: bool,
     /// A command has joined it in the current round, which postpones its triggers to the next one.
     is_postponed: bool,
+    /// The number of row events that fire before it, once its last command has ended.
+    rows_before: Option<usize>,
 }
 
 impl StatementEvent {
@@ -123,8 +125,7 @@ impl AfterQueue {
         self.foreign_keys.is_empty() && self.rechecks.is_empty() && self.rows.is_empty() && self.statements.is_empty()
     }
 
-    /// Fires the BEFORE STATEMENT triggers of a command in the order of `events`, and queues its AFTER STATEMENT triggers
-    /// in the opposite order.
+    /// Fires the BEFORE STATEMENT triggers of a command in the order of `events`, and opens its transition tables.
     pub async fn begin(
         &mut self,
         ctx: &Context,
@@ -132,12 +133,20 @@ impl AfterQueue {
         assigned: &AssignedColumns,
         events: &[TriggerEvent],
     ) -> SqlResult<()> {
-        let first = self.statements.len();
         for event in events {
             self.begin_event(ctx, root, assigned, *event).await?;
         }
-        self.statements[first..].reverse();
         Ok(())
+    }
+
+    /// Queues the AFTER STATEMENT triggers of a command behind all events so far, in the opposite order of `events`.
+    pub fn end(&mut self, table: Oid, events: &[TriggerEvent]) {
+        for event in events.iter().rev() {
+            if let Some(position) = self.statements.iter().position(|it| it.is_open_for(table, *event)) {
+                let statement = self.statements.remove(position);
+                self.statements.push(StatementEvent { rows_before: Some(self.rows.len()), ..statement });
+            }
+        }
     }
 
     async fn begin_event(
@@ -150,7 +159,7 @@ impl AfterQueue {
         let firing = Firing::for_statement(plan, event);
         if let Some(joined) = self.statements.iter_mut().find(|it| it.is_open_for(plan.table.oid, event)) {
             joined.triggers = firing.select(ctx, TriggerTiming::After, assigned).await?;
-            joined.is_postponed = true;
+            (joined.is_postponed, joined.rows_before) = (true, None);
             return Ok(());
         }
         firing.fire_statement(ctx, TriggerTiming::Before, assigned).await?;
@@ -167,6 +176,7 @@ impl AfterQueue {
             },
             is_closed: false,
             is_postponed: true,
+            rows_before: None,
         });
         Ok(())
     }
@@ -251,7 +261,7 @@ impl AfterQueue {
     }
 
     async fn run_round(&mut self, ctx: &Context) -> SqlResult<()> {
-        let (mut rows, queued_rows) = (std::mem::take(&mut self.rows), std::mem::take(&mut self.queued_rows));
+        let (mut rows, mut queued_rows) = (std::mem::take(&mut self.rows), std::mem::take(&mut self.queued_rows));
         self.statements.iter_mut().for_each(|statement| statement.is_postponed = false);
         // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
         let has_triggers = !rows.is_empty() || !self.statements.is_empty();
@@ -263,19 +273,18 @@ impl AfterQueue {
         self.run_rechecks(ctx).await?;
         self.foreign_keys.check_references(ctx, references).await?;
         self.close_transition_tables(&mut rows);
-        if !rows.is_empty() {
-            let claims = ClaimBatch::open(ctx);
-            let outcome = fire_row_events(ctx, rows, queued_rows, &claims).await;
-            claims.finish(ctx, outcome).await?;
-        }
         let statements: Vec<_> = self.statements.extract_if(.., |statement| !statement.is_postponed).collect();
+        let mut fired = 0;
         for statement in statements {
+            let due = statement.rows_before.unwrap_or(usize::MAX).clamp(fired, rows.len());
+            fire_row_events(ctx, &rows[fired..due], &mut queued_rows).await?;
+            fired = due;
             for number in &statement.triggers {
                 let tables = statement.tables.named_by(&statement.plan.table.triggers[*number]);
                 Firing::for_statement(&statement.plan, statement.event).call(ctx, *number, &tables).await?;
             }
         }
-        Ok(())
+        fire_row_events(ctx, &rows[fired..], &mut queued_rows).await
     }
 
     /// Closes the transition tables that one of the events `due` reads, and gives them to all their row events.
@@ -311,10 +320,19 @@ impl AfterQueue {
     }
 }
 
-async fn fire_row_events(
+async fn fire_row_events(ctx: &Context, events: &[RowEvent], rows: &mut QueuedRows) -> SqlResult<()> {
+    if events.is_empty() {
+        return Ok(());
+    }
+    let claims = ClaimBatch::open(ctx);
+    let outcome = fire_claiming(ctx, events, rows, &claims).await;
+    claims.finish(ctx, outcome).await
+}
+
+async fn fire_claiming(
     ctx: &Context,
-    events: Vec<RowEvent>,
-    mut rows: QueuedRows,
+    events: &[RowEvent],
+    rows: &mut QueuedRows,
     claims: &ClaimBatch<'_>,
 ) -> SqlResult<()> {
     for event in events {

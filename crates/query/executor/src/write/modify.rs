@@ -241,6 +241,9 @@ impl Modification {
     /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
         let mut queue = self.queue.lock().await;
+        if !self.writer.root.triggers.is_empty() {
+            queue.end(self.writer.root.table.oid, &self.node.operation.events());
+        }
         if !self.subplans.scope.writes.is_shared() && !queue.is_empty() {
             Box::pin(queue.run(ctx)).await?;
         }

@@ -81,14 +81,17 @@ impl<'a> Cascade<'a> {
             queue.begin(ctx, &writer.root, &writer.assigned, &[self.event()]).await?;
         }
         let count = self.changes.old.len();
-        if !self.runs_for_each_parent(ctx)? {
-            return self.run_command(ctx, &mut writer, 0..count, queue).await;
-        }
-        let mut changed = BTreeSet::new();
-        for parent in 0..count {
-            changed.extend(Box::pin(self.run_command(ctx, &mut writer, parent..parent + 1, queue)).await?);
-        }
-        Ok(changed.into_iter().collect())
+        let changed = if self.runs_for_each_parent(ctx)? {
+            let mut changed = BTreeSet::new();
+            for parent in 0..count {
+                changed.extend(Box::pin(self.run_command(ctx, &mut writer, parent..parent + 1, queue)).await?);
+            }
+            changed.into_iter().collect()
+        } else {
+            self.run_command(ctx, &mut writer, 0..count, queue).await?
+        };
+        queue.end(self.plan.table.oid, &[self.event()]);
+        Ok(changed)
     }
 
     fn event(&self) -> TriggerEvent {
