@@ -8,7 +8,7 @@ use crate::isolation_runner;
 use crate::process;
 
 /// Every spec, with the statements that split its tables after its setup.
-const SEVERAL_RANGES: [(&str, &str); 23] = [
+const SEVERAL_RANGES: [(&str, &str); 24] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("moved_children", ""),
@@ -16,6 +16,7 @@ const SEVERAL_RANGES: [(&str, &str); 23] = [
     ("partition_keys", ""),
     ("row_locks", "ALTER TABLE stock SPLIT AT VALUES (2), (3)"),
     ("unique_keys", "ALTER TABLE invoice SPLIT AT VALUES (2016, 2), (2016, 3)"),
+    ("upserts", "ALTER TABLE member SPLIT AT VALUES (2)"),
     ("advisory_locks", ""),
     ("deadlocks", "ALTER TABLE a SPLIT AT VALUES (2)"),
     ("table_locks", "ALTER TABLE account SPLIT AT VALUES (2)"),

@@ -9,7 +9,7 @@ use keyspace::Key;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
-use txn::{Isolation, LockMode, WrittenBy};
+use txn::{Isolation, LockMode, LockSpec, LockWait, WrittenBy};
 use types::{Datum, Row};
 
 use super::after::SharedQueue;
@@ -60,6 +60,8 @@ struct Keys {
     absent: Vec<Key>,
     /// The keys that the transaction had not locked before a DO NOTHING, sorted.
     unlocked: Vec<Key>,
+    /// The taken keys of secondary indexes that the transaction had not locked before a DO UPDATE, sorted.
+    entry_locks: Vec<Key>,
     /// The primary keys of rows that the statement has inserted or updated.
     written: BTreeSet<Key>,
 }
@@ -315,7 +317,10 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
     }
     let wanted: Vec<Key> = indexes.keys().copied().cloned().collect();
     let unlocked = if updates { Vec::new() } else { ctx.txn().unlocked_among(&wanted) };
+    let mut entry_locks = Vec::new();
     let found = if updates {
+        let secondary = indexes.iter().filter(|(_, index)| !index.format().is_primary());
+        entry_locks = ctx.txn().unlocked_among(&secondary.map(|(key, _)| Key::clone(key)).collect::<Vec<_>>());
         ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?
     } else {
         claim_absent(ctx, &wanted, unlocked.clone()).await?
@@ -329,6 +334,7 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
             }
         }
     }
+    keys.entry_locks = entry_locks.into_iter().filter(|key| keys.holders.contains_key(key)).collect();
     // As in PostgreSQL, a row that the snapshot does not show must not decide the outcome. SERIALIZABLE has the read set.
     if !updates && !keys.holders.is_empty() && ctx.txn().isolation() == Isolation::RepeatableRead {
         let rows: BTreeSet<&Key> = keys.holders.values().collect();
@@ -366,13 +372,27 @@ async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlR
         plans.extend(own.iter().filter_map(|(key, _)| keys.holders.get(key)).map(|holder| (holder, &change.plan)));
     }
     let wanted: Vec<Key> = plans.keys().copied().cloned().collect();
-    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(row_lock(LockMode::NoKeyUpdate))).await?;
+    let found = lock_rows(ctx, &wanted, &keys.entry_locks).await?;
     let mut rows = BTreeMap::new();
     for ((key, plan), value) in plans.into_iter().zip(found) {
         let value = value.ok_or_else(|| malformed(key))?;
         rows.insert(key.clone(), read_row(ctx, plan.format().row_layout()?, key, &value).await?);
     }
     Ok(rows)
+}
+
+/// Locks and reads rows, and releases `entry_locks` if it has to wait. Other writers lock a row before its entries, so
+/// waiting with those locks could deadlock. They are not needed afterwards: the lock on a row keeps its entries in place.
+async fn lock_rows(ctx: &Context, rows: &[Key], entry_locks: &[Key]) -> SqlResult<Vec<Option<bytes::Bytes>>> {
+    let (txn, snapshot, lock) = (ctx.txn(), ctx.snapshot().with_own_writes(), row_lock(LockMode::NoKeyUpdate));
+    if !entry_locks.is_empty() {
+        let found = txn.get(snapshot, rows, Some(LockSpec { wait: LockWait::SkipLocked, ..lock })).await?;
+        if found.iter().all(Option::is_some) {
+            return Ok(found);
+        }
+        txn.release_awaited(entry_locks.to_vec()).await?;
+    }
+    Ok(txn.get(snapshot, rows, Some(lock)).await?)
 }
 
 fn affected_twice() -> SqlError {
