@@ -26,6 +26,20 @@ pub(crate) fn has_representation(catalog: &Catalog, value: &Datum, ty: SqlType) 
     }
 }
 
+/// Whether each enum value in a value is a label of its type. A variable can outlive the rollback of its label.
+pub(crate) fn has_known_labels(catalog: &Catalog, value: &Datum, ty: SqlType) -> bool {
+    match (value, ty.element()) {
+        (Datum::Enum(value), _) if ty.is_enum() => catalog
+            .user_type(ty.oid)
+            .is_none_or(|ty| ty.labels().binary_search_by(|label| label.key[..].cmp(value.key())).is_ok()),
+        (Datum::Array(array), Some(element)) => array.elements.iter().all(|it| has_known_labels(catalog, it, element)),
+        (Datum::Record(row), _) => catalog.relation_of_type(ty.oid).is_none_or(|relation| {
+            row.iter().zip(relation.visible_columns()).all(|(field, it)| has_known_labels(catalog, field, it.ty))
+        }),
+        _ => true,
+    }
+}
+
 fn has_variant(value: &Datum, ty: SqlType) -> bool {
     match ty.base() {
         SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::JSON => matches!(value, Datum::Text(_)),

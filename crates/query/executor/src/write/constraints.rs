@@ -1,11 +1,12 @@
 //! Generated columns, NOT NULL and CHECK.
 
+use catalog::Catalog;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
 
 use super::plan::WritePlan;
 use crate::Context;
-use crate::representation::has_representation;
+use crate::representation::{has_known_labels, has_representation};
 
 /// PostgreSQL truncates each value in "Failing row contains (…)" to this many bytes.
 const SHOWN_BYTES_MAX: usize = 64;
@@ -27,14 +28,33 @@ impl WritePlan {
     /// The position of the first row value that was made before its type was altered, as in a variable or a cursor.
     #[inline]
     fn outdated_value(&self, ctx: &Context, row: &[Datum]) -> Option<usize> {
-        let found = self.composites.iter().find(|(at, ty)| !has_representation(&ctx.shared.catalog, &row[*at], *ty));
+        let found = self.alterable.iter().find(|(at, ty)| !has_representation(&ctx.shared.catalog, &row[*at], *ty));
         found.map(|(position, _)| *position)
     }
 
-    /// Whether [`WritePlan::check_row`] accepts the row, apart from CHECK constraints.
+    /// 55P04 for an enum value that the row gains, and whose label has been rolled back. It could never be printed.
+    pub(super) fn check_labels(&self, ctx: &Context, old: Option<&Row>, new: &Row) -> SqlResult<()> {
+        for &(position, ty) in &self.alterable {
+            let is_known_in = |catalog: &Catalog| has_known_labels(catalog, &new[position], ty);
+            // A nested statement may have added the label.
+            let is_valid = is_known_in(&ctx.shared.catalog)
+                || old.is_some_and(|old| old[position].is_identical(&new[position]))
+                || ctx.shared.host.session_catalog().is_some_and(|catalog| is_known_in(&catalog));
+            if !is_valid {
+                let column = &self.column(position).name;
+                let message = format!("value for column \"{column}\" has an enum label that was rolled back");
+                return Err(SqlError::new(sqlstate::UNSAFE_NEW_ENUM_VALUE_USAGE, message).on_column(column));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether [`WritePlan::check_labels`] and [`WritePlan::check_row`] accept the row, apart from CHECK constraints.
     #[inline]
     pub(super) fn fits_columns(&self, ctx: &Context, row: &[Datum]) -> bool {
-        self.forbidden_null(row).is_none() && self.outdated_value(ctx, row).is_none()
+        self.forbidden_null(row).is_none()
+            && self.outdated_value(ctx, row).is_none()
+            && self.alterable.iter().all(|(at, ty)| has_known_labels(&ctx.shared.catalog, &row[*at], *ty))
     }
 
     /// 42804, 23502 or 23514. A table rewrite passes `only_validated`, because existing rows may violate a NOT VALID constraint.

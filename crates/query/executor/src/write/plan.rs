@@ -25,8 +25,8 @@ pub(crate) struct WritePlan {
     pub visible: usize,
     pub width: usize,
     pub(super) not_null: Vec<usize>,
-    /// The columns of composite types, and of arrays of them.
-    pub(super) composites: Vec<(usize, SqlType)>,
+    /// The columns of composite and enum types, and of arrays of them. A value can be older than its type's definition.
+    pub(super) alterable: Vec<(usize, SqlType)>,
     /// In the order of their names, in which PostgreSQL checks them.
     pub checks: Vec<Check>,
     pub generated: Vec<(usize, Expr)>,

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use catalog::{Catalog, PublishedAction, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::{Datum, Oid};
+use types::{Datum, Oid, SqlType};
 
 use super::hierarchy::positions_in_members;
 use super::plan::ForeignKey;
@@ -54,12 +54,13 @@ impl WritePlan {
         });
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null && !column.is_virtual);
         let types = table.visible_columns().map(|column| column.ty).enumerate();
+        let is_alterable = |ty: SqlType| ty.is_composite() || ty.is_enum();
         Ok(WritePlan {
             table: table.clone(),
             visible: table.visible_columns().count(),
             width: table.row_columns().count(),
             not_null: not_null.map(|(position, _)| position).collect(),
-            composites: types.filter(|(_, ty)| ty.element().unwrap_or(*ty).is_composite()).collect(),
+            alterable: types.filter(|(_, ty)| is_alterable(ty.element().unwrap_or(*ty))).collect(),
             checks,
             generated,
             format,

@@ -27,7 +27,7 @@ pub(super) fn unused_columns(ctx: &Context, node: &Modify) -> SqlResult<BTreeSet
     if !deletes {
         plan.checks.iter().for_each(|check| add(&check.condition));
         plan.generated.iter().for_each(|(_, expr)| add(expr));
-        used.extend(plan.composites.iter().map(|(position, _)| *position));
+        used.extend(plan.alterable.iter().map(|(position, _)| *position));
     }
     // RETURNING can reach the old row through the columns after the table row.
     if used.last().is_some_and(|last| *last >= plan.width) {

@@ -83,6 +83,9 @@ impl Writer {
             if is_outside && change.old.is_some() {
                 return Err(plan.out_of_bounds(ctx, row));
             }
+            if !self.is_load {
+                plan.check_labels(ctx, change.old.as_ref(), row)?;
+            }
             if let Err(mut error) = plan.check_row(ctx, row, self.is_load).await {
                 if row.iter().any(is_unread) {
                     // The error shows the whole row.
