@@ -166,6 +166,8 @@ impl Deparser<'_> {
         expression: Option<&StoredExpr>,
         method: IndexMethod,
     ) -> String {
+        let (part, expression) = &part.as_written(expression);
+        let expression = expression.as_ref();
         let mut out = self.key_value(table, part, expression);
         let ty = table.key_type(part, expression);
         if let Some(name) =

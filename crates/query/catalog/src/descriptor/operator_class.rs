@@ -2,10 +2,12 @@
 
 use std::sync::LazyLock;
 
+use functions::Expr;
 use types::casts::{self, CastContext};
 use types::{CastMethod, Oid, SqlType, TypeCategory};
 
 use super::IndexMethod::{self, BTree, Gin, Gist, Hash, Hnsw, IvfFlat};
+use super::{ColumnReference, IndexColumn, StoredExpr};
 use crate::tsv::{lines, number};
 
 /// A row of `pg_opclass`.
@@ -103,6 +105,15 @@ impl OperatorClass {
         defaults.min_by_key(|class| (class.input != ty.oid, !is_preferred(class)))
     }
 
+    /// The input type of the class, if its equality is not that of `ty`. `text_ops` compares a `citext` as `text`.
+    pub fn foreign_type(&self, ty: SqlType) -> Option<SqlType> {
+        let is_foreign = matches!(self.method, BTree | Hash)
+            && ty.is_string()
+            && self.accepts(ty)
+            && OperatorClass::default_for(self.method, ty).is_some_and(|own| own.input != self.input);
+        is_foreign.then(|| SqlType::from(self.input).with_collation(ty.collation))
+    }
+
     /// True if the class can index values of a type that is not a domain.
     pub fn accepts(&self, ty: SqlType) -> bool {
         match SqlType::from(self.input) {
@@ -114,6 +125,27 @@ impl OperatorClass {
             SqlType::ANYMULTIRANGE => ty.category() == TypeCategory::Range && ty.multirange().is_none(),
             input => casts::find(ty.oid, input.oid)
                 .is_some_and(|cast| cast.method == CastMethod::Relabel && cast.context == CastContext::Implicit),
+        }
+    }
+}
+
+impl IndexColumn {
+    /// The part and its expression as they were written: without the implicit cast to the
+    /// [foreign type](OperatorClass::foreign_type) of the operator class, which a key has if it decides what is equal.
+    pub fn as_written(&self, expression: Option<&StoredExpr>) -> (IndexColumn, Option<StoredExpr>) {
+        let class = self.operator_class.and_then(OperatorClass::by_oid);
+        match expression.and_then(StoredExpr::tree) {
+            Some(Expr::Cast { arg, explicit: false, ty, .. })
+                if class.and_then(|class| class.foreign_type(arg.ty())).is_some_and(|input| input.oid == ty.oid) =>
+            {
+                match &**arg {
+                    Expr::Column { index, .. } => {
+                        (IndexColumn { column: ColumnReference::from_index(*index).column, ..*self }, None)
+                    }
+                    value => (*self, Some(StoredExpr::new(value.clone()))),
+                }
+            }
+            _ => (*self, expression.cloned()),
         }
     }
 }

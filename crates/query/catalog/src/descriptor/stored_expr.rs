@@ -25,7 +25,7 @@ pub struct StoredExpr {
 
 /// A column reference in a stored expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ColumnReference {
+pub struct ColumnReference {
     pub column: ColumnId,
     /// It refers to NEW in a trigger's condition.
     pub is_new: bool,

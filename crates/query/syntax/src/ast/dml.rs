@@ -1,6 +1,6 @@
 //! INSERT, UPDATE, DELETE and MERGE.
 
-use super::{At, Expr, Name, ObjectName, OrderItem, Query, Subscript, TableRef, Target, With};
+use super::{At, Expr, Name, ObjectName, Query, Subscript, TableRef, Target, With};
 
 /// A query, or a statement that changes rows: `PreparableStmt` in PostgreSQL's grammar. Only these can be part of a query.
 #[derive(Clone, Debug)]
@@ -55,7 +55,17 @@ pub struct OnConflict {
 #[derive(Clone, Debug)]
 pub enum ConflictTarget {
     Constraint(Name),
-    Columns { items: Vec<OrderItem>, filter: Option<Expr>, at: At },
+    Columns { items: Vec<ConflictKey>, filter: Option<Expr>, at: At },
+}
+
+/// A key part of the index that ON CONFLICT infers.
+#[derive(Clone, Debug)]
+pub struct ConflictKey {
+    /// Includes its COLLATE clause.
+    pub expr: Expr,
+    pub operator_class: Option<Vec<Name>>,
+    /// It has ASC, DESC or a NULLS clause.
+    pub has_order: bool,
 }
 
 #[derive(Clone, Debug)]

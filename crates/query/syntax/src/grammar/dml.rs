@@ -95,7 +95,7 @@ impl Parser<'_> {
         Ok(OnConflict { target, update: Some(update), at })
     }
 
-    fn conflict_item(&mut self) -> SyntaxResult<OrderItem> {
+    fn conflict_item(&mut self) -> SyntaxResult<ConflictKey> {
         let element = self.index_element()?;
         let expr = match element.expr {
             IndexExpr::Column(name) => {
@@ -109,7 +109,8 @@ impl Parser<'_> {
             Some(name) => Expr::new(ExprKind::Collate(Box::new(expr), name), at),
             None => expr,
         };
-        Ok(OrderItem { expr, direction: element.direction, nulls_first: element.nulls_first })
+        let has_order = element.direction != Direction::Default || element.nulls_first.is_some();
+        Ok(ConflictKey { expr, operator_class: element.operator_class, has_order })
     }
 
     pub(crate) fn assignment(&mut self) -> SyntaxResult<Assignment> {

@@ -130,11 +130,17 @@ impl QueryWriter<'_> {
             }
             Some(ConflictTarget::Columns { items, filter, .. }) => {
                 self.push("(");
-                self.separated(items, ", ", |writer, item| match &item.expr.kind {
-                    syntax::ast::ExprKind::Column(names) if names.len() == 1 => {
-                        writer.push(writer.target_column(table, &names[0]))
+                self.separated(items, ", ", |writer, item| {
+                    match &item.expr.kind {
+                        syntax::ast::ExprKind::Column(names) if names.len() == 1 => {
+                            writer.push(writer.target_column(table, &names[0]))
+                        }
+                        _ => writer.list("(", [&item.expr], ")"),
                     }
-                    _ => writer.list("(", [&item.expr], ")"),
+                    if let Some(names) = &item.operator_class {
+                        let names: Vec<String> = names.iter().map(|name| quote_ident(name.as_str())).collect();
+                        writer.push(format!(" {}", names.join(".")));
+                    }
                 });
                 self.push(")");
                 self.condition(1, " WHERE ", filter.as_ref());

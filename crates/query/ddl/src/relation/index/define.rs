@@ -79,6 +79,9 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, spec: &IndexSpec<'_>) -> S
         let part = bind_key(editor, table, Definition::IndexKey(table), method, key, &mut index.expressions)?;
         index.columns.push(part);
     }
+    if index.unique || matches!(spec.purpose, Purpose::Exclusion(_)) {
+        compare_by_classes(editor, table, &mut index)?;
+    }
     index.include = spec.include.iter().map(|name| Ok(column_named(table, name)?.id)).collect::<SqlResult<_>>()?;
     if let Purpose::Exclusion(operators) = &spec.purpose {
         index.exclusion = method::exclusion_operators(editor, table, &index, operators)?;
@@ -88,6 +91,35 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, spec: &IndexSpec<'_>) -> S
     }
     check_keys(editor, table, &index)?;
     Ok(index)
+}
+
+/// Applies [`method::compare_by_class`] to each key part.
+pub fn compare_by_classes(editor: &Editor<'_>, table: &TableDescriptor, index: &mut IndexDescriptor) -> SqlResult<()> {
+    for (part, expression) in take_keys(index) {
+        let part = with_expression(index, part, expression);
+        let part = method::compare_by_class(editor, table, part, &mut index.expressions)?;
+        index.columns.push(part);
+    }
+    Ok(())
+}
+
+/// The inverse of [`compare_by_classes`].
+pub fn restore_written_keys(index: &mut IndexDescriptor) {
+    for (part, expression) in take_keys(index) {
+        let part = with_expression(index, part, expression);
+        index.columns.push(part);
+    }
+}
+
+/// Removes the key parts from an index, and returns them as they were written.
+fn take_keys(index: &mut IndexDescriptor) -> Vec<(IndexColumn, Option<StoredExpr>)> {
+    let keys = index.columns.iter().map(|part| part.as_written(index.expression(part))).collect();
+    (index.columns, index.expressions) = (Vec::new(), Vec::new());
+    keys
+}
+
+fn with_expression(index: &mut IndexDescriptor, part: IndexColumn, expression: Option<StoredExpr>) -> IndexColumn {
+    IndexColumn { column: expression.map_or(part.column, |expression| index.add_expression(expression)), ..part }
 }
 
 /// Turns a key into the exclusion constraint that WITHOUT OVERLAPS stands for.

@@ -1,10 +1,14 @@
 //! Access methods and operator classes: which indexes PostgreSQL allows on which types.
 
-use catalog::{IndexColumn, IndexDescriptor, IndexMethod, ObjectId, OperatorClass, StoredExpr, TableDescriptor};
+use catalog::{
+    ColumnId, ColumnReference, IndexColumn, IndexDescriptor, IndexMethod, ObjectId, OperatorClass, StoredExpr,
+    TableDescriptor,
+};
+use functions::Expr;
 use functions::resolve::Resolver;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Direction, IndexElement, Name, OperatorName, Setting};
-use types::{Collation, Oid, SqlType};
+use types::{CastMethod, Collation, Definitions, Oid, SqlType, keys};
 
 use crate::options::Values;
 use crate::relation::index::spec::{IndexSpec, Purpose};
@@ -91,6 +95,34 @@ pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, t
     .with_hint(
         "You must specify an operator class for the index or define a default operator class for the data type.",
     ))
+}
+
+/// Makes a key part compare values as its operator class does, by a cast to the type of the class. That matters only for
+/// a key that enforces a constraint or routes rows. `part` must be the last one that `expressions` has a value for.
+pub fn compare_by_class(
+    editor: &Editor<'_>,
+    table: &TableDescriptor,
+    part: IndexColumn,
+    expressions: &mut Vec<StoredExpr>,
+) -> SqlResult<IndexColumn> {
+    let Some(class) = part.operator_class.and_then(OperatorClass::by_oid) else { return Ok(part) };
+    let expression = part.column.expression_position().map(|position| &expressions[position]);
+    let ty = table.key_type(&part, expression);
+    if class.name == "record_image_ops"
+        && editor.definitions().columns(ty).is_some_and(|fields| !fields.iter().all(|(_, ty)| keys::restores(*ty)))
+    {
+        return Err(SqlError::not_supported("record_image_ops in a key whose equal values can differ in their bytes"));
+    }
+    let Some(input) = class.foreign_type(ty) else { return Ok(part) };
+    let value = match expression {
+        Some(stored) => stored.to_expr()?,
+        None => Expr::Column { index: ColumnReference { column: part.column, is_new: false }.index(), ty },
+    };
+    let position = part.column.expression_position().unwrap_or(expressions.len());
+    let cast = Expr::Cast { arg: Box::new(value), method: CastMethod::Relabel, ty: input, explicit: false };
+    expressions.truncate(position);
+    expressions.push(StoredExpr::new(cast));
+    Ok(IndexColumn { column: ColumnId::of_expression(position), ..part })
 }
 
 /// Fails unless the key of a vector index has a fixed number of dimensions, within the limit.

@@ -98,12 +98,19 @@ impl Alteration {
             rebind(Definition::Check(&after), &mut check.condition)?;
         }
         for index in table.indexes.iter_mut().filter(|index| index.used_columns().contains(&id)) {
+            let old_parts = index.columns.clone();
+            self.must_rewrite |= index.columns.iter().any(|part| part.as_written(index.expression(part)).0 != *part);
+            define::restore_written_keys(index);
             for key in &mut index.expressions {
                 self.must_rewrite |= rebind(Definition::IndexKey(&after), key)?;
             }
             if let Some(predicate) = &mut index.predicate {
                 self.must_rewrite |= rebind(Definition::IndexPredicate(&after), predicate)?;
             }
+            if index.unique || !index.exclusion.is_empty() {
+                define::compare_by_classes(editor, &after, index)?;
+            }
+            self.must_rewrite |= index.columns != old_parts;
             define::check_keys(editor, &after, index)?;
             let operators = index.exclusion.iter().filter_map(|oid| types::operators::by_oid(*oid));
             let names: Vec<OperatorName> = operators.map(|operator| OperatorName::plain(operator.name)).collect();

@@ -1,7 +1,8 @@
 //! PARTITION BY: binds and checks the partition key.
 
 use catalog::{
-    IndexColumn, IndexMethod, PartitionScheme, PartitionStrategy, RelationKind, SystemColumn, TableDescriptor,
+    IndexColumn, IndexMethod, OperatorClass, PartitionScheme, PartitionStrategy, RelationKind, SystemColumn,
+    TableDescriptor,
 };
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
@@ -58,12 +59,16 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         }
         let part =
             define::bind_key(editor, table, Definition::PartitionKey(table), method, key, &mut scheme.expressions)?;
+        let part = method::compare_by_class(editor, table, part, &mut scheme.expressions)?;
         let ty = method::key_type(table, &scheme.expressions, &part);
         method::check_key(editor, method, &part, ty)?;
         if method == IndexMethod::Hash && !executor::write::supports_hash_partitioning(ty) {
             return Err(SqlError::not_supported(format!("hash partitioning by type {}", editor.type_name(ty.oid))));
         }
         check_collation(table, &scheme, &part, ty)?;
+        if scheme.strategy == PartitionStrategy::Range {
+            check_order(&part, ty)?;
+        }
         scheme.columns.push(part);
     }
     for expression in &scheme.expressions {
@@ -93,6 +98,19 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
     scheme.key_format = editor.key_format;
     table.kind = RelationKind::Partitioned(scheme);
     Ok(())
+}
+
+/// Rows are routed in the order of the key's type, so its operator class must have that order.
+fn check_order(part: &IndexColumn, ty: SqlType) -> SqlResult<()> {
+    let has_own_order = |class: &&OperatorClass| match class.name {
+        "oid_ops" => ty.base() == SqlType::INT4,
+        "record_image_ops" => true,
+        name => name.ends_with("_pattern_ops") && ty.collation.is_linguistic(),
+    };
+    match part.operator_class.and_then(OperatorClass::by_oid).filter(has_own_order) {
+        Some(class) => Err(SqlError::not_supported(format!("range partitioning in the order of {}", class.name))),
+        None => Ok(()),
+    }
 }
 
 /// Rows are routed under the collation of the key's value, and hashed by their bytes.

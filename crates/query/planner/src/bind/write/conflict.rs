@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use catalog::{IndexColumn, IndexDescriptor, IndexState, Privileges, Table};
+use catalog::{IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, Privileges, Table};
 use functions::Expr;
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
@@ -139,14 +139,14 @@ impl Binder<'_> {
     /// returns [`OnConflict::conditions`].
     fn inferred_arbiters(
         &mut self,
-        items: &[ast::OrderItem],
+        items: &[ast::ConflictKey],
         filter: Option<&ast::Expr>,
         at: ast::At,
         table: &Table,
         scope: Scope,
         positions: &Positions,
     ) -> SqlResult<(Vec<IndexId>, Vec<Expr>)> {
-        if items.iter().any(|item| item.direction != ast::Direction::Default || item.nulls_first.is_some()) {
+        if items.iter().any(|item| item.has_order) {
             let message = "ASC/DESC and NULLS FIRST/LAST are not allowed in ON CONFLICT clause";
             return Err(self.error_at(at, sqlstate::INVALID_COLUMN_REFERENCE, message));
         }
@@ -158,6 +158,7 @@ impl Binder<'_> {
         })?;
         positions.resolve(keys.iter_mut().chain(&mut known));
         keys.iter_mut().chain(&mut known).for_each(|it| it.walk_mut(&mut crate::plan::failure::remove_neutral_cast));
+        let classes = items.iter().map(|item| self.operator_class(item)).collect::<SqlResult<Vec<_>>>()?;
         let (mut arbiters, mut has_parameters) = (Vec::new(), false);
         for term in &mut known {
             term.walk_mut(&mut |part| {
@@ -169,11 +170,23 @@ impl Binder<'_> {
             });
         }
         for index in table.named_indexes().filter(|index| index.unique && index.state != IndexState::WriteOnly) {
-            if has_keys(table, index, &keys)? && (has_parameters || has_implied_predicate(table, index, &known)?) {
+            if has_keys(table, index, &keys, &classes)?
+                && (has_parameters || has_implied_predicate(table, index, &known)?)
+            {
                 arbiters.push(index.id);
             }
         }
         Ok((at_least_one(arbiters)?, if has_parameters { known } else { Vec::new() }))
+    }
+
+    fn operator_class(&self, key: &ast::ConflictKey) -> SqlResult<Option<&'static OperatorClass>> {
+        let Some([.., name]) = key.operator_class.as_deref() else { return Ok(None) };
+        let class = OperatorClass::named(IndexMethod::BTree, name.as_str())
+            .filter(|class| self.catalog().builtin_schema(self.environment.path.database, class.extension).is_some());
+        class.map(Some).ok_or_else(|| {
+            let message = format!("operator class \"{name}\" does not exist for access method \"btree\"");
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, message)
+        })
     }
 }
 
@@ -202,10 +215,16 @@ fn at_least_one(arbiters: Vec<IndexId>) -> SqlResult<Vec<IndexId>> {
     Ok(arbiters)
 }
 
-fn has_keys(table: &Table, index: &IndexDescriptor, keys: &[Expr]) -> SqlResult<bool> {
-    let as_expr = |part: &IndexColumn| match index.expression(part) {
-        Some(stored) => stored.over_row(table),
-        None => {
+/// `classes` has the operator class that each of `keys` names.
+fn has_keys(
+    table: &Table,
+    index: &IndexDescriptor,
+    keys: &[Expr],
+    classes: &[Option<&OperatorClass>],
+) -> SqlResult<bool> {
+    let as_expr = |part: &IndexColumn| match part.as_written(index.expression(part)) {
+        (_, Some(stored)) => stored.over_row(table),
+        (part, None) => {
             let found = table.row_columns().enumerate().find(|(_, column)| column.id == part.column);
             let (index, column) = found.expect("an index is on columns of its table");
             Ok(Expr::Column { index, ty: column.ty })
@@ -214,14 +233,19 @@ fn has_keys(table: &Table, index: &IndexDescriptor, keys: &[Expr]) -> SqlResult<
     let parts = index.columns.iter().map(as_expr).collect::<SqlResult<Vec<_>>>()?;
     let is_in =
         |list: &[Expr], expr: &Expr| list.iter().any(|other| without_collation(other).same_as(without_collation(expr)));
-    let is_part = |key: &Expr| {
+    let is_part = |(key, class): (&Expr, &Option<&OperatorClass>)| {
         parts.iter().zip(&index.columns).any(|(value, part)| {
             let collation = part.collation.unwrap_or_else(|| value.ty().collation.oid());
             let collates_alike = !matches!(key, Expr::Collate { ty, .. } if ty.collation.oid() != collation);
-            collates_alike && is_in(std::slice::from_ref(value), key)
+            let has_class = class.is_none_or(|class| {
+                let named = part.operator_class.and_then(OperatorClass::by_oid);
+                let own = named.or_else(|| OperatorClass::default_for(index.method, value.ty()));
+                own.is_some_and(|own| (own.family, own.input) == (class.family, class.input))
+            });
+            collates_alike && has_class && is_in(std::slice::from_ref(value), key)
         })
     };
-    Ok(parts.iter().all(|part| is_in(keys, part)) && keys.iter().all(is_part))
+    Ok(parts.iter().all(|part| is_in(keys, part)) && keys.iter().zip(classes).all(is_part))
 }
 
 fn without_collation(expr: &Expr) -> &Expr {
