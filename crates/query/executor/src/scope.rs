@@ -28,6 +28,8 @@ pub struct Scope {
     pub(crate) approximation: Option<Arc<Approximation>>,
     pub(crate) on_newer: OnNewer,
     pub(crate) writes: StatementWrites,
+    /// Set in a data-modifying CTE whose readers can tell whether it has written rows beyond the one that they read.
+    pub(crate) returns_single_rows: bool,
 }
 
 struct Binding {

@@ -36,7 +36,9 @@ impl With {
         let mut modifying = Vec::new();
         for cte in ctes.each() {
             let of_readers = Demand::adjustable();
-            let operator = opener(&cte.map(|cte| &cte.plan), &scope, &of_readers)?;
+            let mut own = scope.clone();
+            own.returns_single_rows |= modifies_rows(&cte.plan) && plan.observes_writes();
+            let operator = opener(&cte.map(|cte| &cte.plan), &own, &of_readers)?;
             let buffer = CteBuffer::shared(operator, of_readers, &scope.meter(plan));
             if modifies_rows(&cte.plan) {
                 modifying.push(buffer.clone());

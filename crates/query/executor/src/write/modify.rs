@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::TriggerEvent;
 use functions::Expr;
-use planner::plan::expression::is_volatile;
+use planner::plan::expression::{is_volatile, may_run_statements, reads_last_value};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use sqlstate::{SqlError, SqlResult};
@@ -20,7 +20,7 @@ use super::constraints::is_constraint_violation;
 use super::direct;
 use super::plan::{WritePlan, has_before_row_trigger};
 use super::policy::Policies;
-use super::stages::{Stage, Stages, may_run_statements};
+use super::stages::{Stage, Stages};
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
@@ -33,13 +33,13 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator> {
     let node = node_part!(plan, Node::Modify(node) => &**node);
     // A volatile function in the input must see the rows that were written before it is called.
-    let input_runs_statements = node.input.any_expr(may_run_statements);
+    let input_runs_statements = node.input.may_run_statements();
     let table = &node.table;
     let may_observe_input = !table.triggers.is_empty()
         || !table.checks.is_empty()
         || table.partition_scheme().is_some()
         || statement_observes_input(&node);
-    let demand = if input_runs_statements {
+    let demand = if input_runs_statements || returns_single_rows(&node, &subplans) && has_volatile_insert_input(&node) {
         Demand::at_most(1)
     } else if may_observe_input && has_volatile_insert_input(&node) {
         // The triggers of partitions are known only when the statement runs.
@@ -59,6 +59,11 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
     }))
 }
 
+/// Whether the consumer must get each row before the next one is written.
+fn returns_single_rows(node: &plan::Modify, subplans: &Subplans) -> bool {
+    subplans.scope.returns_single_rows && !node.returning.is_empty()
+}
+
 fn has_volatile_insert_input(node: &plan::Modify) -> bool {
     matches!(node.operation, Operation::Insert(_)) && node.input.any_expr(is_volatile)
 }
@@ -66,15 +71,13 @@ fn has_volatile_insert_input(node: &plan::Modify) -> bool {
 /// Whether the expression can tell how far a sequence has advanced.
 fn observes_sequences(expr: &Expr) -> bool {
     const NEXTVAL: FunctionId = FunctionId(1574);
-    const CURRVAL: FunctionId = FunctionId(1575);
-    const LASTVAL: FunctionId = FunctionId(2559);
     may_run_statements(expr)
-        || expr.any(&mut |part| part.builtin_function().is_some_and(|id| [NEXTVAL, CURRVAL, LASTVAL].contains(&id)))
+        || reads_last_value(expr) || expr.any(&mut |part| part.builtin_function() == Some(NEXTVAL))
 }
 
 /// Whether RETURNING, ON CONFLICT, a policy or a view's condition observes sequences.
 fn statement_observes_input(node: &plan::Modify) -> bool {
-    let mut observes = node.inputs().skip(1).any(|subplan| subplan.any_expr(observes_sequences));
+    let mut observes = node.inputs().skip(1).any(|subplan| subplan.may_run_statements() || subplan.any_expr(observes_sequences));
     node.exprs(&mut |expr| observes |= observes_sequences(expr));
     observes
 }
@@ -145,6 +148,8 @@ pub struct Modification {
     stages: Stages,
     may_repeat_rows: bool,
     is_last_write: bool,
+    /// The locked input rows that wait until the consumer has got the row before them.
+    waiting: InputRows,
     count: u64,
 }
 
@@ -166,12 +171,13 @@ impl Modification {
             Box::pin(queue.lock().await.begin(ctx, &writer.root, &writer.assigned, &node.operation.events())).await?;
         }
         let (may_repeat_rows, is_last_write) = (false, false);
-        Ok(Modification { node, subplans, writer, queue, stages, may_repeat_rows, is_last_write, count: 0 })
+        let waiting = InputRows::default();
+        Ok(Modification { node, subplans, writer, queue, stages, may_repeat_rows, is_last_write, waiting, count: 0 })
     }
 
     /// Whether each input row must be written before the next one is computed.
     pub fn needs_single_rows(&self, ctx: &Context) -> bool {
-        self.node.input.any_expr(may_run_statements) || self.observes_input(ctx)
+        self.node.input.may_run_statements() || self.observes_input(ctx)
     }
 
     /// Whether the stages of a row could see the side effects of computing later rows, for example through `currval`.
@@ -197,9 +203,13 @@ impl Modification {
         claims: &ClaimBatch<'_>,
         returned: &mut Batch,
     ) -> SqlResult<bool> {
-        let mut bytes = 0;
+        let (mut bytes, is_single) = (0, returns_single_rows(&self.node, &self.subplans));
         // Returning rows ends the batch of claims.
-        while returned.is_empty() || claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {
+        while returned.is_empty() || !is_single && claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {
+            if let Some(row) = self.waiting.next() {
+                returned.append(self.process(ctx, vec![row]).await?);
+                continue;
+            }
             let as_role = self.node.input_role.and_then(|role| ctx.shared.host.run_as(role));
             let Some(mut batch) = input.next(ctx).await? else { return Ok(true) };
             drop(as_role);
@@ -210,6 +220,10 @@ impl Modification {
                 batch = declined;
             }
             let rows = input.lock(ctx, &self.writer.root, batch).await?;
+            if is_single {
+                self.waiting = rows.into_iter();
+                continue;
+            }
             let rows = self.process(ctx, rows).await?;
             bytes += rows.bytes();
             returned.append(rows);

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, PublishedAction, SearchPath, StoredExpr, Table};
 use functions::Expr;
+use planner::plan::expression::may_run_statements;
 use sqlstate::SqlResult;
 use types::{Datum, Oid, SqlType};
 
@@ -13,7 +14,7 @@ use super::plan::IndexPlan;
 use super::plan::Triggers;
 use super::plan::{Check, WritePlan, missing, position_of};
 use super::plan::{ParentLink, Partitioning, RewritePlan};
-use super::stages::{Stage, Stages, may_run_statements};
+use super::stages::{Stage, Stages};
 use crate::Context;
 
 /// The keys under which the catalog keeps facts about all partitions of a table.

@@ -10,10 +10,9 @@ use catalog::{
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
-use functions::Expr;
-use planner::plan::Modify;
+use planner::plan::{Modify, Plan};
+use planner::plan::expression::may_run_statements;
 use planner::plan::write::{Operation, inverted_classes};
-use types::Volatility;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stage {
@@ -257,7 +256,7 @@ impl Stages {
             | Stage::Returning.when(!returning.is_empty());
         node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(may_run_statements(expr)));
         let mut subplans = node.inputs().skip(1);
-        stages = stages | Stage::NestedStatements.when(subplans.any(|plan| plan.any_expr(may_run_statements)));
+        stages = stages | Stage::NestedStatements.when(subplans.any(Plan::may_run_statements));
         match operation {
             Operation::Insert(Some(_)) => stages | Stage::OnConflict,
             Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => stages,
@@ -267,15 +266,6 @@ impl Stages {
             Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
         }
     }
-}
-
-/// Whether the expression calls a user function that may write, or see the writes of the running statement.
-pub(super) fn may_run_statements(expr: &Expr) -> bool {
-    expr.any(&mut |part| match part {
-        Expr::Routine { routine, .. } => routine.volatility == Volatility::Volatile,
-        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_run_statements(&check.condition)),
-        _ => false,
-    })
 }
 
 impl Stage {

@@ -1,7 +1,7 @@
 //! Helpers over bound expressions that the binder, the optimiser and the executor share.
 
 use functions::{Expr, SortKey};
-use types::{Datum, SqlType, Volatility};
+use types::{Datum, FunctionId, SqlType, Volatility};
 
 /// The body of a [`Expr::Let`] with `value` substituted for its slot.
 pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {
@@ -48,6 +48,22 @@ pub fn columns(expr: &Expr, visit: &mut dyn FnMut(usize)) {
 pub fn is_volatile(expr: &Expr) -> bool {
     // No cast is volatile, and looking up the function of one is costly.
     expr.any(&mut |node| !matches!(node, Expr::Cast { .. }) && node.own_volatility() == Volatility::Volatile)
+}
+
+/// Whether the expression calls a user function that may write, or see the writes of the running statement.
+pub fn may_run_statements(expr: &Expr) -> bool {
+    expr.any(&mut |part| match part {
+        Expr::Routine { routine, .. } => routine.volatility == Volatility::Volatile,
+        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_run_statements(&check.condition)),
+        _ => false,
+    })
+}
+
+/// Whether the expression calls `currval` or `lastval`.
+pub fn reads_last_value(expr: &Expr) -> bool {
+    const CURRVAL: FunctionId = FunctionId(1575);
+    const LASTVAL: FunctionId = FunctionId(2559);
+    expr.any(&mut |part| part.builtin_function().is_some_and(|id| [CURRVAL, LASTVAL].contains(&id)))
 }
 
 /// Whether the expression refers to no column.

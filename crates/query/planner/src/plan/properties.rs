@@ -3,7 +3,7 @@
 use functions::{Aggregate, Expr, Volatility};
 use types::SqlType;
 
-use super::expression::is_volatile;
+use super::expression::{is_volatile, may_run_statements, reads_last_value};
 use super::{ApplyKind, Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
 
 impl Plan {
@@ -23,6 +23,23 @@ impl Plan {
     /// Whether running the plan twice in one statement gives the same rows and has no side effect.
     pub fn is_repeatable(&self) -> bool {
         !self.has_effects() && !self.nodes().any(Node::is_volatile)
+    }
+
+    /// Whether any node calls a user function that may write, or see the writes of the running statement.
+    pub fn may_run_statements(&self) -> bool {
+        let is_volatile_routine =
+            |call: &SetCall| matches!(&call.function, Callee::Routine(it) if it.volatility == Volatility::Volatile);
+        self.nodes().any(|node| {
+            let mut aggregates = node.aggregates().filter_map(|call| call.user.as_ref());
+            node.any_expr(may_run_statements)
+                || node.set_calls().any(is_volatile_routine)
+                || aggregates.any(|user| user.finish.iter().chain([&user.transition]).any(may_run_statements))
+        })
+    }
+
+    /// Whether an expression can tell how many rows a write of the same statement has got through.
+    pub fn observes_writes(&self) -> bool {
+        self.may_run_statements() || self.any_expr(reads_last_value)
     }
 
     /// Whether any node calls a user-defined function.

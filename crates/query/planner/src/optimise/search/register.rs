@@ -47,10 +47,11 @@ const DISTINCT_COUNT_ROWS_MIN: f64 = 5000.0;
 pub fn register(plan: Plan, cx: &mut PassContext<'_>) -> SqlResult<(Memo, GroupId)> {
     cx.needed = plan.output_set();
     let has_joins = plan.nodes().any(|node| matches!(node, Node::Join(_) | Node::Apply(_)));
+    let streams_ctes = has_joins && plan.has_effects() && plan.observes_writes();
     let memo = Memo { groups: Vec::new(), nodes: Vec::new(), noise: Noise::new(cx.hints.random_costs) };
     let (counts, cte_rows) = Default::default();
     let mut registrar =
-        Registrar { memo, cx, has_joins, counts, cte_rows, outer_slots: Vec::new(), classes: 0, copy_depth: 0 };
+        Registrar { memo, cx, has_joins, streams_ctes, counts, cte_rows, outer_slots: Vec::new(), classes: 0, copy_depth: 0 };
     let root = registrar.add(plan, true)?;
     Ok((registrar.memo, root))
 }
@@ -59,6 +60,8 @@ struct Registrar<'r, 'c> {
     memo: Memo,
     cx: &'r mut PassContext<'c>,
     has_joins: bool,
+    /// An expression can tell whether a data-modifying CTE is read ahead, as it would be by a join.
+    streams_ctes: bool,
     counts: ValueCounts,
     cte_rows: BTreeMap<usize, f64>,
     /// The slots that the subqueries so far fill from their outer rows.
@@ -186,7 +189,8 @@ impl Registrar<'_, '_> {
     fn add_subquery(&mut self, mut plan: Plan, is_observed: bool) -> SqlResult<GroupId> {
         let Node::Apply(apply) = &plan.node else { unreachable!("the node is a subquery") };
         let may_copy = self.copy_depth < COPY_DEPTH_MAX && apply.inner.nodes().nth(COPIED_NODES_MAX).is_none();
-        let form = if may_copy { uncorrelated_form(apply, self.cx)? } else { None };
+        let must_stream = self.streams_ctes && apply.outer.nodes().any(|node| matches!(node, Node::CteScan { .. }));
+        let form = if may_copy && !must_stream { uncorrelated_form(apply, self.cx)? } else { None };
         let form = form.filter(|form| {
             !matches!(form.link, Link::Mark { .. }) || self.cx.estimator().rows(&form.inner) <= HASHED_ROWS_MAX
         });
