@@ -159,6 +159,9 @@ impl Join {
                 return Box::pin(self.spill(ctx, table.into_rows())).await;
             }
         }
+        if table.rows().is_empty() && spec.node.kind.drops_unmatched_left() && spec.node.left.is_repeatable() {
+            return Ok(State::Done);
+        }
         table.finish(ctx).await?;
         for (column, filter) in collector.into_filters() {
             self.left.restrict(column, &filter);

@@ -2,36 +2,116 @@
 //!
 //! The subquery runs early so that its value can be a key, but its error counts only if a row needs the value.
 
+use std::ops::Range;
+
 use functions::Expr;
 use types::{CastMethod, Datum, SqlType};
 
-use super::expression::{constant, with_slot_filled};
-use super::{Append, KeyRanges, Node, Plan, deeper};
+use super::expression::{boolean, conjunction, conjuncts, constant, with_slot_filled};
+use super::failure::can_fail;
+use super::{Append, Join, JoinKind, KeyRanges, Node, Plan, deeper};
 
 impl Plan {
     /// Makes a lowered plan raise a data exception where it would read the slot, which has the type `ty`, and as late as possible.
     pub fn fail_at_slot(&mut self, slot: usize, ty: SqlType) {
-        for input in self.node.inputs_mut() {
-            deeper(|| input.fail_at_slot(slot, ty));
+        // The slot may be in a condition that hides rows, and an expression that can fail would reveal them.
+        let hides_rows = self.nodes().filter_map(Node::scan).any(|scan| scan.is_protected) && self.can_fail();
+        let failing = failing_value(ty);
+        if self.postpone_failure(slot, &failing, hides_rows) {
+            self.fail_at_first_row(&failing);
         }
-        let has_lost_keys = match &mut self.node {
+    }
+
+    /// Removes the keys and conditions that need the slot, and substitutes `failing` for its other uses. Returns true if
+    /// any row that the plan now returns would have needed it. A join above may still discard that row.
+    fn postpone_failure(&mut self, slot: usize, failing: &Expr, hides_rows: bool) -> bool {
+        let passing = if hides_rows { 0..0 } else { passing_inputs(&self.node) };
+        let mut is_pending = false;
+        for (position, input) in self.node.inputs_mut().into_iter().enumerate() {
+            match deeper(|| input.postpone_failure(slot, failing, hides_rows)) {
+                true if passing.contains(&position) => is_pending = true,
+                true => input.fail_at_first_row(failing),
+                false => {}
+            }
+        }
+        is_pending |= match &mut self.node {
             Node::Scan(scan) => widen(&mut scan.ranges, slot),
             Node::Append(Append { partitioning: Some(partitioning), .. }) => widen(&mut partitioning.ranges, slot),
             _ => false,
         };
-        let failing = failing_value(ty);
+        is_pending |= !hides_rows && remove_conditions(&mut self.node, slot);
         self.node.exprs_mut(&mut |expr| {
             if let Expr::And(terms) = expr {
-                terms.sort_by_key(|term| reads(term, slot));
+                terms.sort_by_key(|term| reads(term, slot) || hides_rows && can_fail(term));
             }
-            *expr = with_slot_filled(expr, slot, &failing);
+            *expr = with_slot_filled(expr, slot, failing);
         });
-        if has_lost_keys {
-            // Any row would have to be compared with the key. A filter without columns would fail even if there is none.
-            let input = Box::new(std::mem::replace(self, Plan::one_row()));
-            let fields = input.fields.clone();
-            *self = Plan::new(Node::Distinct { input, on: Some(vec![failing]), ordered: true }, fields);
+        is_pending
+    }
+
+    /// A filter without columns would fail even if there is no row.
+    fn fail_at_first_row(&mut self, failing: &Expr) {
+        let input = Box::new(std::mem::replace(self, Plan::one_row()));
+        let fields = input.fields.clone();
+        *self = Plan::new(Node::Distinct { input, on: Some(vec![failing.clone()]), ordered: true }, fields);
+    }
+}
+
+/// The inputs of which each output row needs a row, and whose further rows can only add to the output.
+fn passing_inputs(node: &Node) -> Range<usize> {
+    match node {
+        _ if node.is_volatile() => 0..0,
+        Node::Join(join) => match join.kind {
+            JoinKind::Inner | JoinKind::Semi => 0..2,
+            JoinKind::Left | JoinKind::Anti => 0..1,
+            JoinKind::Right => 1..2,
+            JoinKind::Full => 0..0,
+        },
+        Node::Apply(apply) if apply.inner.is_repeatable() => 0..1,
+        Node::Filter { .. } | Node::Project { .. } | Node::LookupJoin { .. } | Node::Sort { limit: None, .. } => 0..1,
+        Node::InitPlan { .. } => 1..2,
+        _ => 0..0,
+    }
+}
+
+/// Removes the conditions on the slot that each output row of the node would have to meet. Returns whether it had any.
+fn remove_conditions(node: &mut Node, slot: usize) -> bool {
+    match node {
+        Node::Scan(scan) => remove_terms(&mut scan.filter, slot),
+        Node::Join(Join { kind: JoinKind::Inner | JoinKind::Semi, condition, .. }) => remove_terms(condition, slot),
+        Node::LookupJoin { kind: JoinKind::Inner | JoinKind::Semi, scan, condition, .. } => {
+            remove_terms(&mut scan.filter, slot) | remove_terms(condition, slot)
         }
+        Node::Filter { condition, .. } => {
+            let mut remaining = Some(condition.clone());
+            let is_removed = remove_terms(&mut remaining, slot);
+            *condition = remaining.unwrap_or_else(|| boolean(true));
+            is_removed
+        }
+        _ => false,
+    }
+}
+
+fn remove_terms(condition: &mut Option<Expr>, slot: usize) -> bool {
+    let terms = condition.take().into_iter().flat_map(conjuncts);
+    let (removed, remaining): (Vec<Expr>, Vec<Expr>) = terms.partition(|term| always_reads(term, slot));
+    *condition = conjunction(remaining);
+    !removed.is_empty()
+}
+
+/// Whether no OR, CASE or the like can skip the slot.
+fn always_reads(expr: &Expr, slot: usize) -> bool {
+    match expr {
+        Expr::Param { index, .. } => *index == slot,
+        Expr::Call { .. }
+        | Expr::Cast { .. }
+        | Expr::Collate { .. }
+        | Expr::Not(_)
+        | Expr::AnyAll { .. }
+        | Expr::IsNull { .. }
+        | Expr::IsBool { .. }
+        | Expr::IsDistinct { .. } => expr.children().into_iter().any(|operand| always_reads(operand, slot)),
+        _ => false,
     }
 }
 
