@@ -408,9 +408,13 @@ impl<'a> ExprWriter<'a> {
     fn row(&mut self, fields: &'a [Expr], ty: SqlType) {
         if let (Columns::Trigger(table), Some(Expr::Column { index, .. })) = (self.columns, fields.first())
             && table.row_type() == Some(ty.oid)
-            && fields.iter().all(|field| matches!(field, Expr::Column { .. }))
+            && let is_new = ColumnReference::from_index(*index).is_new
+            && fields.iter().zip(table.visible_columns()).all(|(field, column)| {
+                let own = ColumnReference { column: column.id, is_new }.index();
+                matches!(field, Expr::Column { index, .. } if *index == own)
+            })
         {
-            return self.push(if ColumnReference::from_index(*index).is_new { "new.*" } else { "old.*" });
+            return self.push(if is_new { "new.*" } else { "old.*" });
         }
         self.list("ROW(", fields, ")");
         if ty.is_composite() {

@@ -1,7 +1,9 @@
 //! CHECK constraints.
 
+use std::sync::Arc;
+
 use catalog::cluster_version::V8;
-use catalog::{CheckDescriptor, StoredExpr, SystemColumn, TableDescriptor};
+use catalog::{CheckDescriptor, Descriptor, StoredExpr, SystemColumn, TableDescriptor};
 use functions::Expr;
 use planner::bind::{Definition, Environment, bind_definition};
 use sqlstate::{SqlError, SqlResult};
@@ -87,20 +89,18 @@ pub fn notice_merge(editor: &Editor<'_>, name: &str) {
     editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging constraint \"{name}\" with inherited definition"));
 }
 
-/// A `regclass` literal in the condition may name the table, even if that is not saved yet.
+/// The condition can name the table and its row type, even if the table is not saved yet.
 fn bind(editor: &Editor<'_>, table: &TableDescriptor, condition: &SourceExpr) -> SqlResult<Expr> {
     let (written, usage) = (&condition.expr, Definition::Check(table));
-    match editor.bind_expr(written, usage) {
-        Err(error) if error.state() == sqlstate::UNDEFINED_TABLE && editor.catalog.table(table.oid).is_none() => {
-            let mut catalog = editor.catalog.clone();
-            catalog.put_own(columns::stand_in(table));
-            let catalog = std::sync::Arc::new(catalog);
-            let session = editor.cx.host.executor_context(&catalog)?;
-            let environment = Environment::new(&catalog, &editor.path, editor.cx.source);
-            bind_definition(written, usage, environment.read_literals_in(session.eval()))
-        }
-        bound => bound,
+    if editor.catalog.table(table.oid).is_some() {
+        return editor.bind_expr(written, usage);
     }
+    let mut catalog = editor.catalog.clone();
+    catalog.put_own(Descriptor::Relation(Arc::new(table.clone())));
+    let catalog = Arc::new(catalog);
+    let session = editor.cx.host.executor_context(&catalog)?;
+    let environment = Environment::new(&catalog, &editor.path, editor.cx.source);
+    bind_definition(written, usage, environment.read_literals_in(session.eval()))
 }
 
 /// Adds the CHECK constraints among those of a column.

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{
-    Catalog, Descriptor, DescriptorId, ObjectId, Referent, RelationKind, StoredExpr, StoredQuery, TableDescriptor,
-    TypeDefinition,
+    Catalog, ColumnId, Descriptor, DescriptorId, ObjectId, Referent, RelationKind, StoredExpr, StoredQuery,
+    TableDescriptor, TypeDefinition,
 };
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
@@ -53,13 +53,11 @@ pub fn check_not_computed(editor: &Editor<'_>, relation: &TableDescriptor) -> Sq
     let Some(ty) = relation.row_type() else { return Ok(()) };
     let (containers, users) = users_of(&editor.catalog, relation.oid);
     for mut descriptor in users.into_iter().filter_map(|id| editor.descriptor(id)) {
-        let is_own_row = has_row_type(&editor.catalog, &descriptor, ty);
+        let own_order = field_order(&editor.catalog, &descriptor, ty);
         let mut is_affected = |node: &Expr| match node {
             Expr::Const { value: Datum::Null, .. } => false,
             // `whole_row` adjusts it.
-            Expr::Row { fields, .. } if is_own_row && fields.iter().all(|it| matches!(it, Expr::Column { .. })) => {
-                false
-            }
+            Expr::Row { fields, .. } if is_whole(fields, own_order.as_deref()) => false,
             _ => ObjectId::of_type(node.ty().oid).is_some_and(|it| containers.contains(&it)),
         };
         for (user, _, stored) in expressions_of(&mut descriptor) {
@@ -72,9 +70,14 @@ pub fn check_not_computed(editor: &Editor<'_>, relation: &TableDescriptor) -> Sq
     Ok(())
 }
 
-/// True for the relation of a row type, and for its partitions.
-fn has_row_type(catalog: &Catalog, descriptor: &Descriptor, ty: Oid) -> bool {
-    matches!(descriptor, Descriptor::Relation(table) if whole_row::row_types(catalog, table).contains(&ty))
+/// For the relation of a row type and for its partitions, their columns in the order of its fields.
+fn field_order(catalog: &Catalog, descriptor: &Descriptor, ty: Oid) -> Option<Vec<ColumnId>> {
+    let Descriptor::Relation(table) = descriptor else { return None };
+    whole_row::field_orders(catalog, table).remove(&ty)
+}
+
+fn is_whole(fields: &[Expr], own_order: Option<&[ColumnId]>) -> bool {
+    own_order.is_some_and(|order| whole_row::lists_columns(fields, order))
 }
 
 fn follow(
@@ -89,8 +92,8 @@ fn follow(
     let (containers, users) = users_of(&editor.catalog, relation.oid);
     for id in users {
         let Some(mut descriptor) = editor.descriptor(id) else { continue };
-        let is_own_row = has_row_type(&editor.catalog, &descriptor, ty);
-        let change = Change { catalog: &editor.catalog, ty, fields, removed, is_own_row };
+        let own_order = field_order(&editor.catalog, &descriptor, ty);
+        let change = Change { catalog: &editor.catalog, ty, fields, removed, own_order: own_order.as_deref() };
         let mut is_changed = false;
         for (user, is_key, stored) in expressions_of(&mut descriptor) {
             if dropped.contains(&user) || dropped.contains(&ObjectId::Relation(id.1)) {
@@ -99,7 +102,7 @@ fn follow(
             let Ok(mut expr) = stored.to_expr() else { continue };
             // The encoding of a key depends on the number of its fields.
             let is_whole_key = is_key && ObjectId::of_type(expr.ty().oid).is_some_and(|it| containers.contains(&it));
-            if is_whole_key && !is_own_row {
+            if is_whole_key && own_order.is_none() {
                 let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
@@ -237,8 +240,8 @@ struct Change<'a> {
     fields: &'a [SqlType],
     /// The position of the field that is removed. `None` if fields were appended.
     removed: Option<usize>,
-    /// The expression belongs to the relation itself or to one of its partitions.
-    is_own_row: bool,
+    /// The [`field_order`], if the expression belongs to the relation itself or to one of its partitions.
+    own_order: Option<&'a [ColumnId]>,
 }
 
 impl Change<'_> {
@@ -253,8 +256,7 @@ impl Change<'_> {
             }
             Expr::Row { fields, ty } if ty.oid == self.ty => {
                 // A whole row gets the new column itself, from `whole_row`.
-                let is_whole = self.is_own_row && fields.iter().all(|field| matches!(field, Expr::Column { .. }));
-                if !is_whole || self.removed.is_some() {
+                if !is_whole(fields, self.own_order) || self.removed.is_some() {
                     self.resize(fields, |ty| Expr::Const { value: Datum::Null, ty });
                 }
             }

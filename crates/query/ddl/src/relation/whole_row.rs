@@ -3,10 +3,11 @@
 //! `OLD.*` is stored as a row constructor that lists the columns. Without these adjustments,
 //! `WHEN (OLD.* IS DISTINCT FROM NEW.*)` would ignore a column that is added later.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, ColumnId, StoredExpr, TableDescriptor};
+use catalog::{Catalog, CheckDescriptor, ColumnId, ColumnReference, StoredExpr, TableDescriptor};
 use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 /// Appends a column, which the descriptor already has as its last, to each whole row.
@@ -38,7 +39,7 @@ pub fn retype_column(catalog: &Catalog, table: &mut TableDescriptor, id: ColumnI
 /// True if the expression reads the column other than as a part of a whole row.
 pub fn names_column(catalog: &Catalog, table: &TableDescriptor, stored: &StoredExpr, id: ColumnId) -> bool {
     let Ok(mut expr) = stored.to_expr() else { return true };
-    for_each_row(&mut expr, &row_types(catalog, table), &visible_ids(table), |fields, _| fields.clear());
+    for_each_row(&mut expr, &field_orders(catalog, table), &visible_ids(table), |fields, _| fields.clear());
     StoredExpr::new(expr).columns().contains(&id)
 }
 
@@ -56,25 +57,44 @@ fn is_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
     is_read_by(catalog, table, table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
 }
 
+/// Fails if the check reads the whole row. A copy in another table would not follow later changes of the columns.
+pub fn check_copyable(catalog: &Catalog, table: &TableDescriptor, check: &CheckDescriptor) -> SqlResult<()> {
+    if !is_read_by(catalog, table, std::iter::once(&check.condition)) {
+        return Ok(());
+    }
+    let detail = format!("Constraint \"{}\" contains a whole-row reference to table \"{}\".", check.name, table.name);
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot convert whole-row table reference").with_detail(detail))
+}
+
 /// True if one of the expressions reads the whole row.
-pub fn is_read_by<'t>(
+fn is_read_by<'t>(
     catalog: &Catalog,
     table: &TableDescriptor,
     mut expressions: impl Iterator<Item = &'t StoredExpr>,
 ) -> bool {
-    let (types, columns) = (row_types(catalog, table), visible_ids(table));
+    let (types, columns) = (field_orders(catalog, table), visible_ids(table));
     expressions
         .any(|stored| stored.to_expr().is_ok_and(|mut expr| for_each_row(&mut expr, &types, &columns, |_, _| {})))
 }
 
-/// The types that a whole row can have: the table's own, and those of the partitioned tables from which it inherits.
-pub fn row_types(catalog: &Catalog, table: &TableDescriptor) -> Vec<Oid> {
-    let (mut types, mut above) = (Vec::from_iter(table.row_type()), table.partition_of);
-    while let Some(parent) = above.and_then(|oid| catalog.table(oid)) {
-        types.extend(parent.row_type());
-        above = parent.partition_of;
-    }
-    types
+/// For each type that a whole row can have, the table's columns in the order of its fields.
+pub type FieldOrders = BTreeMap<Oid, Vec<ColumnId>>;
+
+/// The types are the table's own, and those of the partitioned tables from which it inherits.
+pub fn field_orders(catalog: &Catalog, table: &TableDescriptor) -> FieldOrders {
+    let owners = std::iter::successors(Some(table), |it| catalog.table(it.partition_of?).map(|parent| &**parent));
+    let order = |owner: &TableDescriptor| {
+        let columns = owner.visible_columns().filter_map(|field| table.column_named(&field.name));
+        Some((owner.row_type()?, columns.map(|column| column.id).collect()))
+    };
+    owners.filter_map(order).collect()
+}
+
+/// True if all fields are columns, in the given order. `ROW(b, a)::t` has all columns of `t`, but is not its whole row.
+pub fn lists_columns(fields: &[Expr], order: &[ColumnId]) -> bool {
+    let position = |index: usize| order.iter().position(|id| *id == ColumnReference::from_index(index).column);
+    fields.iter().all(|field| index_of(field).is_some())
+        && fields.iter().filter_map(index_of).filter_map(position).is_sorted_by(|a, b| a < b)
 }
 
 fn visible_ids(table: &TableDescriptor) -> BTreeSet<ColumnId> {
@@ -92,7 +112,7 @@ fn edit(
     columns: &BTreeSet<ColumnId>,
     change: impl Fn(&mut Vec<Expr>, usize),
 ) {
-    let types = row_types(catalog, table);
+    let types = field_orders(catalog, table);
     let conditions = table.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut());
     let checks = table.checks.iter_mut().map(|check| &mut check.condition);
     let of_indexes =
@@ -112,14 +132,15 @@ fn edit(
 /// their stored indexes from the column ids, which distinguishes NEW from OLD. Returns true if there was such a row.
 fn for_each_row(
     expr: &mut Expr,
-    types: &[Oid],
+    types: &FieldOrders,
     columns: &BTreeSet<ColumnId>,
     change: impl Fn(&mut Vec<Expr>, usize),
 ) -> bool {
     let mut is_found = false;
     expr.walk_mut(&mut |node| {
         if let Expr::Row { fields, ty } = node
-            && let Some(offset) = offset_of(fields, columns).filter(|_| types.contains(&ty.oid))
+            && types.get(&ty.oid).is_some_and(|order| lists_columns(fields, order))
+            && let Some(offset) = offset_of(fields, columns)
         {
             change(fields, offset);
             is_found = true;

@@ -8,7 +8,7 @@ use crate::editor::comments::CommentKey;
 use crate::editor::{comments, lookup};
 use crate::relation::columns::ColumnType;
 use crate::relation::index::define;
-use crate::relation::{checks, columns};
+use crate::relation::{checks, columns, whole_row};
 use crate::{Editor, options, statistics};
 
 pub struct LikeSource<'a> {
@@ -68,6 +68,7 @@ impl<'a> LikeSource<'a> {
     /// Copies CHECK constraints and indexes, with their comments.
     pub async fn copy_constraints(&self, editor: &mut Editor<'_>, table: &mut TableDescriptor) -> SqlResult<()> {
         for check in self.source.listed_checks().filter(|check| check.not_null || self.includes("constraints")) {
+            whole_row::check_copyable(&editor.catalog, &self.source, check)?;
             let copy = checks::copy(editor, check, &self.source, table).await?;
             self.copy_comment(editor, (check.oid, 0), (copy.oid, 0));
             table.checks.push(copy);

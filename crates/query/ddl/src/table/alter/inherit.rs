@@ -149,14 +149,8 @@ async fn inherit_checks(editor: &Editor<'_>, parent: &TableDescriptor, table: &m
         if check.not_null_column().map(&map).is_some_and(is_not_null) {
             continue;
         }
-        // The copy would not follow later changes of the parent's columns.
-        if table.partition_of.is_none()
-            && whole_row::is_read_by(&editor.catalog, parent, std::iter::once(&check.condition))
-        {
-            let detail =
-                format!("Constraint \"{}\" contains a whole-row reference to table \"{}\".", check.name, parent.name);
-            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot convert whole-row table reference")
-                .with_detail(detail));
+        if table.partition_of.is_none() {
+            whole_row::check_copyable(&editor.catalog, parent, check)?;
         }
         let validated = check.validated || is_created && !check.not_enforced;
         let Some(position) = table.checks.iter().position(|own| own.name == check.name) else {
