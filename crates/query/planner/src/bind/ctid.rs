@@ -9,6 +9,7 @@ use functions::Expr;
 use types::{FunctionId, Oid, SqlType};
 
 use super::Binder;
+use crate::plan::Plan;
 
 /// `checked_ctid(anyelement)`, which returns its argument or fails.
 const CHECKED_CTID: FunctionId = FunctionId(9930);
@@ -33,6 +34,21 @@ impl Binder<'_> {
             && ty.element().unwrap_or(ty).base() == SqlType::TID
             && origin.is_none_or(|(_, attnum)| attnum != SystemColumn::Ctid.attnum());
         if needs_check { Expr::Call { function: CHECKED_CTID, args: vec![operand], ty } } else { operand }
+    }
+
+    /// Adds the check to the columns of an operand of INTERSECT or EXCEPT.
+    pub(super) fn with_checked_ctids(&self, operand: Plan) -> Plan {
+        if !self.findings.names_ctid {
+            return operand;
+        }
+        let columns = operand.row_exprs().into_iter().zip(operand.result_fields());
+        let exprs: Vec<Expr> =
+            columns.map(|(column, field)| self.checked_ctid_from(field.origin, column, "=")).collect();
+        if exprs.iter().all(|expr| matches!(expr, Expr::Column { .. })) {
+            return operand;
+        }
+        let fields = operand.result_fields().to_vec();
+        self.ids.project_as(operand, exprs, fields)
     }
 }
 

@@ -141,7 +141,10 @@ impl Binder<'_> {
             let values = [&left, &right].into_iter().filter_map(|operand| selected(operand, column)).collect();
             types.push(self.with_explicit_collation(common, values, place(column))?);
         }
-        let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
+        let (mut left, mut right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
+        if kind != SetKind::Union {
+            (left, right) = (self.with_checked_ctids(left), self.with_checked_ctids(right));
+        }
         let named = left.result_fields().iter().zip(&types);
         let fields = named.map(|(field, ty)| Field { name: field.name.clone(), ty: *ty, origin: None }).collect();
         Ok(self.ids.define(Node::SetOperation { kind, all, left: Box::new(left), right: Box::new(right) }, fields))
