@@ -86,6 +86,11 @@ impl Keys {
 impl Upsert<'_> {
     /// Stores and returns the resulting changes. The `rest` of each is a flag that is true for an update.
     pub async fn run(&self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
+        if self.writer.has_nested_commands(ctx) {
+            for insertion in &insertions {
+                self.arbiters(&insertion.plan).try_for_each(|(_, index)| index.check_not_dropped(ctx))?;
+            }
+        }
         // An exclusion constraint is checked against stored rows, so each row must be stored before the next is decided.
         let has_exclusion = |change: &Change| self.arbiters(&change.plan).any(|(_, index)| index.exclusion.is_some());
         if !insertions.iter().any(has_exclusion) {

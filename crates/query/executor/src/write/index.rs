@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::IndexDescriptor;
+use catalog::{Catalog, IndexDescriptor};
 use keyspace::Key;
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
@@ -168,8 +168,23 @@ impl IndexPlan {
         Ok(format!("({names})=({})", values.join(", ")))
     }
 
+    /// 55006 if a nested statement has dropped the index. Its entries are no longer maintained, so they prove no conflict.
+    pub(super) fn check_not_dropped(&self, ctx: &Context) -> SqlResult<()> {
+        let (table, index) = (self.table.table.oid, self.descriptor());
+        let has_index = |catalog: Arc<Catalog>| catalog.table(table).is_some_and(|it| it.index(index.id).is_some());
+        if ctx.changed_catalog().is_none_or(has_index) {
+            return Ok(());
+        }
+        let message =
+            format!("cannot drop index \"{}\" because it is being used by active queries in this session", index.name);
+        Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
+    }
+
     /// 23505 for the key of `row`.
     pub(super) async fn duplicate(&self, ctx: &Context, row: &Row) -> SqlError {
+        if let Err(error) = self.check_not_dropped(ctx) {
+            return error;
+        }
         match self.describe_key(ctx, row).await {
             Ok(key) => unique_violation(&ctx.shared.catalog, &self.table.table, self.descriptor(), &key),
             Err(error) => error,
