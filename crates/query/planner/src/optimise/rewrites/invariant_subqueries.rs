@@ -1,5 +1,5 @@
-//! Runs a subquery that depends on no enclosing query once, even inside a subquery that runs for each row, or in the
-//! step of a recursive query.
+//! Runs a subquery that depends on no enclosing query once, even inside a subquery that runs for each row, in the
+//! step of a recursive query, or in ON CONFLICT DO UPDATE.
 //!
 //! It becomes a CTE above the node that repeats it. Like the subquery, a CTE is computed only when a row needs it.
 
@@ -7,6 +7,7 @@ use sqlstate::SqlResult;
 
 use crate::optimise::analysis::slots::{bound_by, refers_to_slots};
 use crate::optimise::logical::PassContext;
+use crate::plan::write::{ConflictAction, OnConflict, Operation};
 use crate::plan::{ApplyKind, Cte, Node, Plan};
 
 pub fn share_invariant_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
@@ -43,6 +44,22 @@ impl Sharing {
                 cx.step(|cx| self.outside(&mut apply.outer, cx))?;
                 self.varying = bound_by(apply);
                 self.inside(&mut apply.inner, cx)?;
+            }
+            Node::Modify(node) => {
+                cx.step(|cx| self.outside(&mut node.input, cx))?;
+                for check in node.view_checks.iter_mut().map(|check| &mut check.visible) {
+                    cx.step(|cx| self.outside(&mut check.plan, cx))?;
+                }
+                for check in node.policy_checks.iter_mut().map(|check| &mut check.passing) {
+                    cx.step(|cx| self.outside(&mut check.plan, cx))?;
+                }
+                if let Operation::Insert(Some(OnConflict {
+                    action: ConflictAction::UpdateByQuery { query, .. }, ..
+                })) = &mut node.operation
+                {
+                    self.varying.clear();
+                    self.inside(&mut query.plan, cx)?;
+                }
             }
             _ => return cx.each_input(plan, |input, cx| self.outside(input, cx)),
         }
