@@ -39,9 +39,9 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
         || !table.checks.is_empty()
         || table.partition_scheme().is_some()
         || statement_observes_input(&node);
-    let demand = if input_runs_statements || returns_single_rows(&node, &subplans) && has_volatile_insert_input(&node) {
+    let demand = if input_runs_statements || returns_single_rows(&node, &subplans) && has_volatile_input(&node) {
         Demand::at_most(1)
-    } else if may_observe_input && has_volatile_insert_input(&node) {
+    } else if may_observe_input && has_volatile_input(&node) {
         // The triggers of partitions are known only when the statement runs.
         Demand::adjustable()
     } else {
@@ -64,20 +64,30 @@ fn returns_single_rows(node: &plan::Modify, subplans: &Subplans) -> bool {
     subplans.scope.returns_single_rows && !node.returning.is_empty()
 }
 
-fn has_volatile_insert_input(node: &plan::Modify) -> bool {
-    matches!(node.operation, Operation::Insert(_)) && node.input.any_expr(is_volatile)
+/// Whether computing the input has effects that a later stage could notice.
+fn has_volatile_input(node: &plan::Modify) -> bool {
+    match node.operation {
+        Operation::Insert(_) => node.input.any_expr(is_volatile),
+        // Each input row would take a request for its lock, which a call of `random` does not justify.
+        Operation::Update(_) | Operation::Delete | Operation::Merge(_) => node.input.any_expr(advances_sequence),
+        Operation::Load | Operation::BuildIndex(_) => false,
+    }
+}
+
+fn advances_sequence(expr: &Expr) -> bool {
+    const NEXTVAL: FunctionId = FunctionId(1574);
+    expr.any(&mut |part| part.builtin_function() == Some(NEXTVAL))
 }
 
 /// Whether the expression can tell how far a sequence has advanced.
 fn observes_sequences(expr: &Expr) -> bool {
-    const NEXTVAL: FunctionId = FunctionId(1574);
-    may_run_statements(expr)
-        || reads_last_value(expr) || expr.any(&mut |part| part.builtin_function() == Some(NEXTVAL))
+    may_run_statements(expr) || reads_last_value(expr) || advances_sequence(expr)
 }
 
 /// Whether RETURNING, ON CONFLICT, a policy or a view's condition observes sequences.
 fn statement_observes_input(node: &plan::Modify) -> bool {
-    let mut observes = node.inputs().skip(1).any(|subplan| subplan.may_run_statements() || subplan.any_expr(observes_sequences));
+    let mut observes =
+        node.inputs().skip(1).any(|subplan| subplan.may_run_statements() || subplan.any_expr(observes_sequences));
     node.exprs(&mut |expr| observes |= observes_sequences(expr));
     observes
 }
@@ -188,7 +198,7 @@ impl Modification {
             || conditions.any(observes_sequences)
             || self.is_row_at_a_time()
                 && has_before_row_trigger(&ctx.shared.catalog, &root.table, TriggerEvent::Insert);
-        has_observer && has_volatile_insert_input(&self.node)
+        has_observer && has_volatile_input(&self.node)
     }
 
     fn claim_batch<'c>(&self, ctx: &'c Context) -> ClaimBatch<'c> {

@@ -10,9 +10,9 @@ use catalog::{
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
-use planner::plan::{Modify, Plan};
 use planner::plan::expression::may_run_statements;
 use planner::plan::write::{Operation, inverted_classes};
+use planner::plan::{Modify, Plan};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stage {

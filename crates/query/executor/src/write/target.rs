@@ -46,9 +46,12 @@ impl Input {
         let plan = node.map(|node| &node.input);
         let mode = lock_mode(node);
         let (operator, locks) = match (&plan.node, mode) {
-            // The lock is taken by the request that reads. Such a scan fails at the first newer version.
+            // The lock is taken by the request that reads. Such a scan fails at the first newer version. It also
+            // tests a whole page, so a function in its filter would miss the writes to the rows before.
             (Node::Scan(scan), Some(mode))
-                if scan.table.oid == node.table.oid && scope.on_newer == OnNewer::Restart =>
+                if scan.table.oid == node.table.oid
+                    && scope.on_newer == OnNewer::Restart
+                    && !plan.may_run_statements() =>
             {
                 let consumer = Consumer { node: node.clone(), unused_columns };
                 let scan = Scan::locking(node_part!(plan, Node::Scan(scan) => scan), mode, consumer);

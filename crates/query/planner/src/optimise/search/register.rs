@@ -50,8 +50,17 @@ pub fn register(plan: Plan, cx: &mut PassContext<'_>) -> SqlResult<(Memo, GroupI
     let streams_ctes = has_joins && plan.has_effects() && plan.observes_writes();
     let memo = Memo { groups: Vec::new(), nodes: Vec::new(), noise: Noise::new(cx.hints.random_costs) };
     let (counts, cte_rows) = Default::default();
-    let mut registrar =
-        Registrar { memo, cx, has_joins, streams_ctes, counts, cte_rows, outer_slots: Vec::new(), classes: 0, copy_depth: 0 };
+    let mut registrar = Registrar {
+        memo,
+        cx,
+        has_joins,
+        streams_ctes,
+        counts,
+        cte_rows,
+        outer_slots: Vec::new(),
+        classes: 0,
+        copy_depth: 0,
+    };
     let root = registrar.add(plan, true)?;
     Ok((registrar.memo, root))
 }
