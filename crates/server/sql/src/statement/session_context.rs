@@ -14,7 +14,6 @@ use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
-use super::table_reads::TableReads;
 use crate::prepared::PlanSettings;
 use crate::services::notify::Listener;
 use crate::services::{Server, SessionState};
@@ -37,6 +36,16 @@ pub struct SessionContext {
     pub(super) converts_for: Mutex<Option<u64>>,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
+}
+
+/// Whether functions may read tables. See [`table_reads`](super::table_reads).
+#[derive(Default)]
+pub(super) enum TableReads {
+    #[default]
+    Allowed,
+    Forbidden,
+    /// A function has tried to read the relation of this name. An exception handler must not hide that.
+    Refused(String),
 }
 
 #[derive(Default)]

@@ -7,16 +7,8 @@ use std::sync::Arc;
 use planner::plan::Node;
 use sqlstate::{SqlError, SqlResult};
 
+use super::session_context::TableReads;
 use super::{Planned, SessionContext, StatementContext};
-
-#[derive(Default)]
-pub(super) enum TableReads {
-    #[default]
-    Allowed,
-    Forbidden,
-    /// A function has tried to read the relation of this name. An exception handler must not hide that.
-    Refused(String),
-}
 
 /// Ends the ban when dropped.
 #[must_use]
