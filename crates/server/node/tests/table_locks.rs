@@ -52,6 +52,7 @@ async fn a_schema_change_that_waits_for_a_new_dependent_does_not_block_its_write
         ("CREATE TABLE child (n int REFERENCES t (n))", "0 rows"),
         ("CREATE INDEX ON t (n)", "0 rows"),
         ("CREATE INDEX CONCURRENTLY ON t (n)", "0 rows"),
+        ("ALTER TABLE CONCURRENTLY t ADD m float DEFAULT random()", "0 rows"),
         ("TRUNCATE t", "0 rows"),
         ("DROP TABLE t", "2BP01"),
     ];

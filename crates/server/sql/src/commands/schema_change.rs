@@ -185,7 +185,8 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
         Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::Concurrently, true, needed)).await?;
     } else if let Change::RewriteStep(step) = change {
         let needed = |catalog: &Catalog| step.locks(catalog, &cx.search_path(catalog));
-        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::BetweenTransactions, needed)).await?;
+        Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::BetweenTransactions, true, needed))
+            .await?;
     }
     attempt.first = Some(snapshot);
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await.map_err(|error| change.postponed(error))?;

@@ -124,25 +124,25 @@ async fn with_descriptors(cx: &StatementContext, open: &Open, wanted: &[Lock], l
         return lock_tables(cx, open, wanted, locking).await;
     }
     let (savepoint, modes) = (open.txn.savepoint(), open.used.modes_at_savepoint());
-    let mut has_waited = false;
-    for attempt in 0.. {
-        has_waited |= lock_tables(cx, open, wanted, locking).await?;
-        let wait = if attempt < ATTEMPTS_MAX { LockWait::NoWait } else { BLOCK };
-        let Some(busy) = cx.guard(first_busy(open, &descriptors, wait)).await? else { break };
+    let mut has_waited = lock_tables(cx, open, wanted, locking).await?;
+    // After these attempts the change itself waits for the descriptors, so that it cannot starve.
+    for _ in 0..ATTEMPTS_MAX {
+        let Some(busy) = cx.guard(first_busy(open, &descriptors)).await? else { break };
         open.used.rollback_modes_to(modes.clone());
         cx.guard(open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used))).await?;
         cx.guard(open.txn.reserve(&[busy], BLOCK)).await?;
         // It is not kept, because a writer that the table lock has to wait for may want it too.
         cx.guard(open.txn.rollback_to(savepoint)).await?;
+        has_waited |= lock_tables(cx, open, wanted, locking).await?;
     }
     open.txn.release_savepoint(savepoint);
     Ok(has_waited)
 }
 
-/// Locks `descriptors`, up to the first that needs a wait which `wait` does not allow.
-async fn first_busy(open: &Open, descriptors: &[Key], wait: LockWait) -> Result<Option<Key>, TxnError> {
-    match open.txn.reserve(descriptors, wait).await {
-        Err(TxnError::LockNotAvailable { key, timed_out: false, .. }) => Ok(Some(key)),
+/// Locks `descriptors`, up to the first that another transaction holds.
+async fn first_busy(open: &Open, descriptors: &[Key]) -> Result<Option<Key>, TxnError> {
+    match open.txn.reserve(descriptors, LockWait::NoWait).await {
+        Err(TxnError::LockNotAvailable { key, .. }) => Ok(Some(key)),
         reserved => reserved.map(|()| None),
     }
 }
