@@ -4,7 +4,7 @@
 //! Their ids are new, and other transactions learn them only from the committed catalog. So such a span contains
 //! exactly what the transaction has buffered. Intents of a failed earlier writer are handled by the prewrites as usual.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -27,6 +27,8 @@ pub struct AheadRows {
 pub(crate) struct Owned {
     /// By start key: the end key, and the bookkeeping rows if the span can be written ahead.
     spans: BTreeMap<Key, (Key, Option<AheadRows>)>,
+    /// The start keys of the spans that are written even if the transaction drops them.
+    pub kept: BTreeSet<Key>,
 }
 
 impl Owned {

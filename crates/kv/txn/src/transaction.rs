@@ -349,6 +349,11 @@ impl Transaction {
         self.core.state.lock().owned.add(span, ahead);
     }
 
+    /// Makes the commit write an owned span even if the transaction drops it, because its history will be read.
+    pub fn keep(&self, span: Span) {
+        self.core.state.lock().owned.kept.insert(span.start);
+    }
+
     pub fn owns(&self, span: &Span) -> bool {
         self.core.state.lock().owned.contains_span(span)
     }

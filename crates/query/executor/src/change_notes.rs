@@ -11,7 +11,7 @@ use txn::{CommandId, Transaction};
 use types::Oid;
 
 pub use self::proto::note::Kind;
-pub use self::proto::{DeletedRow, InterimRow, KeyChange, KeyChanges, LogicalMessage, Note};
+pub use self::proto::{DeletedRow, Departure, InterimRow, KeyChange, KeyChanges, LogicalMessage, Note};
 
 mod proto {
     include!(concat!(env!("OUT_DIR"), "/cairn.changes.v1.rs"));

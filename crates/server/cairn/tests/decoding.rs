@@ -315,3 +315,53 @@ fn large_values_are_sent_in_old_and_new_rows() {
     source.check(&format!("UPDATE t SET body = '{b}'"), &format!(r#"U t [1, "{a}", 1] [1, "{b}", 1]"#));
     source.check("DELETE FROM t", &format!(r#"D t [1, "{b}", 1]"#));
 }
+
+#[test]
+fn the_last_changes_of_a_table_that_is_dropped_or_made_unlogged_are_sent() {
+    let source = Source::new("CREATE TABLE t ()");
+    let retype = "ALTER TABLE t ALTER n TYPE numeric";
+    for (writes, sent, kinds) in [
+        ("UPDATE t SET n = 2; INSERT INTO t VALUES (3, 3)".to_owned(), "U t [1] [1, 2]; I t [3, 3]", "BRUIC"),
+        (format!("DELETE FROM t; {retype}"), "D t [1]", "BRDC"),
+        (format!("{retype}; INSERT INTO t VALUES (2, 0.5)"), "I t [2, 0.5]", "BRIC"),
+        ("ALTER TABLE t DROP n, ADD m text; UPDATE t SET m = 'a'".to_owned(), r#"U t [1] [1, "a"]"#, "BRUC"),
+        ("TRUNCATE t; INSERT INTO t VALUES (4, 4)".to_owned(), "T t; I t [4, 4]", "BRTIC"),
+    ] {
+        for end in ["DROP TABLE t", "ALTER TABLE t SET UNLOGGED; TRUNCATE t; INSERT INTO t VALUES (9)"] {
+            source
+                .run("DROP TABLE IF EXISTS t; CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)");
+            source.run("SELECT pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) FROM pg_replication_slots");
+            source.check(&format!("{writes}; {end}"), sent);
+            assert_eq!(source.kinds("everything"), kinds, "{writes}; {end}");
+        }
+    }
+    source.run("DROP PUBLICATION everything; ALTER TABLE t SET LOGGED");
+    source.check("DELETE FROM t; DROP TABLE t", "D t [9]");
+    // A commit of this size writes new storage ahead, or skips it.
+    source.run("CREATE TABLE t (id int PRIMARY KEY, body text)");
+    source.run("INSERT INTO t SELECT n, repeat('x', 1000) FROM generate_series(1, 2000) n");
+    source.run("SELECT pg_replication_slot_advance('wal2json', pg_current_wal_lsn())");
+    source.check("ALTER TABLE t ALTER id TYPE bigint; DELETE FROM t WHERE id = 7; DROP TABLE t", "D t [7]");
+}
+
+#[test]
+fn a_publication_sends_the_writes_that_precede_the_removal_of_their_table() {
+    let source = Source::new("CREATE SCHEMA s");
+    let setup = "DROP TABLE IF EXISTS t, root; DROP PUBLICATION IF EXISTS p;
+        CREATE TABLE root (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE t PARTITION OF root DEFAULT";
+    for (members, removal) in [
+        ("TABLE t", "ALTER PUBLICATION p DROP TABLE t"),
+        ("TABLE root WITH (publish_via_partition_root)", "ALTER TABLE root DETACH PARTITION t"),
+        ("TABLE t", "DROP PUBLICATION p; CREATE PUBLICATION p"),
+        ("TABLES IN SCHEMA public", "ALTER TABLE root SET SCHEMA s; ALTER TABLE t SET SCHEMA s"),
+    ] {
+        let write = "INSERT INTO t VALUES (1)";
+        for (transaction, kinds) in [(format!("{write}; {removal}"), "BRIC"), (format!("{removal}; {write}"), "")] {
+            let path = "SET search_path = public, s";
+            source.run(&format!("{path}; {setup}; CREATE PUBLICATION p FOR {members}"));
+            source.run("SELECT pg_replication_slot_advance('pgoutput', pg_current_wal_lsn())");
+            source.run(&format!("{path}; {transaction}"));
+            assert_eq!(source.kinds("p"), kinds, "{transaction}");
+        }
+    }
+}

@@ -19,7 +19,7 @@ use super::delivery::{Delivery, Skipped};
 use super::projection::{Operation, Projection};
 use super::sink::{self, Message};
 use crate::service::Service;
-use crate::stream::{Change, ChangeStream, Event, TableScan, TableSource};
+use crate::stream::{Change, ChangeStream, Event, TableScan, TableSource, Truncated};
 
 pub const JOB_KIND: &str = "changefeed";
 
@@ -205,7 +205,7 @@ impl FeedRun<'_> {
                 self.add(&catalog, table.oid, Operation::Write { old: old.as_ref(), new: new.as_ref() }, at).await?;
             }
             Change::Truncate(tables) => {
-                for table in tables {
+                for Truncated { table, catalog } in tables {
                     self.add(&catalog, table.oid, Operation::Truncate, at).await?;
                 }
             }

@@ -16,7 +16,7 @@ use types::{EvalContext, Oid, Row};
 use super::plugin::{Messages, Origin, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
 use super::route::{Route, SentColumn};
 use crate::Lsn;
-use crate::stream::{Selection, TextStyle};
+use crate::stream::{Selection, TextStyle, Truncated};
 
 const VERSION_MAX: u32 = 3;
 
@@ -50,6 +50,10 @@ impl Selection for Publications {
             index.include.contains(id) || table.column(*id).is_none_or(|it| it.generated.is_some() || is_sent(&it.name))
         };
         index.used_columns().iter().all(is_known)
+    }
+
+    fn is_of_publications(&self) -> bool {
+        true
     }
 
     fn notes(&self) -> Option<Oid> {
@@ -273,11 +277,11 @@ impl Plugin for PgOutput {
     }
 
     /// A partitioned table counts as truncated if all its partitions are.
-    fn truncate(&mut self, Origin { catalog, .. }: Origin<'_>, tables: &[Table]) -> SqlResult<Messages> {
-        let truncated: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
+    fn truncate(&mut self, _: Origin<'_>, tables: &[Truncated]) -> SqlResult<Messages> {
+        let truncated: BTreeSet<Oid> = tables.iter().map(|it| it.table.oid).collect();
         let is_empty = |table: &Table| !table.stores_rows() || truncated.contains(&table.oid);
         let (mut messages, mut seen, mut targets) = (Vec::new(), BTreeSet::new(), Vec::new());
-        for table in tables {
+        for Truncated { table, catalog } in tables {
             if let Some(route) = self.route(catalog, table)?.filter(|route| route.publishes(PublishedAction::Truncate))
                 && seen.insert(route.target.oid)
                 && catalog.partition_tree(&route.target).into_iter().all(is_empty)

@@ -9,7 +9,7 @@ use sqlstate::SqlResult;
 use types::{Datum, EvalContext, Row, SqlType, UNIX_EPOCH_SECONDS};
 
 use crate::Lsn;
-use crate::stream::{Selection, TextStyle};
+use crate::stream::{Selection, TextStyle, Truncated};
 
 /// Names with their values, as the consumer gave them.
 pub type PluginOptions = Vec<(String, Option<String>)>;
@@ -55,7 +55,7 @@ pub(super) trait Plugin: Send + Sync {
         is_split: bool,
     ) -> SqlResult<Messages>;
 
-    fn truncate(&mut self, origin: Origin<'_>, tables: &[Table]) -> SqlResult<Messages>;
+    fn truncate(&mut self, origin: Origin<'_>, tables: &[Truncated]) -> SqlResult<Messages>;
 
     fn message(&mut self, origin: Origin<'_>, message: &LogicalMessage) -> SqlResult<Messages>;
 }

@@ -11,7 +11,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use super::plugin::{Messages, Origin, Plugin, PluginOptions, commit_time, flag, needs_old_row, xid};
-use crate::stream::{Selection, TextStyle};
+use crate::stream::{Selection, TextStyle, Truncated};
 
 struct Database(Oid);
 
@@ -106,10 +106,11 @@ impl Plugin for TestDecoding {
         Ok(vec![[head.as_bytes(), &message.content[..]].concat()])
     }
 
-    fn truncate(&mut self, Origin { catalog, .. }: Origin<'_>, tables: &[Table]) -> SqlResult<Messages> {
-        let mut tables: Vec<&Table> = tables.iter().collect();
-        tables.sort_by_key(|table| table.oid);
-        let names: Vec<String> = tables.iter().map(|table| catalog.qualified_name(table.schema, &table.name)).collect();
+    fn truncate(&mut self, _: Origin<'_>, tables: &[Truncated]) -> SqlResult<Messages> {
+        let mut tables: Vec<&Truncated> = tables.iter().collect();
+        tables.sort_by_key(|it| it.table.oid);
+        let names: Vec<String> =
+            tables.iter().map(|it| it.catalog.qualified_name(it.table.schema, &it.table.name)).collect();
         Ok(vec![format!("table {}: TRUNCATE: (no-flags)", names.join(", ")).into_bytes()])
     }
 }

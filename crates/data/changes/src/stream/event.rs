@@ -18,6 +18,11 @@ pub(crate) trait Selection: Send + Sync {
         false
     }
 
+    /// True if it chooses only tables that a publication includes.
+    fn is_of_publications(&self) -> bool {
+        false
+    }
+
     /// The database whose change notes are read. Without them a transaction has one change for each key, and no messages.
     fn notes(&self) -> Option<Oid> {
         None
@@ -27,14 +32,15 @@ pub(crate) trait Selection: Send + Sync {
 pub(crate) struct Event {
     /// The commit timestamp.
     pub at: Timestamp,
-    /// The catalog as the transaction left it, or as it found it for a row that only its old columns identify.
+    /// The catalog as the transaction left it. It is an earlier one for a row that only its old columns identify, or whose
+    /// table has left the stream.
     pub catalog: Arc<Catalog>,
     pub change: Change,
 }
 
 /// Within a transaction, truncations come first. Rows follow in an order that their constraints allow.
 pub(crate) enum Change {
-    Truncate(Vec<Table>),
+    Truncate(Vec<Truncated>),
     /// The rows are in the order of [`catalog::TableDescriptor::row_columns`].
     Row {
         table: Table,
@@ -45,6 +51,12 @@ pub(crate) enum Change {
     },
     Message(LogicalMessage),
     Commit,
+}
+
+pub(crate) struct Truncated {
+    pub table: Table,
+    /// Like [`Event::catalog`], for this table.
+    pub catalog: Arc<Catalog>,
 }
 
 impl Change {

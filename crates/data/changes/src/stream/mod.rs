@@ -17,6 +17,7 @@
 
 mod additions;
 mod constraints;
+mod departures;
 mod event;
 mod exclusions;
 mod graph;
@@ -38,7 +39,7 @@ use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use txn::CatalogTimestamp;
 
-pub(crate) use self::event::{Change, Event, Selection};
+pub(crate) use self::event::{Change, Event, Selection, Truncated};
 pub(crate) use self::round::Round;
 use self::round::RoundBuilder;
 use self::schema::Schema;

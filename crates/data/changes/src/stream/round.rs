@@ -60,7 +60,10 @@ impl<'s> RoundBuilder<'s> {
             page.resume.into_iter().for_each(|resume| requests.push_front(resume));
         }
         for (before, schema) in schemas.iter().zip(&schemas[1..]) {
-            for source in schema.sources.values().filter(|source| !before.has_storage(source)) {
+            let mut sources: Vec<&TableSource> = schema.sources.values().collect();
+            sources.extend(schema.departed.iter().flat_map(|departed| departed.sources.values()));
+            sources.retain(|source| !before.has_storage(source));
+            for source in sources {
                 self.add_new_storage(before, source, schema.since()).await?;
             }
         }

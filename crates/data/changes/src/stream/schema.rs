@@ -1,9 +1,9 @@
 //! The versions of the catalog that a stream passes through.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, Descriptor};
+use catalog::{Catalog, Descriptor, Table};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
 use keyspace::encoding::take_uint;
 use keyspace::{TableId, Timestamp};
@@ -13,6 +13,7 @@ use types::Oid;
 
 use super::Selection;
 use super::constraints::{Constraints, partition_root};
+use super::departures::Departures;
 use super::graph::cut_cycles;
 use super::source::TableSource;
 use crate::service::Service;
@@ -24,6 +25,8 @@ const VERSIONS_MAX: usize = 256;
 pub(super) struct Schema {
     pub catalog: Arc<Catalog>,
     pub sources: BTreeMap<TableId, TableSource>,
+    /// The tables that the transaction which made this version has taken out of the stream.
+    pub departed: Vec<Schema>,
     selection: Arc<dyn Selection>,
     /// These are built on first use, because most versions see few changes.
     constraints: BTreeMap<TableId, OnceLock<Constraints>>,
@@ -38,10 +41,31 @@ pub(super) struct Versions {
 
 impl Schema {
     pub fn new(catalog: Arc<Catalog>, selection: &Arc<dyn Selection>) -> SqlResult<Schema> {
-        let sources = selection.tables(&catalog)?.into_iter().filter_map(|table| TableSource::new(table, &catalog));
+        let tables = selection.tables(&catalog)?;
+        Ok(Schema::of_tables(catalog, tables, selection))
+    }
+
+    fn of_tables(catalog: Arc<Catalog>, tables: Vec<Table>, selection: &Arc<dyn Selection>) -> Schema {
+        let sources = tables.into_iter().filter_map(|table| TableSource::new(table, &catalog));
         let sources: BTreeMap<TableId, TableSource> = sources.map(|source| (source.storage, source)).collect();
         let constraints = sources.keys().map(|storage| (*storage, OnceLock::new())).collect();
-        Ok(Schema { catalog, sources, selection: selection.clone(), constraints, depths: OnceLock::new() })
+        let (departed, depths) = Default::default();
+        Schema { catalog, sources, departed, selection: selection.clone(), constraints, depths }
+    }
+
+    /// Adds the tables that only the preceding version follows.
+    async fn with_departed(mut self, before: &Schema, service: &Service, stream: u64) -> SqlResult<Schema> {
+        let tables = &before.table_oids() - &self.table_oids();
+        let departures =
+            Departures { before: &before.catalog, after: &self.catalog, selection: &*self.selection, tables };
+        for (catalog, tables) in departures.groups(&service.txn, stream).await? {
+            self.departed.push(Schema::of_tables(catalog, tables, &self.selection));
+        }
+        Ok(self)
+    }
+
+    fn table_oids(&self) -> BTreeSet<Oid> {
+        self.sources.values().map(|source| source.table.oid).collect()
     }
 
     pub fn constraints(&self, source: &TableSource) -> &Constraints {
@@ -50,7 +74,7 @@ impl Schema {
     }
 
     /// A number that is above those of the tables that a table references, except in a cycle of foreign keys.
-    pub fn depth(&self, table: Oid) -> u64 {
+    fn depth(&self, table: Oid) -> u64 {
         let depths = self.depths.get_or_init(|| self.depths_of_roots());
         depths.get(&partition_root(&self.catalog, table)).copied().unwrap_or_default()
     }
@@ -97,25 +121,28 @@ impl Versions {
 
     /// The followed table that has the key, and the newest version under which it does.
     pub fn find(&self, key: &[u8]) -> SqlResult<(&Schema, &TableSource)> {
-        let found = [&*self.after, &*self.before].into_iter().find_map(|it| Some((it, it.source_of(key)?)));
+        let found = self.last(key).or_else(|| Some((&*self.before, self.before.source_of(key)?)));
         found.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a change belongs to no followed table"))
+    }
+
+    /// The table that has the key at the end of the transaction, or when it leaves the stream.
+    fn last(&self, key: &[u8]) -> Option<(&Schema, &TableSource)> {
+        std::iter::once(&*self.after).chain(self.departed()).find_map(|it| Some((it, it.source_of(key)?)))
+    }
+
+    fn departed(&self) -> &[Schema] {
+        if Arc::ptr_eq(&self.before, &self.after) { &[] } else { &self.after.departed }
+    }
+
+    /// See [`Schema::depth`].
+    pub fn depth(&self, source: &TableSource) -> u64 {
+        let has_left = self.departed().iter().any(|it| it.sources.contains_key(&source.storage));
+        if has_left { self.before.depth(source.table.oid) } else { self.after.depth(source.table.oid) }
     }
 
     /// True if the key belongs to a followed table that the transaction has not created, truncated or rewritten.
     pub fn keeps_storage(&self, key: &[u8]) -> bool {
-        match self.after.source_of(key) {
-            Some(source) => self.before.has_storage(source),
-            None => self.before.source_of(key).is_some_and(|source| self.becomes_unlogged(source)),
-        }
-    }
-
-    /// Such a table is followed to the end of the transaction, provided that its old definition can read the new rows.
-    fn becomes_unlogged(&self, source: &TableSource) -> bool {
-        let later = self.after.catalog.table(source.table.oid);
-        self.after.has_storage(source)
-            && later.is_some_and(|it| {
-                it.persistence != source.table.persistence && it.columns.starts_with(&source.table.columns)
-            })
+        self.last(key).is_some_and(|(_, source)| self.before.has_storage(source))
     }
 
     /// True if the table lacks a replica identity in this version, but may have had one when the transaction wrote the key.
@@ -129,10 +156,8 @@ impl Versions {
 
     /// True if the key belongs to a followed table that the transaction has not altered in any way.
     pub fn keeps_definition(&self, key: &[u8]) -> bool {
-        self.after.source_of(key).is_some_and(|source| {
-            let [before, after] =
-                [&self.before, &self.after].map(|it| it.catalog.table(source.table.oid).map(Arc::as_ptr));
-            before == after
+        self.last(key).is_some_and(|(_, source)| {
+            self.before.catalog.table(source.table.oid).is_some_and(|before| Arc::ptr_eq(before, &source.table))
         })
     }
 }
@@ -158,7 +183,10 @@ pub(super) async fn read_versions(
         changes.iter().try_for_each(|change| apply(&mut catalog, change))?;
         catalog.set_base(committed);
         match Schema::new(Arc::new(catalog.clone()), selection) {
-            Ok(schema) if schemas.len() < VERSIONS_MAX => schemas.push(Arc::new(schema)),
+            Ok(schema) if schemas.len() < VERSIONS_MAX => {
+                let schema = schema.with_departed(&schemas[schemas.len() - 1], service, stream).await?;
+                schemas.push(Arc::new(schema));
+            }
             Err(error) if committed.before() == after => return Err(error),
             _ => return Ok(committed.before()),
         }

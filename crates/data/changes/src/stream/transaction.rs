@@ -25,7 +25,7 @@ use super::lineage::Lineage;
 use super::order::{GRAPH_SIZE_MAX, Order, Placement, Shape};
 use super::schema::Versions;
 use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
-use super::{Change, Event};
+use super::{Change, Event, Truncated};
 
 /// The events of a transaction that have not been returned yet.
 pub(super) struct Transaction {
@@ -81,13 +81,16 @@ impl Transaction {
             None => Change::Commit,
             Some(record) if record.kind() == Kind::Message => Change::Message(decode::<LogicalMessage>(&record)?),
             Some(record) if record.kind() == Kind::Truncate => {
-                let mut tables = vec![self.versions.find(&record.key)?.1.table.clone()];
+                let mut tables = vec![self.truncated(&record)?];
                 while let Some(next) = self.records.pop_if(|next| next.kind() == Kind::Truncate)? {
-                    tables.push(self.versions.find(&next.key)?.1.table.clone());
+                    tables.push(self.truncated(&next)?);
                 }
                 Change::Truncate(tables)
             }
-            Some(Record { old: Some(old), filled: Some(new), .. }) => self.filling_update(&old, &new)?,
+            Some(Record { old: Some(old), filled: Some(new), .. }) => {
+                schema = self.versions.find(&new.key)?.0;
+                self.filling_update(&old, &new)?
+            }
             Some(record) => {
                 let (version, source) = self.versions.find(record.row_key())?;
                 let [old, new] = source.rows_of(&record)?;
@@ -101,6 +104,11 @@ impl Transaction {
             }
         };
         Ok(Event { at: self.at, catalog: schema.catalog.clone(), change })
+    }
+
+    fn truncated(&self, record: &Record) -> SqlResult<Truncated> {
+        let (schema, source) = self.versions.find(&record.key)?;
+        Ok(Truncated { table: source.table.clone(), catalog: schema.catalog.clone() })
     }
 
     /// An update of the columns that were added around a rewrite. The new key does not identify the old row, so all columns do.
@@ -144,7 +152,7 @@ impl Builder<'_> {
             Some(NoteKind::InterimRow(row)) if self.versions.keeps_definition(&row.key) => {
                 lineage.note_interim(row, order)?;
             }
-            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_)) | None => {}
+            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_) | NoteKind::Departure(_)) | None => {}
         }
         Ok(())
     }
@@ -156,7 +164,7 @@ impl Builder<'_> {
             Kind::Note | Kind::Message | Kind::Transient | Kind::Interim => u64::MAX,
             Kind::Row | Kind::Half => {
                 let (schema, source) = self.versions.find(record.row_key())?;
-                let depth = self.versions.after.depth(source.table.oid);
+                let depth = self.versions.depth(source);
                 self.has_constraints |= !schema.constraints(source).is_empty();
                 self.reuses_keys |= record.new.as_ref().is_some_and(|new| new.key != record.row_key());
                 match record.new {

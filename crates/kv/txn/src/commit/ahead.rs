@@ -112,7 +112,7 @@ impl Commit<'_> {
         Ok(())
     }
 
-    /// The spans to write ahead. Spans that the transaction has dropped again are not written at all.
+    /// The spans to write ahead. Spans that the transaction has dropped again are not written at all, unless it keeps them.
     fn choose(&mut self) -> TxnResult<Vec<(Span, AheadRows)>> {
         let core = self.core;
         let Some(bytes_min) = core.fast_paths.threshold(FastPath::WriteAhead) else { return Ok(Vec::new()) };
@@ -122,7 +122,7 @@ impl Commit<'_> {
         }
         let mut chosen = Vec::new();
         for (span, rows) in state.owned.ahead() {
-            if state.buffer.writes(&rows.dropped)? {
+            if state.buffer.writes(&rows.dropped)? && !state.owned.kept.contains(&span.start) {
                 self.skipped_spans.push(span);
             } else if state.buffer.fill_batch(&span, &mut Batch::new(bytes_min), |_, _| ())?.is_some() {
                 chosen.push((span, rows.clone()));

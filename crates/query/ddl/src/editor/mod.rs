@@ -3,6 +3,7 @@
 pub mod bind;
 mod collations;
 pub mod comments;
+mod departures;
 mod key_formats;
 pub mod kinds;
 pub mod lookup;
@@ -534,6 +535,7 @@ impl<'a> Editor<'a> {
         self.adopt_nested_changes()?;
         self.flush().await?;
         self.check_other_sessions().await?;
+        self.note_departures().await?;
         let (mut locks, mut replaces_definitions) = (Vec::new(), false);
         for old in self.replaced() {
             if let Descriptor::Relation(old) = old {

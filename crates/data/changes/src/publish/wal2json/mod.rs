@@ -17,7 +17,7 @@ use self::json::{Json, Layout};
 use self::options::Options;
 use super::plugin::{Messages, Origin, Plugin, PluginOptions, commit_time, xid};
 use crate::Lsn;
-use crate::stream::{Selection, TextStyle};
+use crate::stream::{Selection, TextStyle, Truncated};
 
 type Members = Vec<(String, Json)>;
 
@@ -163,11 +163,16 @@ impl Plugin for Wal2Json {
     }
 
     /// Format 1 has no truncations.
-    fn truncate(&mut self, origin: Origin<'_>, tables: &[Table]) -> SqlResult<Messages> {
+    fn truncate(&mut self, origin: Origin<'_>, tables: &[Truncated]) -> SqlResult<Messages> {
         if !self.options.is_format_2 || !self.options.sends_action("truncate") {
             return Ok(Vec::new());
         }
-        Ok(tables.iter().map(|table| self.change(self.head("truncate", origin, Some(table)))).collect())
+        let mut messages = Vec::new();
+        for Truncated { table, catalog } in tables {
+            let head = self.head("truncate", Origin { catalog, ..origin }, Some(table));
+            messages.push(self.change(head));
+        }
+        Ok(messages)
     }
 
     fn message(&mut self, origin: Origin<'_>, message: &LogicalMessage) -> SqlResult<Messages> {
