@@ -33,6 +33,7 @@ fn a_restore_keeps_the_schemas_of_partitions_and_names_the_columns_with_oids() {
     process::psql(&operator.node.url, setup);
     operator.prints("cairn backup create b; cairn restore b --table t --as u", r#"large objects of column "file""#);
     assert_eq!(process::psql(&operator.node.url, "SELECT to_regclass('hidden.u_rest')"), "hidden.u_rest\n");
+    operator.prints("cairn restore b --table t --as v", r#"new OIDs in column "source""#);
     operator.prints("cairn restore b --database cairn --as copy", r#"new OIDs in column "source""#);
 }
 

@@ -293,6 +293,27 @@ fn the_functions_of_a_restored_table_are_compared_at_any_depth() {
 }
 
 #[test]
+fn the_oids_in_a_restored_table_name_the_same_objects() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        let objects = "CREATE ROLE clerk; CREATE SCHEMA s; CREATE TYPE s.size AS ENUM (); CREATE TABLE s.other (id int PRIMARY KEY);
+            CREATE FUNCTION f(int) RETURNS int RETURN 1; CREATE FUNCTION f(s.size) RETURNS int RETURN 2";
+        let table = "CREATE TABLE t (c regclass PRIMARY KEY, ty regtype[], f regprocedure UNIQUE, n regnamespace, r regrole);
+            INSERT INTO t VALUES ('t', '{s.size[],s.other}', 'f(s.size)', 's', 'clerk'), ('s.other_pkey', '{int}', 'f(int)', 'public', NULL)";
+        source.run(&format!("{objects}; {table}")).await;
+        source.run("BACKUP TO 'file:a'").await;
+        let rows = "SELECT * FROM t WHERE c IN ('t', 's.other_pkey') ORDER BY c::text";
+        let expected = source.run(rows).await;
+        source.run("RESTORE TABLE t AS copy FROM 'file:a'").await;
+        assert_eq!(source.run("TABLE copy EXCEPT TABLE t").await, "");
+        target.run(&format!("CREATE TABLE first (); {objects}")).await;
+        target.run("RESTORE TABLE t FROM 'file:a'").await;
+        assert_eq!(target.run(rows).await, expected);
+        target.run("CHECK TABLE t").await;
+    });
+}
+
+#[test]
 fn every_moment_between_backups_can_be_restored() {
     support::block_on(async {
         let (mut cluster, _) = two_clusters().await;

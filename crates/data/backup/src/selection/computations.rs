@@ -11,7 +11,7 @@ use catalog::{
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
-use super::dependencies::{RESTORE_THE_DATABASE, fits, namesakes, signature, without_oids};
+use super::dependencies::{RESTORE_THE_DATABASE, fits, inputs, namesakes, without_oids};
 use super::lookup::describe;
 use super::oids::Renumbering;
 
@@ -54,7 +54,7 @@ fn first_changed(oids: &Renumbering<'_>, roots: Vec<ObjectId>, database: Oid) ->
         let Some((_, old)) = oids.source.get(kind, oid) else { continue };
         let wanted = without_oids(&old);
         let mut counterparts: Vec<Descriptor> = namesakes(oids, &old, database).iter().map(without_oids).collect();
-        counterparts.retain(|it| kind == DescriptorKind::TextSearch || inputs(it) == inputs(&wanted));
+        counterparts.retain(|it| inputs(it) == inputs(&wanted));
         if !counterparts.is_empty() && !counterparts.iter().any(|existing| is_equivalent(&wanted, existing)) {
             return Some(describe(&old));
         }
@@ -69,13 +69,6 @@ fn first_changed(oids: &Renumbering<'_>, roots: Vec<ObjectId>, database: Oid) ->
 fn computes(kind: DescriptorKind) -> bool {
     use DescriptorKind::{Collation, Operator, Routine, TextSearch};
     matches!(kind, Routine | Operator | Collation | TextSearch)
-}
-
-/// The types that tell overloads apart: the signature without the result.
-fn inputs(descriptor: &Descriptor) -> Vec<Oid> {
-    let mut types = signature(descriptor);
-    types.pop();
-    types
 }
 
 fn is_equivalent(wanted: &Descriptor, existing: &Descriptor) -> bool {

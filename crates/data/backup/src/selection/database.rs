@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::Descriptor;
-use catalog::builtin::ROOT;
 use sqlstate::{SqlError, SqlResult};
 
-use super::Restored;
 use super::lookup::source_database;
 use super::oids::{Renumbering, mentions};
 use super::scope::DatabaseScope;
 use super::stored_oids::StoredOids;
+use super::{Restored, namesakes};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlResult<Restored> {
     let database = source_database(oids.source, &scope.source)?.oid;
@@ -50,9 +49,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
         }
     }
     let omissions = vec!["any change feeds and replication slots".to_owned()];
-    let namesakes =
-        oids.source.roles().into_iter().filter_map(|it| Some((it.oid.0, oids.target.role(&it.name)?.oid.0)));
-    let roles: BTreeMap<u32, u32> = namesakes.chain([(ROOT.0, ROOT.0)]).collect();
+    let roles = namesakes::roles(oids.source, oids.target);
     let mut objects = if oids.is_same_cluster { BTreeMap::new() } else { roles.clone() };
     objects.extend(oids.objects());
     let stored_oids = StoredOids::find(oids.source, &members, objects);

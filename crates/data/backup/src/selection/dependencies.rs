@@ -76,6 +76,16 @@ pub(super) fn signature(descriptor: &Descriptor) -> Vec<Oid> {
     }
 }
 
+/// The types that tell overloads apart: the signature without the result.
+pub(super) fn inputs(descriptor: &Descriptor) -> Vec<Oid> {
+    if !matches!(descriptor, Descriptor::Routine(_) | Descriptor::Operator(_)) {
+        return Vec::new();
+    }
+    let mut types = signature(descriptor);
+    types.pop();
+    types
+}
+
 fn routine_types(routine: &RoutineDescriptor) -> Vec<Oid> {
     routine.parameters.iter().map(|parameter| parameter.ty).chain([routine.result]).collect()
 }

@@ -8,6 +8,7 @@ mod computations;
 mod database;
 mod dependencies;
 mod lookup;
+mod namesakes;
 mod oids;
 mod omissions;
 mod restored;

@@ -19,7 +19,7 @@ pub(crate) struct Restored {
     pub types: BTreeMap<u32, u32>,
     /// See [`Relocation::roles`](crate::protocol::Relocation::roles).
     pub roles: BTreeMap<u32, u32>,
-    /// Empty unless one database is restored.
+    /// Empty if the whole cluster is restored.
     pub stored_oids: StoredOids,
     /// How many new OIDs it uses.
     pub oid_count: u32,

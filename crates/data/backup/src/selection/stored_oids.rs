@@ -1,4 +1,4 @@
-//! Finds the values of `regclass` and similar types in a database whose objects get new OIDs.
+//! Finds the values of `regclass` and similar types in a database or a table that is restored among objects with other OIDs.
 //!
 //! They are replaced entry by entry, and no expression is evaluated. That is right as long as the schema uses them only as
 //! names. It is not if a hash, an order or the number itself has placed a row or has been stored.
@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{
-    Catalog, ColumnId, Descriptor, IndexColumn, IndexDescriptor, IndexMethod, PartitionStrategy, SearchPath,
-    StoredExpr, TableDescriptor,
+    Catalog, ColumnId, Descriptor, DescriptorKind, IndexColumn, IndexDescriptor, IndexMethod, PartitionStrategy,
+    SearchPath, StoredExpr, TableDescriptor,
 };
 use keyspace::TableId;
 use planner::plan::write::inverted_classes;
@@ -32,12 +32,12 @@ pub(crate) struct StoredOids {
 }
 
 impl StoredOids {
-    /// `objects` maps the old OIDs of `members` and of roles to the new ones.
+    /// `objects` maps the old OIDs of whatever the rows of `members` may name to the new ones.
     pub(super) fn find(source: &Catalog, members: &[Descriptor], mut objects: BTreeMap<u32, u32>) -> StoredOids {
         objects.retain(|old, new| *old != *new);
         let finder = Finder {
             source,
-            has_text_search: members.iter().any(|member| matches!(member, Descriptor::TextSearch(_))),
+            has_text_search: objects.keys().any(|old| source.get(DescriptorKind::TextSearch, Oid(*old)).is_some()),
             has_new_roles: objects.keys().any(|old| source.role_by_oid(Oid(*old)).is_some()),
         };
         let mut found = StoredOids::default();

@@ -13,7 +13,8 @@ use types::Oid;
 use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
 use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
-use super::{Restored, computations, dependencies, omissions};
+use super::stored_oids::StoredOids;
+use super::{Restored, computations, dependencies, namesakes, omissions};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
     let schema = target_schema(oids.target, &scope.target)?;
@@ -32,6 +33,11 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).chain(objects).collect();
     renumber(&mut oids, &members, &own, schema.database)?;
     schemas.iter().for_each(|schema| oids.depend_on((DescriptorKind::Schema, *schema)));
+    // A value keeps its name, so in a copy beside the original it names the original.
+    let mut named = oids.objects().clone();
+    named.extend(namesakes::roles(oids.source, oids.target));
+    named.extend(namesakes::objects((oids.source, root.database), (oids.target, schema.database)));
+    let stored_oids = StoredOids::find(oids.source, &members, named);
     let mut restored = oids.finish(&members);
     for (position, descriptor) in restored.descriptors.iter_mut().enumerate() {
         if let Descriptor::Relation(table) = descriptor {
@@ -42,7 +48,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
             (object.database, object.schema) = (schema.database, schema.oid);
         }
     }
-    Ok(Restored { omissions, ..restored })
+    Ok(Restored { omissions, stored_oids, ..restored })
 }
 
 /// A partition stays in its own schema, whose privileges may hide it, unless that is gone or the table moves to another.

@@ -59,7 +59,7 @@ impl Checkpoint {
         if self.objects.is_none() {
             restored.stored_oids.keep_values();
         } else if self.objects != Some(checksum(&restored.stored_oids.objects)) {
-            let message = "a role or a collation that the restored rows may name has changed during the restore";
+            let message = "an object that the restored rows may name by its OID has changed during the restore";
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
         Ok(restored)
