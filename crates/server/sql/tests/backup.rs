@@ -293,6 +293,35 @@ fn the_functions_of_a_restored_table_are_compared_at_any_depth() {
 }
 
 #[test]
+fn the_types_casts_and_tables_behind_an_index_are_compared() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        let objects =
+            "CREATE TYPE size AS ENUM ('s', 'l'); CREATE DOMAIN amount AS numeric(4, 1); CREATE TABLE rates (n int);
+            CREATE FUNCTION weight(size) RETURNS int IMMUTABLE RETURN 1; CREATE CAST (size AS int) WITH FUNCTION weight;
+            CREATE FUNCTION f(n int) RETURNS numeric IMMUTABLE LANGUAGE sql
+                AS $$ SELECT n::amount + 'l'::size::int + (SELECT count(*) FROM rates) $$";
+        cluster.run(&format!("{objects}; CREATE TABLE t (n int); CREATE INDEX ON t (f(n))")).await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        let (restore, reset) = ("RESTORE TABLE t FROM 'file:a'", "DROP SCHEMA public CASCADE; CREATE SCHEMA public");
+        for (old, new, named) in [
+            ("'s', 'l'", "'l', 's'", "type \"size\""),
+            ("4, 1", "4, -1", "type \"amount\""),
+            ("RETURN 1", "RETURN 2", "routine \"weight\""),
+            ("FUNCTION weight;", "INOUT;", "cast from public.size to"),
+        ] {
+            cluster.run(&format!("{reset}; {}", objects.replace(old, new))).await;
+            let error = cluster.fails(restore).await;
+            assert!(error.starts_with("42804") && error.contains(named), "{error}");
+        }
+        cluster.run(&format!("{reset}; {objects}; CREATE CAST (size AS text) WITH INOUT")).await;
+        cluster.run("ALTER TYPE size ADD VALUE 'm' BEFORE 'l'").await;
+        let result = cluster.run(restore).await;
+        assert!(result.contains("keys against relation \"rates\"") && result.contains("dropped cast from"), "{result}");
+    });
+}
+
+#[test]
 fn the_oids_in_a_restored_table_name_the_same_objects() {
     support::block_on(async {
         let (mut source, mut target) = two_clusters().await;

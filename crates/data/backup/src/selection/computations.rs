@@ -1,23 +1,26 @@
 //! Compares the functions that have computed or checked the contents of a restored table with those that will from now on.
 //!
 //! The comparison follows calls to any depth. A body in a string is bound only when it runs, so it is taken to use every
-//! function, operator, collation and text search object whose name it contains.
+//! function, operator, type, relation, collation and text search object whose name it contains.
 
 use std::collections::BTreeSet;
 
 use catalog::{
-    Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RoutineDescriptor, StoredExpr, Table, TypeDefinition,
+    Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, RoutineDescriptor, StoredExpr, Table,
+    TypeDefinition,
 };
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
+use super::casts::{Cast, casts, definition_of};
 use super::dependencies::{RESTORE_THE_DATABASE, fits, inputs, namesakes, without_oids};
 use super::lookup::describe;
 use super::oids::Renumbering;
 
 /// Index entries and partitions are restored as they are, so whatever placed them must be unchanged. The function of a
 /// check or of a generated column can be replaced under a table's rows at any time, so that is only returned as an omission.
-pub(super) fn compare(oids: &Renumbering<'_>, root: &Table, database: Oid) -> SqlResult<Option<String>> {
+/// So is whatever may have placed them and cannot be compared.
+pub(super) fn compare(oids: &Renumbering<'_>, root: &Table, database: Oid) -> SqlResult<Vec<String>> {
     let (mut of_keys, mut of_rows) = (Vec::<ObjectId>::new(), Vec::<ObjectId>::new());
     for table in oids.source.partition_tree(root).into_iter().chain([root]) {
         let of_indexes = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
@@ -34,44 +37,114 @@ pub(super) fn compare(oids: &Renumbering<'_>, root: &Table, database: Oid) -> Sq
             of_rows.extend(domain.checks.iter().flat_map(|check| check.condition.objects()));
         }
     }
-    if let Some(name) = first_changed(oids, of_keys, database) {
+    let (mut keys, mut rows) = (Comparison::new(oids, root, database), Comparison::new(oids, root, database));
+    if let Some(name) = keys.first_changed(of_keys) {
         let message = format!("the table needs {name}, which has another definition than in the backup");
         return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
             .with_detail("It has computed the keys of an index or of the partitions.")
             .with_hint(RESTORE_THE_DATABASE));
     }
-    Ok(first_changed(oids, of_rows, database).map(|name| format!("a check of the rows against the changed {name}")))
+    let of_rows = rows.first_changed(of_rows).map(|name| format!("a check of the rows against the changed {name}"));
+    Ok(keys.doubts.iter().map(|it| format!("a check of the keys against {it}")).chain(of_rows).collect())
 }
 
-/// Describes an object that `roots` use and whose counterpart in `database` differs. A missing one gives no wrong results.
-fn first_changed(oids: &Renumbering<'_>, roots: Vec<ObjectId>, database: Oid) -> Option<String> {
-    let mut pending: Vec<DescriptorId> = roots.into_iter().map(ObjectId::descriptor).collect();
-    let mut seen = BTreeSet::new();
-    while let Some((kind, oid)) = pending.pop() {
-        if !computes(kind) || !seen.insert((kind, oid)) {
-            continue;
+struct Comparison<'a> {
+    oids: &'a Renumbering<'a>,
+    root: &'a Table,
+    /// The database into which the table is restored.
+    database: Oid,
+    seen: BTreeSet<DescriptorId>,
+    /// Describes what may or may not have given other results.
+    doubts: BTreeSet<String>,
+}
+
+impl<'a> Comparison<'a> {
+    fn new(oids: &'a Renumbering<'a>, root: &'a Table, database: Oid) -> Comparison<'a> {
+        let own = oids.source.partition_tree(root).into_iter().chain([root]);
+        let seen = own.map(|table| (DescriptorKind::Relation, table.oid)).collect();
+        Comparison { oids, root, database, seen, doubts: BTreeSet::new() }
+    }
+
+    /// Describes an object that `roots` use and whose counterpart differs. A missing one gives no wrong results.
+    fn first_changed(&mut self, roots: Vec<ObjectId>) -> Option<String> {
+        let mut pending: Vec<DescriptorId> = roots.into_iter().map(ObjectId::descriptor).collect();
+        while !pending.is_empty() {
+            while let Some(id) = pending.pop() {
+                if let Err(changed) = self.visit(id, &mut pending) {
+                    return Some(changed);
+                }
+            }
+            if let Err(changed) = self.visit_casts(&mut pending) {
+                return Some(changed);
+            }
         }
-        let Some((_, old)) = oids.source.get(kind, oid) else { continue };
+        None
+    }
+
+    /// Compares one object, and adds those that it uses to `pending`.
+    fn visit(&mut self, (kind, oid): DescriptorId, pending: &mut Vec<DescriptorId>) -> Result<(), String> {
+        if !self.seen.insert((kind, oid)) {
+            return Ok(());
+        }
+        let Some((_, old)) = self.oids.source.get(kind, oid).filter(|_| computes(kind)) else { return Ok(()) };
+        if matches!(&old, Descriptor::Relation(table) if !matches!(table.kind, RelationKind::Composite)) {
+            self.doubts.insert(describe(&old));
+            return Ok(());
+        }
         let wanted = without_oids(&old);
-        let mut counterparts: Vec<Descriptor> = namesakes(oids, &old, database).iter().map(without_oids).collect();
+        let mut counterparts: Vec<_> = namesakes(self.oids, &old, self.database).iter().map(without_oids).collect();
         counterparts.retain(|it| inputs(it) == inputs(&wanted));
         if !counterparts.is_empty() && !counterparts.iter().any(|existing| is_equivalent(&wanted, existing)) {
-            return Some(describe(&old));
+            return Err(describe(&old));
         }
-        pending.extend(old.dependencies().into_iter().map(|edge| edge.referenced.descriptor()));
+        // The conditions of a domain can refuse a value, but not change it.
+        let is_type = kind == DescriptorKind::Type;
+        let used = old.dependencies().into_iter().map(|edge| edge.referenced.descriptor());
+        pending.extend(used.filter(|(kind, _)| !is_type || *kind != DescriptorKind::Routine));
         if let Descriptor::Routine(routine) = &old {
-            pending.extend(named_in(oids.source, routine));
+            pending.extend(named_in(self.oids.source, routine));
         }
+        Ok(())
     }
-    None
+
+    /// A body may use any cast between the types that it knows, without naming it.
+    fn visit_casts(&mut self, pending: &mut Vec<DescriptorId>) -> Result<(), String> {
+        if self.seen.iter().all(|(kind, _)| *kind != DescriptorKind::Routine) {
+            return Ok(());
+        }
+        let (source, target) = (self.oids.source, self.oids.target);
+        let (old, new) = (casts(source, self.root.database), casts(target, self.database));
+        let used = self.seen.iter().filter_map(|(_, oid)| definition_of(source, *oid));
+        let used: BTreeSet<String> = used.collect();
+        let is_usable = |cast: &Cast| cast.user_types.iter().all(|ty| used.contains(ty));
+        for (name, _) in old.iter().chain(&new).filter(|(_, cast)| is_usable(cast)) {
+            match (old.get(name), new.get(name)) {
+                (Some(old), Some(new)) if old.method != new.method => return Err(format!("the {name}")),
+                (Some(old), Some(_)) => pending.extend(old.function.filter(|id| !self.seen.contains(id))),
+                _ => self.doubts.extend([format!("the added or dropped {name}")]),
+            }
+        }
+        Ok(())
+    }
 }
 
 fn computes(kind: DescriptorKind) -> bool {
-    use DescriptorKind::{Collation, Operator, Routine, TextSearch};
-    matches!(kind, Routine | Operator | Collation | TextSearch)
+    use DescriptorKind::{Collation, Operator, Relation, Routine, TextSearch, Type};
+    matches!(kind, Routine | Operator | Collation | TextSearch | Type | Relation)
 }
 
 fn is_equivalent(wanted: &Descriptor, existing: &Descriptor) -> bool {
+    // A type that is not stored must only give the same results.
+    if let (Descriptor::Type(old), Descriptor::Type(new)) = (wanted, existing) {
+        match (&old.kind, &new.kind) {
+            (TypeDefinition::Enum(old), TypeDefinition::Enum(new)) => {
+                let mut labels = new.iter();
+                return old.iter().all(|label| labels.any(|it| it.name == label.name));
+            }
+            (TypeDefinition::Domain(old), TypeDefinition::Domain(new)) => return old.base == new.base,
+            _ => {}
+        }
+    }
     fits(wanted, existing)
         && match (wanted, existing) {
             (Descriptor::Routine(old), Descriptor::Routine(new)) => {
@@ -98,6 +171,8 @@ fn named_in(catalog: &Catalog, routine: &RoutineDescriptor) -> Vec<DescriptorId>
             Descriptor::Operator(it) => (it.database, &it.name),
             Descriptor::Collation(it) => (it.database, &it.name),
             Descriptor::TextSearch(it) => (it.database, &it.name),
+            Descriptor::Type(it) => (it.database, &it.name),
+            Descriptor::Relation(it) => (it.database, &it.name),
             _ => return false,
         };
         database == routine.database && contains_name(&source, &name.to_lowercase())

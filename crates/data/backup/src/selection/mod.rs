@@ -3,6 +3,7 @@
 //!
 //! A whole cluster keeps its OIDs. A database or a table gets new ones, because the original may still exist.
 
+mod casts;
 mod cluster;
 mod computations;
 mod database;
