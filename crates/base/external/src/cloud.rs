@@ -12,6 +12,7 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
 use object_store::{BackoffConfig, Error, ObjectStore, RetryConfig};
+use serde_json::Value;
 use sqlstate::{SqlError, SqlResult};
 use url::Url;
 
@@ -143,10 +144,7 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
     // The HTTP client panics on what cannot be a URL or a header.
     let is_malformed = |(name, value): (&String, &String)| match name.as_str() {
         "ca_file" => false,
-        "service_account_key" => {
-            let endpoint = value.split('"').skip_while(|part| *part != "gcs_base_url").nth(2);
-            endpoint.is_some_and(|endpoint| !is_http(endpoint))
-        }
+        "service_account_key" => !is_service_account_key(value),
         "region" | "account_name" => !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-'),
         _ => !value.bytes().all(|byte| byte.is_ascii_graphic()) || (name == "endpoint" && !is_http(value)),
     };
@@ -162,6 +160,12 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
     }
     check_encryption(parameters)?;
     Ok(is_implicit)
+}
+
+/// True for a JSON object whose endpoint, if it has one, is well formed. The library checks its other members.
+fn is_service_account_key(text: &str) -> bool {
+    let Ok(Value::Object(key)) = serde_json::from_str(text) else { return false };
+    key.get("gcs_base_url").is_none_or(|endpoint| endpoint.is_null() || endpoint.as_str().is_some_and(is_http))
 }
 
 /// The library uses an endpoint as it is written, so it must not need the repairs that `Url` makes.
@@ -341,6 +345,21 @@ mod tests {
             let error = Store::of_url(url, None, false).err().unwrap_or_else(|| panic!("{url} was accepted"));
             assert!(!format!("{error:?}").contains("SECRET"), "{error:?}");
         }
+    }
+
+    #[test]
+    fn the_endpoint_of_a_service_account_is_checked_in_any_spelling() {
+        let check = |key: &str| {
+            check_parameters(Provider::Gcs, &mut BTreeMap::from([("service_account_key".to_owned(), key.to_owned())]))
+        };
+        for key in [
+            r#"{"gcs_b\u0061se_url": "no url"}"#,
+            r#"{"a": "gcs_base_url", "http://127.0.0.1:1": 1, "gcs_base_url": "no url"}"#,
+            r#"["key", "id", "email", "no url", true]"#,
+        ] {
+            assert!(check(key).is_err(), "{key}");
+        }
+        check(r#"{"gcs_base_url": "http:\/\/127.0.0.1:1"}"#).unwrap();
     }
 
     #[test]
