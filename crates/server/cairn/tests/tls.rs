@@ -134,6 +134,28 @@ fn a_revoked_certificate_no_longer_logs_in() {
     assert!(logs_in());
 }
 
+#[test]
+fn feeds_and_subscriptions_refuse_a_revoked_server() {
+    let external = tempfile::tempdir().unwrap();
+    let site = Site::start(None, &["--external-dir", external.path().to_str().unwrap()]);
+    let (dir, url) = (&site.certs.dir, format!("postgresql://root@{}/cairn", site.node.sql));
+    site.certs.sql(&site.node, "CREATE TABLE t (n int)");
+    site.certs.run(&["cert", "revoke", dir.node_certificate().to_str().unwrap()]).unwrap();
+    for (file, name) in [(dir.ca_certificates(), "ca.crt"), (dir.revocation_lists(), "ca.crl")] {
+        std::fs::copy(file, external.path().join(name)).unwrap();
+    }
+    // The node is its own destination, and only the statements know the list.
+    std::fs::remove_file(dir.revocation_lists()).unwrap();
+    let (http, files) = (&site.node.http, "sslmode=verify-ca&sslrootcert=ca.crt&sslcrl=ca.crl");
+    for statement in [
+        format!("CREATE CHANGEFEED FOR TABLE t INTO 'https://{http}' WITH (ca_file = 'ca.crt', crl_file = 'ca.crl')"),
+        format!("CREATE SUBSCRIPTION s CONNECTION '{url}?{files}' PUBLICATION p"),
+    ] {
+        let error = site.certs.run(&["sql", &url, "-c", &statement]).unwrap_err();
+        assert!(error.to_lowercase().contains("revoked"), "{error}");
+    }
+}
+
 #[tokio::test]
 async fn a_token_logs_in_on_both_ports_until_its_key_is_removed() {
     let keys = tempfile::NamedTempFile::new().unwrap();

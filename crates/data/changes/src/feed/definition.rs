@@ -79,6 +79,9 @@ pub struct Destination {
     /// The name of a codec of Kafka.
     #[prost(string, optional, tag = "11")]
     pub compression: Option<String>,
+    /// A file of certificate revocation lists in the external directory.
+    #[prost(string, optional, tag = "12")]
+    pub crl_file: Option<String>,
 }
 
 impl std::fmt::Debug for Destination {
@@ -90,9 +93,10 @@ impl std::fmt::Debug for Destination {
 impl Feed {
     /// True if the feed has an option that the nodes of earlier cluster versions would ignore.
     pub fn needs_version_8(&self) -> bool {
-        let Destination { sasl_token_url, sasl_scope, cert_file, key_file, compression, .. } = &self.destination;
+        let Destination { sasl_token_url, sasl_scope, cert_file, key_file, compression, crl_file, .. } =
+            &self.destination;
         self.skips_bad_rows
-            || [sasl_token_url, sasl_scope, cert_file, key_file, compression].into_iter().any(Option::is_some)
+            || [sasl_token_url, sasl_scope, cert_file, key_file, compression, crl_file].into_iter().any(Option::is_some)
     }
 }
 

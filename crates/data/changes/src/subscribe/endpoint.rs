@@ -9,7 +9,7 @@ use external::ExternalDir;
 use security::{ALPN_POSTGRESQL, ClientTls, Verification};
 use sqlstate::{SqlError, SqlResult};
 
-const SUPPORTED: [&str; 13] = [
+const SUPPORTED: [&str; 14] = [
     "host",
     "hostaddr",
     "port",
@@ -21,6 +21,7 @@ const SUPPORTED: [&str; 13] = [
     "connect_timeout",
     "sslmode",
     "sslrootcert",
+    "sslcrl",
     "sslcert",
     "sslkey",
 ];
@@ -134,7 +135,13 @@ impl Conninfo {
             (Some(_), None) | (None, Some(_)) => return Err("sslcert and sslkey must be given together".to_owned()),
             (certificate, key) => certificate.zip(key),
         };
-        let client = ClientTls::new(&verification, identity.as_ref(), ALPN_POSTGRESQL).map_err(|it| it.to_string())?;
+        if self.get("sslcrl").is_some() && verification == Verification::None {
+            return Err("sslcrl needs sslrootcert".to_owned());
+        }
+        let revocations = file("sslcrl")?;
+        let client =
+            ClientTls::with_revocations(&verification, revocations.as_deref(), identity.as_ref(), ALPN_POSTGRESQL);
+        let client = client.map_err(|error| error.to_string())?;
         Ok(Some(Tls { client, is_required: !matches!(mode, "prefer" | "allow") }))
     }
 }
@@ -165,11 +172,15 @@ mod tests {
 
     #[test]
     fn verification_is_never_skipped_silently() {
-        for text in
-            ["sslmode=verify-full", "sslmode=requir", "sslrootcert=/etc/passwd", "sslrootcert=system sslmode=require"]
-        {
+        for text in [
+            "sslmode=verify-full",
+            "sslmode=requir",
+            "sslcrl=x",
+            "sslrootcert=/etc/passwd",
+            "sslrootcert=system sslmode=require",
+        ] {
             assert!(Conninfo::parse(text).unwrap().tls(None).is_err(), "{text}");
         }
-        assert_eq!(check_conninfo("sslcrl=x").unwrap_err().state(), sqlstate::FEATURE_NOT_SUPPORTED);
+        assert_eq!(check_conninfo("sslcrldir=x").unwrap_err().state(), sqlstate::FEATURE_NOT_SUPPORTED);
     }
 }

@@ -29,6 +29,7 @@ pub(super) fn open(service: &Service, feed: &Feed, run: &str) -> SqlResult<Box<d
     for (option, is_given, schemes) in [
         ("authorization", to.authorization.is_some(), ["http", "https"]),
         ("ca_file", to.ca_file.is_some(), ["https", "kafkas"]),
+        ("crl_file", to.crl_file.is_some(), ["https", "kafkas"]),
         ("a client certificate", to.cert_file.is_some() || to.key_file.is_some(), ["https", "kafkas"]),
         ("compression", to.compression.is_some(), ["kafka", "kafkas"]),
         ("SASL", sasl.into_iter().any(Option::is_some), ["kafka", "kafkas"]),

@@ -1,6 +1,6 @@
 //! The TLS settings and the HTTP client with which a feed reaches its destination.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use reqwest::redirect::Policy;
 use rustls::ClientConfig;
@@ -30,12 +30,13 @@ pub(super) fn tls(service: &Service, to: &Destination) -> SqlResult<ClientConfig
         (None, None) => None,
         _ => return Err(invalid("a client certificate needs cert_file and key_file")),
     };
-    config(&Verification::AuthorityAndHost(authorities), identity.as_ref())
+    let revocations = to.crl_file.as_deref().map(|name| file("crl_file", name)).transpose()?;
+    config(&Verification::AuthorityAndHost(authorities), revocations.as_deref(), identity.as_ref())
 }
 
 /// A client for `url` alone. It follows no redirect, which would take secrets elsewhere.
 pub(super) fn http_client(service: &Service, to: &Destination, url: &Url) -> SqlResult<reqwest::Client> {
-    let tls = if url.scheme() == "http" { config(&Verification::None, None)? } else { tls(service, to)? };
+    let tls = if url.scheme() == "http" { config(&Verification::None, None, None)? } else { tls(service, to)? };
     reqwest::Client::builder().tls_backend_preconfigured(tls).redirect(Policy::none()).build().map_err(invalid)
 }
 
@@ -45,8 +46,13 @@ pub(super) fn cause(error: reqwest::Error) -> String {
     std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error).to_string()
 }
 
-fn config(verification: &Verification, identity: Option<&(PathBuf, PathBuf)>) -> SqlResult<ClientConfig> {
-    let mut config = ClientTls::new(verification, identity, &[]).map_err(invalid)?.config().clone();
+fn config(
+    verification: &Verification,
+    revocations: Option<&Path>,
+    identity: Option<&(PathBuf, PathBuf)>,
+) -> SqlResult<ClientConfig> {
+    let mut config =
+        ClientTls::with_revocations(verification, revocations, identity, &[]).map_err(invalid)?.config().clone();
     config.alpn_protocols.clear();
     Ok(config)
 }
