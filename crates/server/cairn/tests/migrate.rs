@@ -89,12 +89,10 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
     psql(
         &source.url,
         "CREATE TYPE mood AS ENUM ('a'); CREATE TABLE spread (m mood) PARTITION BY HASH (m);
-         CREATE TABLE share PARTITION OF spread FOR VALUES WITH (MODULUS 2, REMAINDER 0);
-         CREATE TRIGGER calm BEFORE UPDATE ON place FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
-         ALTER TABLE place ENABLE ALWAYS TRIGGER calm",
+         CREATE TABLE share PARTITION OF spread FOR VALUES WITH (MODULUS 2, REMAINDER 0)",
     );
     let report = operator.shell(&format!("! cairn migrate --from {} --check 2>&1", source.url)).unwrap();
-    assert!(report.contains("the rows of public.share: an enum") && report.contains("the trigger calm"), "{report}");
+    assert!(report.contains("the rows of public.share: an enum"), "{report}");
     assert!(
         report.contains("the rows of public.trip: column way") && !report.contains("rows of public.place"),
         "{report}"
@@ -227,6 +225,27 @@ fn rows_that_violate_checks_and_the_isolation_levels_arrive() {
     assert_eq!(psql(url, "SELECT count(*) FROM bare; SHOW transaction_isolation"), "40\nread committed\n");
     operator.prints("PGPASSWORD=secret psql -XAtU ann -c 'SHOW transaction_isolation'", "repeatable read");
     assert_eq!(psql(&source.url, "SELECT relreplident FROM pg_class WHERE relname = 'bare'"), "d\n");
+}
+
+#[test]
+fn no_trigger_fires_for_the_copied_rows() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
+         CREATE TABLE one PARTITION OF t FOR VALUES IN (1); CREATE TABLE rest PARTITION OF t DEFAULT;
+         CREATE FUNCTION bump() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := NEW.n + 1; RETURN NEW; END';
+         CREATE TRIGGER a BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION bump();
+         CREATE TRIGGER r BEFORE INSERT ON rest FOR EACH ROW EXECUTE FUNCTION bump();
+         ALTER TABLE t ENABLE ALWAYS TRIGGER a; ALTER TABLE one ENABLE TRIGGER a; ALTER TABLE rest ENABLE REPLICA TRIGGER r;
+         INSERT INTO t VALUES (1, 0), (2, 0)",
+    );
+    let migrate = format!("cairn migrate --from {}", source.url);
+    operator.prints(&migrate, "the checksums are equal: 2 rows");
+    psql(&source.url, "INSERT INTO t VALUES (3, 0)");
+    operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
+    let state = "SELECT tgrelid::regclass::text, tgname, tgenabled FROM pg_trigger ORDER BY 1, 2; TABLE t ORDER BY id";
+    assert_eq!(psql(&operator.node.url, state), psql(&source.url, state));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::large_objects::LargeObjects;
 use super::peer::Peer;
 use super::record::Record;
 use super::source::{RELATIONS, Table};
+use super::triggers;
 use crate::verb::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -48,11 +49,18 @@ pub async fn run(
         switched.map_err(|_| Failure::new("it took too long"))?
     };
     if let Err(Failure(why)) = unless_interrupted(stop_writes_and_switch).await {
-        // The source may be within the read-only transaction of its snapshot.
+        // Both sides may be within the read-only transactions of their snapshots.
         let outcome = match source.run(&format!("ROLLBACK; {undo}")).await {
             Ok(()) => "New sessions can write to the source again".to_owned(),
             Err(_) => format!("The source is still read-only; {undo} ends that"),
         };
+        let suspend_triggers = async {
+            replication.target.run("ROLLBACK").await?;
+            triggers::suspend(source, replication.target).await
+        };
+        if !matches!(tokio::time::timeout(PAUSE_MAX, suspend_triggers).await, Ok(Ok(()))) {
+            println!("note: triggers that are enabled ALWAYS or REPLICA may fire in Cairn until the next run");
+        }
         return Err(Failure::new(format!("the cut-over has failed: {why}. {outcome}")));
     }
     println!(
@@ -96,6 +104,7 @@ async fn switch(
     large_objects.catch_up().await?;
     set_sequences(replication).await?;
     checks::restore(replication.target, &Check::postponed(&replication.source.peer, record).await?).await?;
+    triggers::restore(&replication.source.peer, replication.target).await?;
     compare::take_snapshots(replication).await
 }
 

@@ -10,6 +10,7 @@ use super::checks::{self, Check};
 use super::peer::Peer;
 use super::record::{Record, SUBSCRIPTION, of_subscription};
 use super::source::{RELATIONS, Source, Table};
+use super::triggers;
 use crate::transfer::counted;
 use crate::verb::Failure;
 
@@ -163,6 +164,7 @@ impl<'a> Replication<'a> {
             )));
         }
         self.remove(record).await?;
+        triggers::restore(&self.source.peer, self.target).await?;
         checks::restore(self.target, &Check::postponed(&self.source.peer, record).await?).await?;
         checks::validate(&self.source.peer, self.target, record).await
     }

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use super::checks::Check;
 use super::dump::Entry;
 use super::lines::{self, Line};
-use super::privileges;
+use super::{privileges, triggers};
 
 /// The lines of each object's definition, by its subject.
 #[derive(Default)]
@@ -79,11 +79,13 @@ impl Ignored {
         kept.map(|line| adapt(line.text)).collect::<Vec<_>>().join("\n")
     }
 
-    /// The migration changes replica identities. The access method is set at the end of whichever entry precedes a table.
+    /// The migration changes replica identities and the modes of triggers. The access method is set at the end of whichever
+    /// entry precedes a table.
     fn has_line(&self, line: &str) -> bool {
         let owner = line.strip_suffix(';').and_then(|line| line.rsplit_once(" OWNER TO "));
         let is_of_superuser = owner.is_some_and(|(_, owner)| self.superusers.iter().any(|it| it == owner));
         line.starts_with("ALTER ") && (is_of_superuser || line.contains(" REPLICA IDENTITY "))
+            || triggers::is_mode(line)
             || line.starts_with("SET default_table_access_method = ")
     }
 }

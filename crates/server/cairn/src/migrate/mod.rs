@@ -21,6 +21,7 @@ mod report;
 mod roles;
 mod schema;
 mod source;
+mod triggers;
 mod unreadable;
 
 use std::path::PathBuf;
@@ -160,6 +161,7 @@ async fn proceed(
     // What has to be undone later is recorded before it takes effect.
     target.run("BEGIN").await?;
     checks::postpone(source, target, &mut record).await?;
+    triggers::suspend(source, target).await?;
     record.identities.extend(tables.iter().filter_map(|it| Some((it.sql_name.clone(), it.unfit_identity.clone()?))));
     record.store(target).await?;
     target.run("COMMIT").await?;

@@ -170,12 +170,6 @@ impl Source {
         for table in self.tables().await?.iter().filter(|it| it.obstacle.is_none() && it.unfit_identity.is_some()) {
             report.notes.push(format!("{} has no key, and gets REPLICA IDENTITY FULL on the source", table.name));
         }
-        let triggers = format!(
-            "SELECT 'the trigger ' || tgname || ' on ' || sql_name || ' also fires for the rows that Cairn copies; \
-                if it writes, the checksums will differ'
-             FROM {RELATIONS} JOIN pg_trigger ON tgrelid = c.oid WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal"
-        );
-        report.notes.extend(self.peer.column(&triggers).await?);
         report.notes.extend(self.database_notes().await?);
         Ok(())
     }
