@@ -208,7 +208,9 @@ fn rows_that_violate_checks_and_the_isolation_levels_arrive() {
          ALTER TABLE item ADD CONSTRAINT priced CHECK (price > 0) NOT VALID;
          COMMENT ON CONSTRAINT priced ON item IS 'new'; ALTER DOMAIN amount ADD CHECK (VALUE > 0) NOT VALID;
          CREATE TABLE thing (a int); CREATE TABLE tool (b int) INHERITS (thing); ALTER TABLE thing ADD c int;
-         INSERT INTO tool VALUES (1, 2, 3);
+         CREATE TABLE toy (a int CONSTRAINT small CHECK (a < 9), c int); ALTER TABLE toy INHERIT thing;
+         INSERT INTO tool VALUES (10, 2, 3); ALTER TABLE tool ADD CONSTRAINT small CHECK (a < 9) NOT VALID;
+         ALTER TABLE thing ADD CONSTRAINT small CHECK (a < 9) NOT VALID; CREATE TABLE later () INHERITS (thing);
          CREATE TABLE bare (); INSERT INTO bare SELECT FROM generate_series(1, 3);
          CREATE ROLE ann LOGIN PASSWORD 'secret'; GRANT SELECT ON item TO ann;
          ALTER ROLE ann SET default_transaction_isolation = 'repeatable read'",
@@ -222,6 +224,8 @@ fn rows_that_violate_checks_and_the_isolation_levels_arrive() {
     psql(&source.url, "DELETE FROM bare; INSERT INTO bare SELECT FROM generate_series(1, 40)");
     operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
     assert_eq!(psql(url, checks), "amount_check|f|\nitem_id_check|t|\nitem_spare_check|f|\npriced|f|new\n");
+    let heirs = "SELECT conrelid::regclass::text, convalidated, conislocal FROM pg_constraint WHERE conname = 'small' ORDER BY 1";
+    assert_eq!(psql(url, heirs), psql(&source.url, heirs));
     assert_eq!(psql(url, "SELECT count(*) FROM bare; SHOW transaction_isolation"), "40\nread committed\n");
     operator.prints("PGPASSWORD=secret psql -XAtU ann -c 'SHOW transaction_isolation'", "repeatable read");
     assert_eq!(psql(&source.url, "SELECT relreplident FROM pg_class WHERE relname = 'bare'"), "d\n");

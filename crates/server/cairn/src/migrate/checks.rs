@@ -3,13 +3,16 @@
 //! A check that is NOT VALID does not hold for older rows. One that reads the clock or another table held only when its
 //! row was written. The source enforces them while Cairn follows it, so Cairn drops them and adds them again later.
 
+use std::collections::BTreeSet;
+
 use postgres_protocol::escape::escape_literal;
 
 use super::peer::Peer;
 use super::record::Record;
 use crate::verb::Failure;
 
-/// A function that a user has written may read a table whatever volatility it declares.
+/// A function that a user has written may read a table whatever volatility it declares. Parents come first, because a
+/// child cannot drop its own check while it also inherits it.
 const QUERY: &str = r"
     SELECT contypid <> 0, CASE contypid WHEN 0 THEN conrelid::regclass::text ELSE contypid::regtype::text END,
         quote_ident(conname), conname, pg_get_constraintdef(c.oid), obj_description(c.oid, 'pg_constraint'),
@@ -19,8 +22,11 @@ const QUERY: &str = r"
         SELECT FROM regexp_matches(conbin::text, 'funcid (\d+)', 'g') called
         JOIN pg_proc p ON p.oid = called[1]::oid JOIN pg_language l ON l.oid = prolang
         WHERE provolatile <> 'i' OR p.oid >= 16384 AND lanname NOT IN ('c', 'internal'))) AS calls (is_mutable)
-    WHERE contype IN ('c', 'n') AND coninhcount = 0 AND (is_mutable OR NOT convalidated)
-        AND connamespace::regnamespace::text !~ '^pg_' ORDER BY c.oid";
+    WHERE contype IN ('c', 'n') AND conislocal AND (is_mutable OR NOT convalidated)
+        AND connamespace::regnamespace::text !~ '^pg_'
+    ORDER BY (WITH RECURSIVE lineage (member) AS (
+        SELECT c.conrelid UNION SELECT inhparent FROM pg_inherits JOIN lineage ON inhrelid = member
+    ) SELECT count(*) FROM lineage), c.oid";
 
 pub struct Check {
     is_of_domain: bool,
@@ -115,10 +121,13 @@ pub async fn postpone(source: &Peer, target: &Peer, record: &mut Record) -> Resu
     Ok(())
 }
 
-/// Adds the checks that Cairn lacks, as NOT VALID.
-pub async fn restore(target: &Peer, checks: impl IntoIterator<Item = &Check>) -> Result<(), Failure> {
+/// Adds the checks that Cairn lacks, as NOT VALID. Children come first, so that a check is their own as well as inherited.
+pub async fn restore(
+    target: &Peer,
+    checks: impl IntoIterator<Item = &Check, IntoIter: DoubleEndedIterator>,
+) -> Result<(), Failure> {
     let mut statements = String::new();
-    for check in checks {
+    for check in checks.into_iter().rev() {
         if !check.exists_in(target).await? {
             statements += &format!("{}; {}{};", check.add(), check.comment_on(), escape_literal(&check.comment));
         }
@@ -126,12 +135,22 @@ pub async fn restore(target: &Peer, checks: impl IntoIterator<Item = &Check>) ->
     target.run(&statements).await
 }
 
-/// Validates the postponed checks that are valid on the source. Their functions may need the application's search path.
-pub async fn validate(source: &Peer, target: &Peer, record: &Record) -> Result<(), Failure> {
-    for check in Check::postponed(source, record).await?.iter().filter(|check| check.is_valid) {
-        let validate = format!("{} VALIDATE CONSTRAINT {}", check.alter(), check.sql_name);
-        if let Err(Failure(why)) = target.run(&format!("SET LOCAL search_path = DEFAULT; {validate}")).await {
-            println!("note: the check {} of {} is enforced, but stays NOT VALID: {why}", check.sql_name, check.owner);
+/// Validates the checks that are valid only on the source. That of a child may be, although its parent's is not. Their
+/// functions may need the application's search path.
+pub async fn validate(source: &Peer, target: &Peer) -> Result<(), Failure> {
+    let list = |condition: &str| {
+        format!(
+            "SELECT CASE contypid WHEN 0 THEN 'TABLE ' || conrelid::regclass::text ELSE 'DOMAIN ' || contypid::regtype::text END,
+                quote_ident(conname)
+             FROM pg_constraint WHERE contype IN ('c', 'n') AND {condition} ORDER BY oid"
+        )
+    };
+    let valid: BTreeSet<[String; 2]> = source.rows(&list("convalidated")).await?.into_iter().collect();
+    for [owner, name] in target.rows::<2>(&list("NOT convalidated")).await?.into_iter().filter(|it| valid.contains(it))
+    {
+        let validate = format!("SET LOCAL search_path = DEFAULT; ALTER {owner} VALIDATE CONSTRAINT {name}");
+        if let Err(Failure(why)) = target.run(&validate).await {
+            println!("note: the check {name} of {owner} is enforced, but stays NOT VALID: {why}");
         }
     }
     Ok(())

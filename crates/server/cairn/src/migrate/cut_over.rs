@@ -70,7 +70,7 @@ pub async fn run(
     println!("the source stays read-only until: {undo}");
     unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
     unless_interrupted(replication.remove(record)).await?;
-    unless_interrupted(checks::validate(source, replication.target, record)).await
+    unless_interrupted(checks::validate(source, replication.target)).await
 }
 
 /// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.

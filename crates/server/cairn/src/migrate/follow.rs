@@ -166,7 +166,7 @@ impl<'a> Replication<'a> {
         self.remove(record).await?;
         triggers::restore(&self.source.peer, self.target).await?;
         checks::restore(self.target, &Check::postponed(&self.source.peer, record).await?).await?;
-        checks::validate(&self.source.peer, self.target, record).await
+        checks::validate(&self.source.peer, self.target).await
     }
 
     /// The slot is dropped from here, because the nodes may be unable to reach the source.
