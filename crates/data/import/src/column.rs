@@ -109,10 +109,11 @@ impl Column {
             (Kind::Json, _) => return Ok(Some(cell.text)),
             (Kind::Array | Kind::Boolean, _) => Some(text.to_owned()),
             // An export has the symbol. The server would ignore every comma after it, also a decimal one.
-            (Kind::Money, _) if text.trim_start_matches(['-', '(']).starts_with('$') => {
-                number::parse(text.replacen('$', "", 1).trim_start(), self.mark)
-            }
-            (Kind::Integer | Kind::Numeric | Kind::Money, origin) => self.number(text, origin),
+            (Kind::Money, origin) => match number::without_symbol(text) {
+                Some(amount) => number::parse(&amount, self.mark),
+                None => self.number(text, origin),
+            },
+            (Kind::Integer | Kind::Numeric, origin) => self.number(text, origin),
             (Kind::Date | Kind::Timestamp | Kind::TimestampTz, _) => self.date(text),
         };
         let converted = converted.filter(|value| !value.contains('\0'));
@@ -125,8 +126,8 @@ impl Column {
     }
 
     fn number(&self, text: &str, origin: Origin) -> Option<String> {
-        let is_plain = origin == Origin::Json || number::is_special(text);
-        let number = if is_plain { text.to_owned() } else { number::parse(text, self.mark)? };
+        let plain = if origin == Origin::Json { Some(text) } else { number::special(text) };
+        let number = plain.map(str::to_owned).or_else(|| number::parse(text, self.mark))?;
         Some(if self.kind == Kind::Integer { number::without_zero_fraction(&number).to_owned() } else { number })
     }
 

@@ -61,7 +61,7 @@ fn ungrouped(whole: &str, other_mark: char) -> Option<String> {
 /// True for digits that name something, such as a postal code or a telephone number. A number type would change them.
 pub(crate) fn is_code(text: &str) -> bool {
     let has_fraction = text.contains(['.', ',']);
-    let has_leading_zero = matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    let has_leading_zero = matches!(split_sign(text).1.as_bytes(), [b'0', b'0'..=b'9', ..]);
     // Domain registries write +49.301234567.
     let is_telephone =
         text.starts_with('+') && text.split_once('.').is_some_and(|(_, rest)| rest.len() >= 7 && is_digits(rest));
@@ -72,8 +72,22 @@ pub(crate) fn is_code(text: &str) -> bool {
         || !has_fraction && (text.starts_with('+') || text.contains([' ', 'e', 'E', '(']))
 }
 
-pub(crate) fn is_special(text: &str) -> bool {
-    ["nan", "inf", "-inf", "infinity", "-infinity"].iter().any(|special| text.eq_ignore_ascii_case(special))
+/// PostgreSQL's spelling of a number that has no digits.
+pub(crate) fn special(text: &str) -> Option<&'static str> {
+    let spellings = [
+        ("nan", "NaN"),
+        ("inf", "Infinity"),
+        ("infinity", "Infinity"),
+        ("-inf", "-Infinity"),
+        ("-infinity", "-Infinity"),
+    ];
+    spellings.into_iter().find(|(spelling, _)| text.eq_ignore_ascii_case(spelling)).map(|(_, number)| number)
+}
+
+/// An amount of money without the symbol that the server writes before it.
+pub(crate) fn without_symbol(text: &str) -> Option<String> {
+    let has_symbol = text.trim_start_matches(['-', '(']).starts_with('$');
+    has_symbol.then(|| text.replacen('$', "", 1).trim_start().to_owned())
 }
 
 /// The digits of a whole number that a spreadsheet has written as `12.0`.

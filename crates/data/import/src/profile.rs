@@ -87,6 +87,10 @@ pub(crate) struct Profile {
     pub short_numeric_dates: Tally,
     /// The numbers and dates that may be codes, such as `123-` and `1.2.2020`.
     pub maybe_codes: Tally,
+    /// The numbers that may be words, such as `Nan`.
+    pub maybe_words: Tally,
+    /// The amounts with a symbol that the two marks read differently, such as `$1,250`.
+    pub ambiguous_amounts: Tally,
 }
 
 impl Profile {
@@ -132,8 +136,14 @@ impl Profile {
 
     /// Returns false if the text is not a number.
     fn note_number(&mut self, text: &str, origin: Origin, line: u64) -> bool {
+        if let Some([Some(first), Some(second)]) = number::without_symbol(text).map(|amount| number::readings(&amount))
+        {
+            self.ambiguous_amounts.add_if(first != second, line, text);
+        }
+        let is_special = number::special(text).is_some();
+        self.maybe_words.add_if(is_special, line, text);
         let readings = match () {
-            () if origin == Origin::Json || number::is_special(text) => [Some(text.to_owned()), Some(text.to_owned())],
+            () if origin == Origin::Json || is_special => [Some(text.to_owned()), Some(text.to_owned())],
             () => number::readings(text),
         };
         if readings == [None, None] {

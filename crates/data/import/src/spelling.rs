@@ -36,16 +36,18 @@ impl<'a> Spelling<'a> {
         Spelling { options, separator, marks, orders, groups_with_points }
     }
 
-    /// Sets the mark or the order of a column. Returns a note if another reading is possible.
-    pub fn decide(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Option<String>, Error> {
+    /// Sets the mark or the order of a column. Returns notes where another reading is possible.
+    pub fn decide(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Vec<String>, Error> {
         let note = if column.kind.is_number() {
             self.decide_mark(column, profile, is_new)?
         } else if column.kind.is_date() {
             self.decide_order(column, profile)?
         } else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
-        Ok(note.or_else(|| was_read(&profile.maybe_codes, column, "--text").filter(|_| is_new)))
+        let note = note.or_else(|| was_read(&profile.maybe_codes, column, "--text").filter(|_| is_new));
+        let word = was_read(&profile.maybe_words, column, "--null and --text");
+        Ok(note.into_iter().chain(word.filter(|_| is_new && column.kind.is_number())).collect())
     }
 
     fn decide_mark(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Option<String>, Error> {
@@ -61,6 +63,7 @@ impl<'a> Spelling<'a> {
             Some(&profile.maybe_grouped[mark as usize]),
             Some(&profile.grouped[mark as usize]),
             is_guess.then_some(ambiguous),
+            (flag.is_none() && column.kind == Kind::Money).then_some(&profile.ambiguous_amounts),
             may_be_list.then_some(&profile.with_comma),
         ];
         Ok(examples.into_iter().flatten().find_map(|values| was_read(values, column, "--decimal-mark and --text")))

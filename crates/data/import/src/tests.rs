@@ -170,6 +170,7 @@ fn money_is_read_with_the_decimal_mark_of_the_file() {
     assert_eq!(read("id;paid\n1;1,50\n"), "id bigint|paid money\n1|1.50");
     assert_eq!(read("id,paid\n1,\"-$1,250.75\"\n"), "id bigint|paid money\n1|-1250.75");
     assert!(read("id;paid\n1;$1,50\n").contains("is not a number"));
+    assert!(notes("id;paid\n1;$1,250\n", Some(&table)).contains("\"$1,250\" was read as 1250"));
 }
 
 #[test]
@@ -190,6 +191,8 @@ fn a_guess_names_its_column_and_an_example() {
         ("b\n4711-1-2\n", "column b: \"4711-1-2\" was read as 4711-01-02"),
         ("b\n2025-01-01 10:00\n2025-01-01 10:00+02\n", "\"2025-01-01 10:00\" was read in the session's time zone"),
         ("b\n123-\n", "column b: \"123-\" was read as -123"),
+        ("b\nNan\n", "column b: \"Nan\" was read as NaN"),
+        ("a;b\nx;1.250,5\ny;inf\n", "column b: \"inf\" was read as Infinity"),
         ("b\n1\n2\nthree\n", "line 4, column b: \"three\" makes the column text"),
         ("a\tb\nx\tC:\\\\temp\n", "keeps its backslashes"),
         ("a\tb\nx\t\"Heroes\"\n", "column b: \"Heroes\" was read without its quotes"),
@@ -210,6 +213,7 @@ fn a_new_table_keeps_every_value() {
         ("a;b\n1,50;192.168.100.200\n", "a numeric|b text\n1.50|192.168.100.200"),
         ("at,xmin\n\"(1,2)\",1.250\n", "at text|xmin_2 numeric\n(1,2)|1.250"),
         ("\"a, b\",\"c, d\"\n\"Total\",1\n", "a_b text|c_d bigint\nTotal|1"),
+        ("a\n-007\n-12\n", "a text\n-007\n-12"),
         ("a\n+49.301234567\n", "a text\n+49.301234567"),
         ("a\n1\n2\nthree\n", "a text\n1\n2\nthree"),
         ("Up ($),Up (%),n,n\n1,2,3,4\n", "Up ($) bigint|Up (%) bigint|n bigint|n_2 bigint\n1|2|3|4"),
