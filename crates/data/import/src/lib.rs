@@ -38,6 +38,7 @@ mod spelling;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod totals;
 
 pub use column::{Column, Kind, TableColumn, identifier};
 #[cfg(feature = "parquet")]

@@ -10,6 +10,7 @@ use crate::profile::Profile;
 use crate::records::{Format, Records};
 use crate::spelling::{Spelling, assumed_zone};
 use crate::targets::{Fields, Target};
+use crate::totals::Tail;
 use crate::{BadRow, DateOrder, DecimalMark, Error, Options, Origin, Record, Source, Totals};
 
 /// How a file is read.
@@ -22,7 +23,7 @@ pub struct Plan {
     encoding: &'static Encoding,
     format: Format,
     options: Options,
-    /// The line of a final row of totals.
+    /// The line of a final row of totals. Whatever follows it is a footer.
     totals: Option<u64>,
 }
 
@@ -98,28 +99,33 @@ impl Plan {
         if let Format::Delimited(layout) = &self.format { Some(layout) } else { None }
     }
 
-    /// The first pass. A final row of totals and a repeated header say nothing about the types.
+    /// The first pass. A final row of totals, its footer and a repeated header say nothing about the types.
     fn profile(&mut self) -> Result<Vec<Profile>, Error> {
         let (mut records, mut profiles, mut doubts) = (self.records()?, Vec::new(), Doubts::default());
-        let (mut next, mut repeated_header) = (records.next_record()?, None::<u64>);
-        while let Some(record) = next {
-            next = records.next_record()?;
-            let may_be_totals = next.is_none() && self.options.totals != Some(Totals::Load);
-            if may_be_totals && self.layout().is_some_and(|layout| layout.looks_like_totals(&record)) {
-                self.totals = Some(record.line);
-            } else if self.layout().is_some_and(|layout| layout.repeats_header(&record)) {
+        let (mut tail, mut repeated_header) = (Tail::default(), None::<u64>);
+        let mut note = |record: Record| {
+            if self.layout().is_some_and(|layout| layout.repeats_header(&record)) {
                 repeated_header = repeated_header.or(Some(record.line));
             } else if record.problem.is_none() {
                 profiles.resize_with(profiles.len().max(record.cells.len()), Profile::default);
                 profiles.iter_mut().zip(&record.cells).for_each(|(profile, cell)| profile.note(cell, record.line));
             }
+        };
+        while let Some(record) = records.next_record()? {
             if let Some(layout) = self.layout().filter(|_| self.options.quoting.is_none()) {
                 doubts.check(&record, layout)?;
             }
+            match self.layout().filter(|_| self.options.totals != Some(Totals::Load)) {
+                Some(layout) => tail.push(record, layout).for_each(&mut note),
+                None => note(record),
+            }
         }
+        self.totals = tail.line();
         self.notes.extend(records.finish(&mut self.format).into_iter().chain(doubts.into_notes()));
         self.notes.extend(repeated_header.map(|line| format!("line {line} repeats the header, and counts as a row")));
-        self.notes.extend(self.skipped_line().map(|line| format!("skipped the totals on line {line}")));
+        self.notes.extend(tail.inner_totals.map(|line| format!("line {line} looks like totals, but counts as a row")));
+        let footer = if tail.has_footer() { ", and the footer below them" } else { "" };
+        self.notes.extend(self.skipped_line().map(|line| format!("skipped the totals on line {line}{footer}")));
         profiles.resize_with(self.format.headings().len(), Profile::default);
         Ok(profiles)
     }
@@ -179,14 +185,17 @@ pub struct Rows<'a> {
 impl Rows<'_> {
     /// The outer error ends the file, and the inner one concerns only its row.
     pub fn next_row(&mut self) -> Result<Option<Result<Row, BadRow>>, Error> {
-        let record = self.records.next_record()?.filter(|record| self.plan.skipped_line() != Some(record.line));
+        let record =
+            self.records.next_record()?.filter(|record| self.plan.skipped_line().is_none_or(|line| record.line < line));
         Ok(record.map(|record| self.convert(record)))
     }
 
     fn convert(&self, record: Record) -> Result<Row, BadRow> {
         const TOTALS: &str = "it looks like a row of totals (choose with --totals skip or --totals load)";
+        const FOOTER: &str = "it looks like a footer below the totals";
         let Record { line, raw, mut cells, problem } = record;
-        if let Some(problem) = (self.plan.totals == Some(line)).then_some(TOTALS).or(problem.as_deref()) {
+        let tail = self.plan.totals.filter(|totals| *totals <= line);
+        if let Some(problem) = tail.map(|totals| if totals == line { TOTALS } else { FOOTER }).or(problem.as_deref()) {
             return Err(BadRow { line, column: None, problem: format!("{problem}: {}", shown(&raw)), raw });
         }
         let (mut values, mut defaults) = (Vec::with_capacity(self.plan.columns.len()), Vec::new());

@@ -115,6 +115,8 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
         ("a\tb\n1\t\"x\n2\t12\"\n", "--quoting", quoting(Quoting::Csv), "1|x\n2\t12"),
         ("a\tb\n\\N\t\\\\N\\t \n\\N\t\\N\n", "--quoting", quoting(Quoting::Backslash), "NULL|\\N\t \nNULL|NULL"),
         ("a,b\nx,1\nTotal,2\n", "--totals", Options { totals: Some(Totals::Load), ..none() }, "x|1\nTotal|2"),
+        ("a,b\nx,1\nTotal,1\nBy,Al\n\nPage 1\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "x|1"),
+        ("a,b\nx,1\nTotal,1\nPage 1,\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "x|1"),
         ("\"a\",\"b\"\n7,1\n\"Sum\",1\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "7|1"),
     ] {
         assert!(read(text).contains(flag), "{text}: {}", read(text));
@@ -198,6 +200,7 @@ fn a_guess_names_its_column_and_an_example() {
         ("a\tb\nx\t\"Heroes\"\n", "column b: \"Heroes\" was read without its quotes"),
         ("a,b\nx,\\N\n", "was not read as NULL"),
         ("b\n\"Rock\n12\"\n", "not as several rows"),
+        ("a,b\nx,1\nTotal,1\ny,2\n", "line 3 looks like totals"),
         ("a,b\n1,2\n,\n", "empty rows skipped: 1"),
         ("# Monday\n{\"a\":1}\n", "skipped comments"),
     ] {
