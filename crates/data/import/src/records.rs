@@ -53,8 +53,14 @@ impl Format {
         if !is_json {
             return Layout::find(source, encoding, options, table).map(Format::Delimited);
         }
-        if options.quoting.is_some() || options.totals.is_some() {
-            return Err(Error::Unreadable("--quoting and --totals do not apply to JSON Lines".to_owned()));
+        let flags = [
+            ("--quoting", options.quoting.is_some()),
+            ("--totals", options.totals.is_some()),
+            ("--header", matches!(options.header, Header::OnLine(_))),
+            ("--keep-empty-rows", options.keeps_empty_rows),
+        ];
+        if let Some((flag, _)) = flags.into_iter().find(|(_, is_given)| *is_given) {
+            return Err(Error::Unreadable(format!("{flag} does not apply to JSON Lines")));
         }
         Ok(Format::JsonLines(Keys::default()))
     }

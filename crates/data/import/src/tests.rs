@@ -321,3 +321,11 @@ fn a_number_of_json_can_mean_null() {
     let options = Options { nulls: vec!["-999".to_owned()], ..Options::default() };
     assert_eq!(read_with(b"{\"a\":-999}\n{\"a\":1}\n", &options, None), "a bigint\nNULL\n1");
 }
+
+#[test]
+fn json_lines_refuse_the_flags_of_delimited_files() {
+    let header = Options { header: Header::OnLine(2), ..Options::default() };
+    for options in [header, Options { keeps_empty_rows: true, ..Options::default() }] {
+        assert!(read_with(b"{\"a\":1}\n{\"a\":2}\n", &options, None).ends_with("does not apply to JSON Lines"));
+    }
+}
