@@ -21,6 +21,23 @@
 //!                                 none
 //! ```
 //!
+//! ## What a reader sees
+//! A reader must see every transaction that commits at or below its timestamp, and some of those have written no version
+//! yet. Three layers therefore decide the value of a key. The first that has one wins:
+//!
+//! ```text
+//!   txn/buffer        the transaction's own write, if its snapshot includes the command that made it
+//!   ranges/evaluate   an intent at or below the timestamp, if its transaction has committed there
+//!   mvcc              the newest version at or below the timestamp
+//! ```
+//!
+//! Suppose that the key above also has the intent `"c"@40` of txn38. A reader at `@35` ignores it, because a commit
+//! timestamp can only rise. A reader at `@45` cannot, because txn38's client may already have been told of the commit. It
+//! waits until the record is decided, and then sees `"c"` if txn38 has committed at or below `@45`, and otherwise no row.
+//!
+//! That result is final. The reader has raised the key's timestamp cache to `@45` first, so a writer that arrives later
+//! commits above it (`ranges/evaluate/fence.rs`).
+//!
 //! ## Bounds
 //! Stored keys are prefix-free and not empty (see `keyspace`), so the versions of a key are adjacent. A bound of a span
 //! is a key, a prefix of keys, the end of a prefix, or the successor of a key. Since `key ++ 00` sorts *among* the

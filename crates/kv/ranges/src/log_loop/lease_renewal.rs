@@ -12,6 +12,11 @@
 //! that it promises (`consensus/refusal.rs`). Any new leader needs one of those votes. The lease is shorter than that
 //! promise by more than the maximum clock drift, so no leader is elected during it.
 //!
+//! For example, with the default knobs a leader sends a request at 0 ms, and is cut off just after a quorum has confirmed it.
+//! It serves reads until its own clock shows 450 ms. Each of those voters has promised six ticks, of which the first may come
+//! at once, so it stays silent for at least 500 ms of its own clock. The two clocks measure only durations, and need not
+//! agree on the time.
+//!
 //! * A lease starts when the request was *sent*, not when it was confirmed.
 //! * A request from before a change of the voters grants no lease: [`LeaseRenewal::invalidate_requests`].
 //! * A leader that has sent TimeoutNow has no lease for the rest of its term: [`LeaseRenewal::forfeit`].
