@@ -9,7 +9,7 @@ use jobs::{Job, JobError, Lease};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::archive::{DataFile, Layer, Manifest};
+use crate::archive::{DataFile, Layer, Manifest, Origin};
 use crate::selection::scope::Scope;
 
 /// How a driver reaches the cluster.
@@ -108,6 +108,8 @@ pub struct ActiveJobs {
     pub jobs: Vec<u64>,
     #[prost(uint64, tag = "3")]
     pub now_ms: u64,
+    #[prost(message, optional, tag = "4")]
+    pub origin: Option<Origin>,
     /// One of the jobs is a restore.
     #[prost(bool, tag = "5")]
     pub is_restoring: bool,
@@ -230,6 +232,9 @@ pub struct Selection {
     /// [`Manifest::cluster_version`].
     #[prost(uint32, tag = "4")]
     pub cluster_version: u32,
+    /// [`Manifest::cluster`].
+    #[prost(fixed64, tag = "5")]
+    pub cluster: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

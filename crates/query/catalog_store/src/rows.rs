@@ -20,6 +20,7 @@
 //! | 30 jobs | see `jobs` | background jobs |
 //! | 31 slots | name | a replication slot (`changes::publish`) |
 //! | 35 subscription | subscription, table or 0 | how far a subscription has applied (`changes::subscribe`) |
+//! | 40 origin | `0` | the cluster that this one was restored from (`backup`) |
 //! | 50 links | storage id | the bases of a table in a branch (`proto/branch.proto`) |
 //!
 //! Table ids below 100 belong to the catalog, and those from 100 to `placement`.

@@ -452,7 +452,7 @@ fn the_statements_need_a_superuser_and_valid_options() {
 }
 
 #[test]
-fn a_destination_passes_only_to_a_cluster_that_takes_it_over() {
+fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
     support::block_on(async {
         let (mut first, mut second) = two_clusters().await;
         let refusal = "55006: the backups in \"file:a\" belong to another cluster";
@@ -460,14 +460,11 @@ fn a_destination_passes_only_to_a_cluster_that_takes_it_over() {
         second.sleep(10).await;
         assert_eq!(second.fails("BACKUP TO 'file:a' WITH (every = '1h')").await, refusal);
         second.run("RESTORE FROM 'file:a'").await;
-        assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "it may be only a copy");
-        let take_over = "BACKUP TO 'file:a' WITH (take_over)";
-        assert!(second.run(take_over).await.contains("has passed from cluster 0000000000000001"));
-        assert!(first.fails(take_over).await.contains("a later one of another cluster"));
+        assert!(second.run("BACKUP TO 'file:a'").await.contains("has passed from cluster 0000000000000001"));
+        assert!(first.fails("BACKUP TO 'file:a' WITH (take_over)").await.contains("a later one of another cluster"));
         first.sleep(20).await;
-        assert_eq!(first.fails("BACKUP TO 'file:a'").await, refusal);
-        first.run(take_over).await;
-        assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal);
+        first.run("BACKUP TO 'file:a'").await;
+        assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
         let listed = first.run("LIST BACKUPS IN 'file:a'").await;
         let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();
         assert_eq!(clusters, ["0000000000000001", "0000000000000002", "0000000000000001"]);

@@ -61,6 +61,19 @@ pub struct Manifest {
     pub job: u64,
     #[prost(message, repeated, tag = "7")]
     pub files: Vec<DataFile>,
+    /// Set if the cluster has got the archive only by being restored from its former owner.
+    #[prost(message, optional, tag = "8")]
+    pub inherited: Option<Origin>,
+}
+
+/// The cluster whose backup this cluster was restored from, as a whole.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Origin {
+    #[prost(fixed64, tag = "1")]
+    pub cluster: u64,
+    /// The timestamp at which the restore ended.
+    #[prost(fixed64, tag = "2")]
+    pub restored_at: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -19,7 +19,7 @@ use sqlstate::{SqlError, SqlResult};
 pub(crate) use self::chain::Backups;
 pub use self::chain::RestorePoint;
 use self::cipher::Cipher;
-pub use self::format::{DataFile, Layer, Manifest};
+pub use self::format::{DataFile, Layer, Manifest, Origin};
 use self::format::{Encryption, HEADER, Header, VERSION, checksum, frame, unframe};
 pub use self::verify::BackupSummary;
 use crate::time::is_backup_name;

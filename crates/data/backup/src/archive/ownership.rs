@@ -4,24 +4,48 @@
 //! to protect. An archive therefore belongs to the cluster that made its latest backup. No file records the owner, so the
 //! archives of earlier releases have one too.
 //!
-//! A cluster that was restored from the archive is no exception. It cannot know whether it replaces the owner or is only a copy.
+//! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
+//! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
 
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 
 use super::chain::Backups;
-use super::format::Manifest;
+use super::format::{Manifest, Origin};
+use crate::protocol::ActiveJobs;
 use crate::time::format_timestamp;
 
+/// Counted from the restore. It covers a weekly schedule.
+const RECLAIM_MS: u64 = 8 * 24 * 3_600_000;
+
 impl Backups {
-    /// Fails unless the archive is empty, or belongs to the cluster.
-    pub fn check_owner(&self, cluster: u64) -> SqlResult<()> {
+    /// Fails unless the archive is empty, or belongs to the cluster, to the one that it has replaced, or to a recent copy of it.
+    pub fn check_owner(&self, writer: &ActiveJobs) -> SqlResult<()> {
         let begun = || self.incomplete().find(|(_, plan)| !plan.is_deletion()).map(|(_, plan)| &plan.manifest);
-        let owner = self.complete().next_back().map(|(_, latest)| latest).or_else(begun);
-        let Some(other) = owner.filter(|owner| owner.cluster != cluster) else { return Ok(()) };
-        let hint = "Use another destination. If this cluster replaces that one, and restores should get its data from now \
-                    on, make one backup with --take-over, or WITH (take_over).";
-        Err(self.refusal("belong to another cluster", other).with_hint(hint))
+        let Some(owner) = self.complete().next_back().map(|(_, latest)| latest).or_else(begun) else { return Ok(()) };
+        // An original that has made a backup since the restore is still in use, and the writer is only a copy of it.
+        let is_replaced = |origin: Origin| origin.cluster == owner.cluster && owner.at <= origin.restored_at;
+        let is_reclaimed = |origin: Origin| {
+            origin.cluster == writer.cluster && writer.now_ms < Timestamp(origin.restored_at).unix_ms() + RECLAIM_MS
+        };
+        if owner.cluster == writer.cluster
+            || writer.origin.is_some_and(is_replaced)
+            || owner.inherited.is_some_and(is_reclaimed)
+        {
+            return Ok(());
+        }
+        let hint = "Use another destination, or restore this cluster from this one first. If restores should get this \
+                    cluster's data from now on, make one backup with --take-over, or WITH (take_over).";
+        Err(self.refusal("belong to another cluster", owner).with_hint(hint))
+    }
+
+    /// [`Manifest::inherited`] for the next backup of a cluster that has passed [`Backups::check_owner`].
+    pub fn inheritance(&self, writer: &ActiveJobs) -> Option<Origin> {
+        let (_, owner) = self.complete().next_back()?;
+        match owner.cluster == writer.cluster {
+            true => owner.inherited,
+            false => writer.origin.filter(|origin| origin.cluster == owner.cluster),
+        }
     }
 
     /// A remark for the result of a backup that changes the owner.

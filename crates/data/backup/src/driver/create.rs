@@ -52,9 +52,10 @@ impl Driver<'_> {
                 self.delete_abandoned(&backups, &active).await?;
                 let plan = self.plan(backups, &active, options).await?;
                 let name = backup_name(Timestamp(plan.manifest.at));
-                let manifest = self.write_files(&name, plan).await?;
+                let mut manifest = self.write_files(&name, plan).await?;
                 backups = self.archive.backups().await?;
                 check_owner(&backups, &active, options)?;
+                manifest.inherited = backups.inheritance(&active).filter(|_| !options.take_over);
                 self.check_chain(&backups, &manifest).await?;
                 self.archive.complete(&name, &manifest).await?
             }
@@ -208,7 +209,7 @@ impl Driver<'_> {
 }
 
 fn check_owner(backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<()> {
-    if options.take_over { Ok(()) } else { backups.check_owner(active.cluster) }
+    if options.take_over { Ok(()) } else { backups.check_owner(active) }
 }
 
 /// True if the store has failed, which says nothing about the files in it.

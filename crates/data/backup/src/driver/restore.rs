@@ -52,7 +52,13 @@ impl Driver<'_> {
             let (block, at) = (self.archive.read_block(&point.backup, file).await?, Timestamp(point.at));
             catalog.push(self.env.blocking(move || Block::reduce_to(&block, at)).await?);
         }
-        Ok(Selection { catalog, at: point.at, scope: scope.clone(), cluster_version: manifest.cluster_version })
+        Ok(Selection {
+            catalog,
+            at: point.at,
+            scope: scope.clone(),
+            cluster_version: manifest.cluster_version,
+            cluster: manifest.cluster,
+        })
     }
 
     /// Calls `on_loaded` for each file, including those that an earlier run has loaded.

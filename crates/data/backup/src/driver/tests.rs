@@ -16,7 +16,7 @@ use sqlstate::SqlResult;
 use tokio::sync::Notify;
 
 use super::Driver;
-use crate::archive::{Archive, DataFile, Manifest};
+use crate::archive::{Archive, DataFile, Manifest, Origin};
 use crate::block::Block;
 use crate::options::BackupOptions;
 use crate::protocol::{ActiveJobs, BackupPlan, Call, Cluster, Packed, Request, Task};
@@ -179,4 +179,20 @@ async fn another_cluster_must_take_over_and_never_deletes_the_backups_of_the_fir
     site.back_up(2, replacing()).await;
     let backups = site.archive.backups().await.unwrap();
     assert!(backups.complete().map(|(_, manifest)| manifest.cluster).eq([1, 2]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_original_gets_its_archive_back_from_a_recent_copy_that_has_not_taken_it_over() {
+    for (take_over, days, owner) in [(false, 7, 1), (false, 9, 2), (true, 0, 2)] {
+        let site = Site::new().await;
+        site.back_up(1, BackupOptions::default()).await;
+        site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
+        for options in [replacing(), BackupOptions { take_over, ..replacing() }, replacing()] {
+            site.back_up(2, options).await;
+        }
+        site.clock_ms.fetch_add(days * 24 * 3_600_000, Ordering::Relaxed);
+        for cluster in [1, 2, 1] {
+            assert_eq!(site.run(cluster, replacing(), None).await.is_ok(), cluster == owner, "{take_over} {days}");
+        }
+    }
 }

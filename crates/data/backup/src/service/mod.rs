@@ -3,6 +3,7 @@
 mod branch;
 mod catalog_history;
 mod load;
+mod origin;
 mod pack;
 mod plan;
 mod publish;
@@ -91,7 +92,7 @@ impl Service {
     pub fn check_owner<'a>(&'a self, archive: &'a Archive) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let backups = archive.backups().await?;
-            backups.check_owner(self.cluster)
+            backups.check_owner(&self.active_jobs().await?)
         })
     }
 
@@ -143,8 +144,15 @@ impl Service {
 
     async fn active_jobs(&self) -> SqlResult<ActiveJobs> {
         let (jobs, now_ms) = self.jobs.active().await?;
+        let origin = self.jobs.retry(|| origin::read(&self.txn)).await?;
         let is_restoring = jobs.iter().any(|job| job.kind == RESTORE);
-        Ok(ActiveJobs { cluster: self.cluster, jobs: jobs.iter().map(|job| job.id).collect(), now_ms, is_restoring })
+        Ok(ActiveJobs {
+            cluster: self.cluster,
+            jobs: jobs.iter().map(|job| job.id).collect(),
+            now_ms,
+            origin,
+            is_restoring,
+        })
     }
 
     async fn finish(&self, lease: Lease, finish: &FinishBackup) -> SqlResult<Job> {

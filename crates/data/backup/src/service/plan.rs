@@ -33,6 +33,7 @@ impl Service {
             cluster_version,
             job: lease.job,
             files: Vec::new(),
+            inherited: None,
         };
         Ok(BackupPlan { manifest, total_bytes: tasks.iter().map(|task| task.bytes).sum(), tasks })
     }

@@ -15,7 +15,7 @@ use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction, TxnClient};
 use types::OBJECT_OID_MAX;
 
 use super::catalog_history::{SETTINGS_SINCE, Source};
-use super::{Service, row_ttl, settings, statistics};
+use super::{Service, origin, row_ttl, settings, statistics};
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
 use crate::relocation::{move_storage, relocations};
 use crate::selection::{Restored, highest_oid, select};
@@ -138,6 +138,7 @@ impl Service {
         if selection.scope.is_cluster() {
             self.take_over(&target, &restored).await?;
             omissions.extend(settings::restore(&update.txn, &source.settings).await?);
+            origin::write(&update.txn, selection)?;
         }
         let remark = row_ttl::pause(&update, &target, &restored).await?;
         update.succeed(&describe(selection, omissions, remark));
