@@ -254,11 +254,10 @@ impl Change<'_> {
                 }
                 *index -= usize::from(self.removed.is_some_and(|removed| removed < *index));
             }
+            // A whole row gets the new column itself, from `whole_row`.
+            Expr::Row { fields, .. } if self.removed.is_none() && is_whole(fields, self.own_order) => {}
             Expr::Row { fields, ty } if ty.oid == self.ty => {
-                // A whole row gets the new column itself, from `whole_row`.
-                if !is_whole(fields, self.own_order) || self.removed.is_some() {
-                    self.resize(fields, |ty| Expr::Const { value: Datum::Null, ty });
-                }
+                self.resize(fields, |ty| Expr::Const { value: Datum::Null, ty });
             }
             Expr::Const { value, ty } => self.adjust_value(value, *ty),
             _ => {}
