@@ -72,7 +72,8 @@ impl Scripted {
             Ok(()) => self.state.lock().acknowledged += 1,
             Err(error) if is_injected_damage(&self.world, &error.to_string()) => {}
             Err(error) if error.state().starts_with("XX") || error.state().starts_with("P0") => {
-                self.world.violation(self.script.name, format!("{error} in: {text}"));
+                let detail = error.0.detail.as_ref().map_or_else(String::new, |detail| format!(" ({detail})"));
+                self.world.violation(self.script.name, format!("{error}{detail} in: {text}"));
             }
             Err(_) => {}
         }
