@@ -278,6 +278,11 @@ impl LockSet {
         table_of(self.grants(key.as_ref())?)
     }
 
+    /// True if `key` was locked in another lock table than `current`, and a version at `at` would be news to the transaction.
+    pub fn was_lost_before(&self, key: &Key, current: LockTableId, at: Timestamp) -> bool {
+        self.table_of(key).is_some_and(|(table, seen)| table != current && seen < at)
+    }
+
     /// True if `key` has the lock of an update that keeps the row's keys, and no stronger one.
     pub fn is_no_key_update(&self, key: &Key) -> bool {
         self.grants(key).and_then(strongest) == Some(LockMode::NoKeyUpdate)

@@ -31,6 +31,8 @@ type Positions = SmallVec<[usize; 4]>;
 struct Found {
     rows: SmallVec<[(usize, Bytes); 4]>,
     newer: Option<Newer>,
+    /// A key whose earlier lock was lost, and which may have been written since.
+    unguarded: Option<Key>,
     /// Keys to request again because their range has changed.
     rest: Positions,
 }
@@ -67,6 +69,10 @@ impl Core {
                     }
                     _ => self.read_positions(keys, ask.clone(), at, lock).await?,
                 };
+                // A check would go on to the newer version, which its caller may take for the one that it has locked.
+                if is_check && found.unguarded.is_some() {
+                    return Err(TxnError::serialization(Conflict::LockLost, found.unguarded, None));
+                }
                 let all_known = found.rows.len() == ask.len() || lock.is_some_and(|lock| lock.absent_too);
                 let is_certain = found.newer.is_none() && (is_fresh || all_known);
                 if is_check && !is_certain && tries < CHECK_TRIES_MAX {
@@ -273,6 +279,10 @@ impl Core {
             if let Some(lock) = lock {
                 let locked = ask.iter().zip(&reply.results).filter(|(_, it)| lock.absent_too || !it.rows.is_empty());
                 let (locked, state) = (locked.map(|(position, _)| &keys[*position]), &mut *self.state.lock());
+                if let Some(newer) = &reply.newer {
+                    let is_unguarded = |key: &&Key| state.locks.was_lost_before(key, reply.lock_table, newer.at);
+                    found.unguarded = found.unguarded.or(locked.clone().find(is_unguarded).cloned());
+                }
                 if let Some(lost) = state.locks.grant_page(locked, lock.mode, seen, state.command, reply.lock_table) {
                     return Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None));
                 }
@@ -423,6 +433,7 @@ impl Found {
     fn add(&mut self, other: Found) -> Positions {
         self.rows.extend(other.rows);
         self.newer = self.newer.take().max(other.newer);
+        self.unguarded = self.unguarded.take().or(other.unguarded);
         other.rest
     }
 }

@@ -490,12 +490,9 @@ impl Transaction {
         self.core.refresh(now.at).await
     }
 
-    /// Under READ COMMITTED, fails with `Serialization` if another transaction has written a key whose lock this one has lost.
+    /// Fails with `Serialization` if another transaction has written a key whose lock this one has lost.
     /// Call it before reporting corruption: the own writes hide that version, but not its index entries or large values.
     pub async fn check_locked_rows(&self) -> TxnResult<()> {
-        if self.core.isolation != Isolation::ReadCommitted {
-            return Ok(());
-        }
         let now = self.core.client.fresh().await?;
         self.core.refresh_locks(now.at).await
     }

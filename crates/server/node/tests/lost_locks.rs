@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
+use futures::future::join_all;
 use node::{Cluster, ClusterOptions, Disk};
 use rpc::cluster::ClusterRequest;
 use rpc::{Fate, Request};
@@ -68,6 +69,35 @@ async fn a_row_that_changes_under_a_lost_lock_is_not_reported_as_corruption() {
         assert_eq!(run(&holder, read).await, "40001", "{read}");
     }
     other.batch_execute("CHECK TABLE t").await.unwrap();
+}
+
+/// An update reads its row twice if that has large values. The lock is lost in between.
+#[tokio::test(start_paused = true)]
+async fn an_update_does_not_take_the_large_values_of_a_later_version() {
+    let (cluster, other) = led_by_first_node().await;
+    let create = "CREATE TABLE doc (id int PRIMARY KEY, n int, body text);
+        INSERT INTO doc SELECT id, 0, repeat('old', 100000) FROM generate_series(1, 6) id";
+    other.batch_execute(create).await.unwrap();
+    for range in run(&other, "SELECT range_id FROM cairn.ranges").await.split(' ') {
+        other.batch_execute(&format!("CALL cairn.move_leader({range}, 1)")).await.unwrap();
+    }
+    let update = async |(id, level): (u32, &str), column: &str| {
+        let holder = connect(cluster.node(1)).await;
+        holder.batch_execute(&format!("BEGIN ISOLATION LEVEL {level}; SELECT FROM child")).await.unwrap();
+        run(&holder, &format!("UPDATE doc SET {column} = length(pg_sleep(8)::text) WHERE id + 0 = {id}")).await
+    };
+    let levels = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+    let keeping = join_all((1..).zip(levels).map(|case| update(case, "n")));
+    let replacing = join_all((4..).zip(levels).map(|case| update(case, "body")));
+    let overwrite = async {
+        sleep(Duration::from_secs(1)).await;
+        cluster.network().isolate(&[cluster.address(0)]);
+        sleep(Duration::from_secs(3)).await;
+        other.batch_execute("UPDATE doc SET body = repeat('new', 100000)").await.unwrap();
+    };
+    let (keeping, replacing, ()) = tokio::join!(keeping, replacing, overwrite);
+    assert_eq!([keeping, replacing].concat(), ["40001"; 6]);
+    other.batch_execute("CHECK TABLE doc").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
