@@ -39,7 +39,7 @@ pub use sabotage::sabotage;
 #[cfg(feature = "sabotage")]
 pub use sabotage::set_sabotage;
 pub use task_priority::{TaskPriority, urgent};
-pub use workers::node_runtime;
+pub use workers::{STACK_BYTES, node_runtime};
 
 use std::fmt;
 use std::future::Future;

@@ -20,8 +20,9 @@ use tokio::task::block_in_place;
 use crate::task_priority::{IS_URGENT, OF_TASK, OF_THREAD, TaskPriority};
 use crate::{BoxFuture, starvation};
 
-/// Only the pages that a deep recursion touches take memory. Unoptimised code has larger frames.
-const STACK_BYTES: usize = if cfg!(debug_assertions) { 128 << 20 } else { 64 << 20 };
+/// The stack of a thread that runs statements. Only the pages that a deep recursion touches take memory. Unoptimised code has
+/// larger frames.
+pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 128 << 20 } else { 64 << 20 };
 
 /// Threads for disk access, as in tokio's default.
 const BLOCKING_THREADS: usize = 512;

@@ -192,5 +192,7 @@ pub async fn run(session: &mut Session, text: &str) -> Result<Answer, SqlError> 
 /// Runs `work` on a runtime whose time passes only when nothing else is to be done.
 pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_time().start_paused(true).build().expect("a runtime").block_on(work)
+    let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
+    // The limits on nesting assume the stack of a node, which is far larger than that of a test.
+    stacker::grow(env::STACK_BYTES, || runtime.block_on(work))
 }
