@@ -46,6 +46,22 @@ fn values_are_read_back_unchanged() {
 }
 
 #[test]
+fn a_page_that_fails_its_checksum_is_refused() {
+    // PyArrow has written this file, because the Rust crate writes no checksums.
+    let file = |value: &[u8]| {
+        let head = b"PAR1\x15\x06\x15\x18\x15\x18\x15\xd7\x92\xc4\x98\x03L\x15\x02\x15\x00\x15\x02\x15\x00\x15\x04\x15\x00\x12\x1c\
+            \x00\x00\x00\x02\x01\x06\x00\x00\x00";
+        let footer = b"\x15\x04\x19,5\x00\x18\x06schema\x15\x02\x00\x15\x0c%\x02\x18\x01v%\x00L\x1c\x00\x00\x00\x16\x02\x19\x1c\
+            \x19\x1c&\x00\x1c\x15\x0c\x19%\x06\x00\x19\x18\x01v\x15\x00\x16\x02\x16T\x16T&\x08I\x1c\x15\x00\x15\x00\x15\x02\x00<\
+            \x16\x0c\x19\x06\x19&\x00\x02\x00\x00\x00\x16T\x16\x02&\x08\x16T\x00( parquet-cpp-arrow version 27.0.0\x19\x1c\x1c\
+            \x00\x00\x00\x82\x00\x00\x00PAR1";
+        [&head[..], value, footer].concat()
+    };
+    assert_eq!(read(file(b"intact")), "v text\nintact");
+    assert!(read(file(b"broken")).contains("checksum"));
+}
+
+#[test]
 fn bytes_are_text_unless_their_column_is_binary() {
     let read = |is_array, value, kind| {
         let file = written(ExportType::Bytes, is_array, &[Some(value)]).unwrap();
