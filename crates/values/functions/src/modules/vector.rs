@@ -29,7 +29,7 @@ const FUNCTIONS: Table = &[
     }),
     scalar!("vector_add", |a: &Vector, b: &Vector| a.combine(b, |a, b| a + b)),
     scalar!("vector_sub", |a: &Vector, b: &Vector| a.combine(b, |a, b| a - b)),
-    scalar!("vector_mul", |a: &Vector, b: &Vector| a.combine(b, |a, b| a * b)),
+    scalar!("vector_mul", |a: &Vector, b: &Vector| a.product(b)),
     scalar!("vector_concat", |a: &Vector, b: &Vector| Vector::new([&a.0[..], &b.0].concat(), a.1)),
     scalar!("array_to_vector", |array: &ArrayValue, typmod: i32, explicit: bool| {
         cast(from_array(array)?, Precision::Single, typmod, explicit)

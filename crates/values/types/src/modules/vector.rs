@@ -159,6 +159,15 @@ impl Vector {
             .map_err(|_| SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
     }
 
+    /// The product of each pair of elements. It fails if one is too small for the precision.
+    pub fn product(&self, other: &Vector) -> SqlResult<Vector> {
+        let product = self.combine(other, |a, b| a * b)?;
+        if self.0.iter().zip(&other.0).zip(&product.0).any(|((a, b), it)| *it == 0.0 && *a != 0.0 && *b != 0.0) {
+            return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow"));
+        }
+        Ok(product)
+    }
+
     pub fn norm(&self) -> f64 {
         self.0.iter().map(|value| f64::from(*value).powi(2)).sum::<f64>().sqrt()
     }
