@@ -51,6 +51,13 @@ pub(super) fn range(first: u32, last: u32, case_insensitive: bool) -> CharSet {
     CharSet::new(ranges)
 }
 
+/// The characters that are not in `set`. The library's `negate` keeps the two beside the surrogates if the set has both.
+pub(super) fn others(set: &CharSet) -> CharSet {
+    let mut others = range(0, char::MAX.into(), false);
+    others.difference(set);
+    others
+}
+
 /// Only the first two planes of Unicode have letters with case.
 const LAST_CASED: char = '\u{1ffff}';
 

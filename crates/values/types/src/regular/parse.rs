@@ -209,8 +209,7 @@ impl Parser<'_> {
         if self.options.newline_stops {
             set.union(&classes::range('\n'.into(), '\n'.into(), false));
         }
-        set.negate();
-        Node::Set(Arc::new(set))
+        Node::Set(Arc::new(classes::others(&set)))
     }
 
     fn anchor(&self, of_text: Constraint, of_line: Constraint) -> Node {

@@ -97,9 +97,6 @@ impl Parser<'_> {
 }
 
 fn class(name: &str, negated: bool) -> Result<Escape, Reason> {
-    let mut set = classes::named(name, false).ok_or(BAD_ESCAPE)?;
-    if negated {
-        set.negate();
-    }
-    Ok(Escape::Class(set))
+    let set = classes::named(name, false).ok_or(BAD_ESCAPE)?;
+    Ok(Escape::Class(if negated { classes::others(&set) } else { set }))
 }
