@@ -25,7 +25,6 @@ impl Stemmer {
             "finnish" => common(Algorithm::Finnish),
             "french" => common(Algorithm::French),
             "german" => common(Algorithm::German),
-            "greek" => common(Algorithm::Greek),
             "hungarian" => common(Algorithm::Hungarian),
             "italian" => common(Algorithm::Italian),
             "norwegian" => common(Algorithm::Norwegian),
@@ -39,6 +38,8 @@ impl Stemmer {
             "armenian" => Stemmer::Further(Further::Armenian),
             "basque" => Stemmer::Further(Further::Basque),
             "catalan" => Stemmer::Further(Further::Catalan),
+            // That of `rust_stemmers` panics on some words.
+            "greek" => Stemmer::Further(Further::Greek),
             "hindi" => Stemmer::Further(Further::Hindi),
             "indonesian" => Stemmer::Further(Further::Indonesian),
             "irish" => Stemmer::Further(Further::Irish),
@@ -50,10 +51,12 @@ impl Stemmer {
         })
     }
 
+    /// A word that consists of suffixes stays whole, as in PostgreSQL.
     pub fn stem<'a>(&self, word: &'a str) -> Cow<'a, str> {
-        match self {
+        let stem = match self {
             Stemmer::Common(stemmer) => stemmer.stem(word),
             Stemmer::Further(algorithm) => waken_snowball::stem(*algorithm, word),
-        }
+        };
+        if stem.is_empty() { Cow::Borrowed(word) } else { stem }
     }
 }
