@@ -10,7 +10,7 @@ use syntax::ast;
 use types::casts::CastContext;
 use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType};
 
-use super::collation::under_collation;
+use super::collation::{is_explicit, under_collation};
 use super::pending::Pending;
 use super::row::{field_of, holds_records};
 use super::sets::needs_sets;
@@ -44,15 +44,25 @@ impl Binder<'_> {
     }
 
     /// Converts an argument of a call. A value that has the parameter's domain already is not checked again: it may be a NULL
-    /// of an outer join, or older than a constraint.
+    /// of an outer join, or older than a constraint. Any other takes the collation of the domain, unless it has a COLLATE.
     pub(super) fn argument(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
         let has_domain = to.element().unwrap_or(to).is_domain() && self.declared_type(&expr).oid == to.oid;
         let mut converted = self.implicit(expr, to, at)?;
-        if has_domain && let Expr::CheckDomain { domain, .. } = &mut converted {
+        let Expr::CheckDomain { arg, domain, .. } = &mut converted else { return Ok(converted) };
+        if has_domain {
             let domain = Arc::make_mut(domain);
             (domain.not_null, domain.checks) = (false, Vec::new());
+        } else if let Some(collation) = self.domain_collation(to.element().unwrap_or(to).oid)
+            && !is_explicit(arg)
+        {
+            **arg = under_collation(std::mem::replace(&mut **arg, literal::null()), collation);
         }
         Ok(converted)
+    }
+
+    /// `None` if the type is no domain, or if neither it nor a domain below it names a collation.
+    fn domain_collation(&self, ty: Oid) -> Option<Collation> {
+        self.catalog().domain_chain(ty).find_map(|(_, domain)| domain.collation).map(Collation::from_oid)
     }
 
     /// Marks a value that is known to belong to `declared`, if that is a domain or an array of one. Nothing is checked.
@@ -123,9 +133,9 @@ impl Binder<'_> {
             let message = format!("arrays of domain {} are not supported, because it is an array", domain.name);
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let collation = self.catalog().domain_chain(domain.oid).find_map(|(_, domain)| domain.collation);
+        let collation = self.domain_collation(domain.oid);
         let collated = |value: Expr| match collation.filter(|_| context == CastContext::Explicit) {
-            Some(oid) => under_collation(value, Collation::from_oid(oid)),
+            Some(collation) => under_collation(value, collation),
             None => value,
         };
         let checked = |arg| Expr::CheckDomain { arg: Box::new(arg), domain, each_element: !to.is_domain() };

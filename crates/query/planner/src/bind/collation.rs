@@ -185,7 +185,7 @@ fn result_type(expr: &mut Expr) -> Option<&mut SqlType> {
 }
 
 /// Whether the collation of an expression comes from a COLLATE clause in it.
-fn is_explicit(expr: &Expr) -> bool {
+pub(super) fn is_explicit(expr: &Expr) -> bool {
     let mut found = matches!(expr, Expr::Collate { .. });
     if expr.ty().is_collatable() {
         expr.for_each_child(&mut |operand| found = found || is_explicit(operand));

@@ -92,8 +92,12 @@ impl Resolver<'_> {
                     if family == Family::Exact {
                         agree(&mut binding.array, base.oid)?;
                     }
-                    // Columns of pg_stats have the pseudo-type itself.
-                    if base == SqlType::ANYARRAY { SqlType::ANYELEMENT.oid } else { base.element()?.oid }
+                    match SqlType::from(actual).element().filter(|element| element.is_domain()) {
+                        Some(domain) => domain.oid,
+                        // Columns of pg_stats have the pseudo-type itself.
+                        None if base == SqlType::ANYARRAY => SqlType::ANYELEMENT.oid,
+                        None => base.element()?.oid,
+                    }
                 }
                 Form::Range | Form::Multirange => {
                     let range = if form == Form::Range { base } else { base.member_range()? };
@@ -135,10 +139,15 @@ impl Resolver<'_> {
         let range = || binding.range.ok_or_else(|| undetermined(&(self.definitions.describe_type(declared) + " ")));
         match form {
             Form::Element | Form::NonArray | Form::Enum => Ok(element),
-            Form::Array => binding.array.or_else(|| Some(SqlType::from(element).array()?.oid)).ok_or_else(|| {
-                let name = self.definitions.describe_type(element);
-                SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {name}"))
-            }),
+            Form::Array => {
+                let of_element = SqlType::from(element).array().map(|array| array.oid);
+                // The bound array has lost the domain of its elements.
+                let declared = of_element.filter(|array| Some(self.base_type(*array)) == binding.array);
+                declared.or(binding.array).or(of_element).ok_or_else(|| {
+                    let name = self.definitions.describe_type(element);
+                    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {name}"))
+                })
+            }
             Form::Range => Ok(range()?.oid),
             Form::Multirange => Ok(range()?.multirange().expect("every range type has a multirange type").oid),
         }
