@@ -213,9 +213,15 @@ impl Binder<'_> {
         value: Expr,
         build: impl FnOnce(&mut Self, Expr) -> SqlResult<Expr>,
     ) -> SqlResult<Expr> {
-        if !is_volatile(&value) {
-            return build(self, value);
-        }
+        if is_volatile(&value) { self.in_slot(value, build) } else { build(self, value) }
+    }
+
+    /// Gives `build` a slot that stands for `value`, which thus occurs in the result once and whole.
+    pub(super) fn in_slot(
+        &mut self,
+        value: Expr,
+        build: impl FnOnce(&mut Self, Expr) -> SqlResult<Expr>,
+    ) -> SqlResult<Expr> {
         let slot = self.slots.for_let();
         let body = build(self, Expr::Param { index: slot, ty: value.ty() })?;
         Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })

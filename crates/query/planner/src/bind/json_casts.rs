@@ -58,7 +58,9 @@ impl Binder<'_> {
             return Err(error.with_hint("Apply json_agg to the results of unnest."));
         }
         if matches!(value, Expr::Row { .. }) {
-            return self.convert_for_json(value, at);
+            let convert = |binder: &mut Self, row| binder.convert_for_json(row, at);
+            // In a query the row may be a key of GROUP BY, which its fields are not.
+            return if self.is_definition { convert(self, value) } else { self.in_slot(value, convert) };
         }
         self.evaluated_once(value, |binder, value| {
             let converted = binder.convert_for_json(value.clone(), at)?;
