@@ -200,6 +200,7 @@ pub fn exclusion_operators(
     operators: &[&OperatorName],
 ) -> SqlResult<Vec<Oid>> {
     const COMMUTATIVE: [&str; 5] = ["=", "~=", "<>", "&&", "-|-"];
+    let extension_of = |ty: Oid| SqlType::from(ty).entry().and_then(|entry| entry.extension);
     let resolve = |(part, name): (&IndexColumn, &&OperatorName)| {
         let ty = key_type(table, &index.expressions, part).oid;
         let (schema, symbol) = (name.schema.as_ref().map(Name::as_str), name.symbol.as_str());
@@ -211,7 +212,8 @@ pub fn exclusion_operators(
         }
         let is_member = match symbol {
             _ if SqlType::from(ty).is_geometric() => matches!(symbol, "&&" | "~="),
-            "=" => true,
+            // The keys of `citext` are equal in more cases than its values are as `text`.
+            "=" => extension_of(ty).is_none() || extension_of(ty) == extension_of(found.right),
             _ => matches!(index.method, IndexMethod::Gist | IndexMethod::SpGist),
         };
         let class = OperatorClass::default_for(index.method, ty.into()).filter(|_| symbol != "<>");
