@@ -119,6 +119,12 @@ impl StoredQuery {
         at | 3 << 29
     }
 
+    /// The position of a [`Referent::Star`] with all columns of the FROM item that is named at `at`. It is recorded only if
+    /// some of them share a name, and is needed only to print the query.
+    pub fn namesakes_position(at: At) -> At {
+        StoredQuery::second_position(at)
+    }
+
     /// The constraint that is named at a position.
     pub fn constraint(&self, at: At) -> Option<Oid> {
         self.choices.as_ref()?.constraints.iter().find(|named| named.0 == at).map(|named| named.1)

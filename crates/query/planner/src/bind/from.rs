@@ -238,7 +238,7 @@ impl Binder<'_> {
 
     /// The names by which a query refers to a catalog relation and its columns, which `rows` returns.
     pub(super) fn relation_names(
-        &self,
+        &mut self,
         table: &Table,
         rows: &Plan,
         name: &ast::ObjectName,
@@ -267,7 +267,7 @@ impl Binder<'_> {
     }
 
     /// The names of a subquery's columns under its alias.
-    pub(super) fn named_scope(&self, plan: &Plan, alias: Option<&ast::Alias>, at: ast::At) -> SqlResult<Scope> {
+    pub(super) fn named_scope(&mut self, plan: &Plan, alias: Option<&ast::Alias>, at: ast::At) -> SqlResult<Scope> {
         let mut columns = columns_of(plan);
         columns.iter_mut().for_each(|column| column.domain = self.output_domain(plan, column.id));
         let Some(alias) = alias else {
@@ -279,7 +279,7 @@ impl Binder<'_> {
         Ok(Scope::of(Relation::derived(alias.name.as_str(), columns)))
     }
 
-    pub(super) fn rename_columns(&self, columns: &mut [Column], alias: &ast::Alias) -> SqlResult<()> {
+    pub(super) fn rename_columns(&mut self, columns: &mut [Column], alias: &ast::Alias) -> SqlResult<()> {
         let shown = columns.iter().filter(|column| !column.hidden).count();
         if alias.columns.len() > shown {
             let message = format!(
@@ -292,6 +292,7 @@ impl Binder<'_> {
         for (column, name) in columns.iter_mut().filter(|column| !column.hidden).zip(&alias.columns) {
             column.name.clone_from(&name.text);
         }
+        self.record_namesakes(columns, alias.name.at);
         Ok(())
     }
 

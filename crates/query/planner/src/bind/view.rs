@@ -1,5 +1,6 @@
 //! Stored queries: recording what their names are bound to, and expanding them again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{
@@ -256,6 +257,16 @@ impl<'a> Binder<'a> {
         if self.recorder.is_some() {
             let columns = columns.iter().map(|column| self.column_use(depth, column)).collect();
             self.record(at, None, || Referent::Star(columns));
+        }
+    }
+
+    /// Records the columns of the FROM item that is named at `at`, if some of them share a name.
+    pub(super) fn record_namesakes(&mut self, columns: &[Column], at: ast::At) {
+        let (shown, mut names) = (columns.iter().filter(|column| !column.hidden), BTreeSet::new());
+        if self.recorder.is_some() && !shown.clone().all(|column| names.insert(&column.name)) {
+            let unqualified =
+                |column: &Column| ColumnUse { qualifier: None, name: column.name.clone(), relation: None };
+            self.record(StoredQuery::namesakes_position(at), None, || Referent::Star(shown.map(unqualified).collect()));
         }
     }
 

@@ -4,9 +4,9 @@ use syntax::ast::{Alias, Expr, ExprKind, FunctionRef, FunctionsRef, Name};
 use types::FunctionId;
 
 use super::QueryWriter;
-use super::naming::columns_differ;
+use super::naming::{NameCounts, Naming, columns_differ};
 use crate::deparse::relation::join;
-use crate::descriptor::{Referent, RelationReference, StoredQuery, Table};
+use crate::descriptor::{ColumnUse, Referent, RelationReference, StoredQuery, Table};
 use crate::quote::quote_ident;
 
 /// The alias of a FROM item, with a name for each column that it has now. All names are quoted.
@@ -15,16 +15,18 @@ pub(super) struct ColumnList {
     columns: Vec<String>,
     /// Those of `columns` that the query can see. The others were added later.
     known: Vec<String>,
+    counts: NameCounts,
 }
 
 impl ColumnList {
     pub fn new(range: &str) -> ColumnList {
-        ColumnList { range: quote_ident(range), columns: Vec::new(), known: Vec::new() }
+        ColumnList { range: quote_ident(range), columns: Vec::new(), known: Vec::new(), counts: NameCounts::default() }
     }
 
-    fn push_known(&mut self, name: &str) {
-        self.columns.push(quote_ident(name));
-        self.known.push(quote_ident(name));
+    fn push_known(&mut self, naming: &mut Naming, name: &str) {
+        let name = quote_ident(&naming.distinct(name, &mut self.counts));
+        self.columns.push(name.clone());
+        self.known.push(name);
     }
 
     /// ` t(a, b)`
@@ -43,7 +45,26 @@ impl ColumnList {
     }
 }
 
-impl QueryWriter<'_> {
+impl<'a> QueryWriter<'a> {
+    /// All columns of the FROM item with this name, if some of them share a name.
+    pub(super) fn namesakes(&self, item: &Name) -> Option<&'a [ColumnUse]> {
+        match self.referent(StoredQuery::namesakes_position(item.at))? {
+            Referent::Star(columns) => Some(columns),
+            _ => None,
+        }
+    }
+
+    /// The column list that an alias needs: the written one, or else one that tells namesakes apart.
+    pub(super) fn aliased_columns(&mut self, range: &str, alias: &Alias) -> ColumnList {
+        let names: Vec<&str> = match self.namesakes(&alias.name) {
+            Some(columns) => columns.iter().map(|column| column.name.as_str()).collect(),
+            None => alias.columns.iter().map(Name::as_str).collect(),
+        };
+        let mut list = ColumnList::new(range);
+        names.into_iter().for_each(|name| list.push_known(&mut self.naming, name));
+        list
+    }
+
     /// Appends the columns of a relation or composite type. `aliases` are the names that the text gives them.
     pub(super) fn restore_columns(
         &mut self,
@@ -54,9 +75,10 @@ impl QueryWriter<'_> {
     ) {
         for column in table.visible_columns() {
             match bound.columns.iter().position(|(id, _)| *id == column.id) {
-                Some(position) => {
-                    list.push_known(aliases.get(position).map_or(&bound.columns[position].1, |it| &it.text))
-                }
+                Some(position) => list.push_known(
+                    &mut self.naming,
+                    aliases.get(position).map_or(&bound.columns[position].1, |it| &it.text),
+                ),
                 None => list.columns.push(quote_ident(&self.naming.invent(&table.name, column.attnum.into()))),
             }
         }
@@ -77,7 +99,10 @@ impl QueryWriter<'_> {
                 }
                 Referent::Star(columns) => {
                     for (position, column) in columns.iter().enumerate() {
-                        list.push_known(aliases.get(position).map_or(&column.name, |alias| &alias.text));
+                        list.push_known(
+                            &mut self.naming,
+                            aliases.get(position).map_or(&column.name, |alias| &alias.text),
+                        );
                     }
                     has_changed |= self.is_renamed(&function.expr);
                     columns.len()
@@ -87,7 +112,7 @@ impl QueryWriter<'_> {
             aliases = aliases.get(width..).unwrap_or_default();
         }
         if functions.ordinality && !functions.calls.iter().any(unnests_several) {
-            list.push_known(aliases.first().map_or("ordinality", Name::as_str));
+            list.push_known(&mut self.naming, aliases.first().map_or("ordinality", Name::as_str));
         }
         has_changed.then_some(list)
     }

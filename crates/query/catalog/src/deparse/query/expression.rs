@@ -9,7 +9,7 @@ use types::{SqlType, operators};
 use super::{QueryWriter, dotted};
 use crate::deparse::constant::quoted;
 use crate::deparse::expression::{Parent, truth_value};
-use crate::descriptor::{ColumnUse, Referent, StoredQuery};
+use crate::descriptor::{ArgMode, ColumnUse, Referent, StoredQuery};
 use crate::quote::quote_ident;
 
 impl QueryWriter<'_> {
@@ -529,7 +529,7 @@ impl QueryWriter<'_> {
                     Some(clauses) => self.json(call, clauses),
                     None => {
                         self.push(bound.unwrap_or_else(|| quote_ident(written)));
-                        self.arguments(call);
+                        self.arguments(call, self.collected_from(call, referent));
                     }
                 }
                 call.filter.iter().for_each(|filter| self.list(" FILTER (WHERE ", [filter], ")"));
@@ -541,16 +541,29 @@ impl QueryWriter<'_> {
         }
     }
 
-    fn arguments(&mut self, call: &Call) {
+    /// The first of the single arguments for the VARIADIC parameter of a user's function. They are printed as an array, because
+    /// they could otherwise mean an overload that was created later.
+    fn collected_from(&self, call: &Call, referent: Option<&Referent>) -> Option<usize> {
+        let Referent::Routine(oid) = referent? else { return None };
+        let (position, last) = self.deparser.catalog.routine(*oid)?.inputs().enumerate().last()?;
+        let is_collected = last.mode == ArgMode::Variadic && last.ty != SqlType::ANY.oid && position < call.args.len();
+        // The sort keys of DISTINCT must be spelled like the arguments.
+        let is_plain = !call.variadic && !call.distinct && !call.within_group && call.arg_names.is_empty();
+        (is_collected && is_plain).then_some(position)
+    }
+
+    fn arguments(&mut self, call: &Call, collected_from: Option<usize>) {
         self.push(if call.distinct { "(DISTINCT " } else { "(" });
         self.push_if(call.star, "*");
         let positional = call.args.len() - call.arg_names.len();
         self.separated(call.args.iter().enumerate(), ", ", |writer, (position, arg)| {
             writer.push_if(call.variadic && position + 1 == call.args.len(), "VARIADIC ");
+            writer.push_if(collected_from == Some(position), "VARIADIC ARRAY[");
             let name = position.checked_sub(positional).map(|named| &call.arg_names[named]);
             name.into_iter().for_each(|name| writer.push(format!("{} => ", quote_ident(&name.text))));
             writer.expr(arg);
         });
+        self.push_if(collected_from.is_some(), "]");
         if !call.order_by.is_empty() {
             self.push(if call.within_group { ") WITHIN GROUP (ORDER BY " } else { " ORDER BY " });
             self.order_by(&call.order_by, &[]);

@@ -103,7 +103,9 @@ impl<'a> QueryWriter<'a> {
                 let encloses = !self.deparser.pretty || join.alias.is_some();
                 let outer = self.hides_added_columns;
                 self.hides_added_columns |= join.alias.as_ref().is_some_and(|alias| {
-                    !alias.columns.is_empty() || self.naming.unqualified.contains(&alias.name.text)
+                    !alias.columns.is_empty()
+                        || self.namesakes(&alias.name).is_some()
+                        || self.naming.unqualified.contains(&alias.name.text)
                 });
                 stacker::maybe_grow(64 << 10, 1 << 20, || self.enclosed_if(encloses, |writer| writer.join(join)));
                 self.hides_added_columns = outer;
@@ -115,12 +117,12 @@ impl<'a> QueryWriter<'a> {
     fn alias(&mut self, alias: Option<&Alias>) {
         let Some(alias) = alias else { return };
         self.naming.add_range(&alias.name.text);
-        self.named(&self.naming.range(&alias.name.text, None), &alias.columns);
+        self.named(&self.naming.range(&alias.name.text, None), Some(alias));
     }
 
-    fn named(&mut self, range: &str, columns: &[Name]) {
-        self.push(format!(" {}", quote_ident(range)));
-        self.push_if(!columns.is_empty(), &format!("({})", name_list(columns)));
+    fn named(&mut self, range: &str, alias: Option<&Alias>) {
+        let columns = alias.map_or_else(|| ColumnList::new(range), |alias| self.aliased_columns(range, alias));
+        self.push(columns.alias());
     }
 
     /// The relation that a name was bound to; `None` for a CTE.
@@ -141,7 +143,8 @@ impl<'a> QueryWriter<'a> {
         let Some((table, bound)) = self.bound_relation(name) else {
             self.push(quote_ident(&name.name.text));
             let own = Alias { name: name.name.clone(), columns: Vec::new() };
-            self.alias(alias.or(Some(&own).filter(|_| self.naming.range(written, None) != *written)));
+            let needs_alias = self.naming.range(written, None) != *written || self.namesakes(&name.name).is_some();
+            self.alias(alias.or(needs_alias.then_some(&own)));
             return None;
         };
         self.naming.add_relation(table, bound, written, alias.is_some());
@@ -157,7 +160,7 @@ impl<'a> QueryWriter<'a> {
             return Some(columns);
         }
         if alias.is_some() || range != table.name {
-            self.named(&range, aliases);
+            self.named(&range, alias);
         }
         None
     }
@@ -186,7 +189,7 @@ impl<'a> QueryWriter<'a> {
             ExprKind::Call(call) => call.name.last(),
             _ => None,
         });
-        let implied = implied.map(|name| Alias { name: name.clone(), columns: Vec::new() });
+        let implied = implied.map(|name| Alias { name: Name::new(name.as_str(), functions.at), columns: Vec::new() });
         let alias = functions.alias.as_ref().or(implied.as_ref());
         if let Some(alias) = alias
             && let Some(columns) = self.function_columns(functions, alias)

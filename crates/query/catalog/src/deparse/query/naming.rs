@@ -2,7 +2,7 @@
 //!
 //! These are normally the current names. A relation keeps its old name as an alias if the query uses the new one otherwise.
 //! If the name of a column could change the meaning of the query, every changed relation gets a column list that restores
-//! the names from the time when the query was bound.
+//! the names from the time when the query was bound. So does a FROM item whose columns share a name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,10 @@ const STEM_BYTES_MAX: usize = 50;
 
 /// A FROM item: its name or alias in the text, and its relation if it is one.
 pub(super) type Range = (String, Option<Oid>);
+
+/// How many columns of a FROM item have had each name.
+#[derive(Default)]
+pub(super) struct NameCounts(BTreeMap<String, usize>);
 
 #[derive(Default)]
 pub(super) struct Naming {
@@ -44,6 +48,8 @@ pub(super) struct Naming {
     text: String,
     taken: BTreeSet<String>,
     invented: BTreeSet<String>,
+    /// The names for a column that follows so many namesakes in its FROM item.
+    namesakes: BTreeMap<(String, usize), String>,
     is_decided: bool,
 }
 
@@ -98,6 +104,7 @@ impl Naming {
         self.uses_aliases = self.matches_columns || !self.unqualified.is_disjoint(&self.changed_columns);
         self.is_decided = true;
         self.invented.clear();
+        self.has_changes |= !std::mem::take(&mut self.namesakes).is_empty();
         let mut used: BTreeSet<String> =
             self.ranges.iter().map(|range| &range.0).chain(&self.unqualified).cloned().collect();
         if let Some(fixed) = self.fixed.take() {
@@ -130,6 +137,21 @@ impl Naming {
         let name = (first..).map(|number| format!("{stem}_{number}")).find(is_free).expect("the numbers do not end");
         self.invented.insert(name.clone());
         name
+    }
+
+    /// A name for a column that tells it from the `earlier` columns of its FROM item.
+    pub fn distinct(&mut self, name: &str, earlier: &mut NameCounts) -> String {
+        let count = earlier.0.entry(name.to_owned()).or_default();
+        let key = (name.to_owned(), std::mem::replace(count, *count + 1));
+        if key.1 == 0 {
+            return key.0;
+        }
+        if let Some(known) = self.namesakes.get(&key) {
+            return known.clone();
+        }
+        let invented = self.invent(name, key.1 as i32);
+        self.namesakes.insert(key, invented.clone());
+        invented
     }
 
     /// The printed name of a FROM item.

@@ -1,10 +1,13 @@
 //! SELECT, VALUES, set operations and WITH.
 
+use std::collections::BTreeMap;
+
 use syntax::ast::{
     self, Cte, Direction, Distinctness, ExprKind, GroupItem, LockWait, OrderItem, Query, QueryBody, Select, SetKind,
     Target, column_name,
 };
 
+use super::naming::NameCounts;
 use super::{LEVEL, QueryWriter, dotted, name_list};
 use crate::descriptor::{ColumnUse, Referent};
 use crate::quote::quote_ident;
@@ -199,7 +202,7 @@ impl QueryWriter<'_> {
             }
             match (&expr.kind, self.referent(expr.at)) {
                 (ExprKind::Star(_) | ExprKind::FieldStar(_), Some(Referent::Star(columns))) => {
-                    outputs.extend(columns.iter().map(|column| self.column_output(column, true, None)));
+                    outputs.extend(self.star_outputs(columns));
                 }
                 (ExprKind::Column(names), Some(Referent::Column(column))) if self.is_plain_column(expr) => {
                     outputs.push(self.column_output(column, names.len() > 1, alias));
@@ -214,6 +217,19 @@ impl QueryWriter<'_> {
                     ),
                 }),
             }
+        }
+        outputs
+    }
+
+    fn star_outputs(&mut self, columns: &[ColumnUse]) -> Vec<Output> {
+        let mut earlier: BTreeMap<_, NameCounts> = BTreeMap::new();
+        let mut outputs = Vec::with_capacity(columns.len());
+        for column in columns {
+            let name = match &column.qualifier {
+                Some(item) => self.naming.distinct(&column.name, earlier.entry((item, column.relation)).or_default()),
+                None => column.name.clone(),
+            };
+            outputs.push(self.column_output(&ColumnUse { name, ..column.clone() }, true, Some(column.name.clone())));
         }
         outputs
     }
