@@ -10,6 +10,7 @@
 //!
 //! `docs/internals/catalog.md` describes the design.
 
+mod body_text;
 pub mod builtin;
 pub mod cluster_version;
 mod convert;
@@ -28,6 +29,7 @@ pub mod testing;
 pub mod tsv;
 mod version_7;
 
+pub use body_text::BodyText;
 pub use builtin::virtual_relations;
 pub use convert::Converter;
 pub use deparse::{Deparser, action_keywords};
@@ -37,7 +39,7 @@ pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, KeyLimits, Named, Principal, Protection, Published, RequiredColumns,
-    Requirement, RoleUse, SearchPath, check_job_count,
+    Requirement, RoleUse, SearchPath, check_job_count, check_other_nodes,
 };
 pub use system_column::SystemColumn;
 pub use table_use::{TableUse, TableUses};

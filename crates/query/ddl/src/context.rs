@@ -93,6 +93,9 @@ pub trait DdlHost: Send + Sync {
     /// Replaces [`DdlHost::session_catalog`]. A restart of the statement undoes this.
     fn set_session_catalog(&self, catalog: Arc<Catalog>);
 
+    /// Another node that has no room for more versions of the catalog, among those that respond.
+    fn node_with_full_catalog(&self) -> BoxFuture<'_, Option<NodeId>>;
+
     /// True if an enclosing statement is reading or writing the table.
     fn is_in_use(&self, table: Oid) -> bool;
 

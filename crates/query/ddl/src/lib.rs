@@ -86,7 +86,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
         options::ttl::check_tables(&editor).await?;
         relation::incremental::check_relations(&editor).await?;
         object::extension_member::record(&mut editor, statement)?;
-        limits::check(&editor, statement)?;
+        limits::check(&editor, statement).await?;
         editor.check_enclosing_statements(&command_tag(statement))?;
         let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
         editor.finish(tag).await

@@ -177,6 +177,27 @@ fn temporary_and_replaced_definitions_cannot_fill_the_heap() {
 }
 
 #[test]
+fn definitions_that_another_node_holds_are_limited_too() {
+    let (folder, first) = small_node();
+    let second = Node::start(&folder.path().join("second"), &["--memory", "128MiB", "--join", &first.rpc]);
+    let wire = &mut Wire::session(&first.sql);
+    check(wire, "", "CREATE ROLE plain; GRANT CREATE ON SCHEMA public TO plain; SET ROLE plain");
+    let define =
+        format!("CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1 --{}'", "x".repeat(400_000));
+    let mut holders = Vec::new();
+    while wire.query(&define).state() != "53200" {
+        assert!(holders.len() < 12, "the versions that the second node holds exceed its limit by far");
+        let mut holder = Wire::session(&second.sql);
+        check(&mut holder, "", "BEGIN; SELECT count(*) FROM pg_namespace");
+        holders.push(holder);
+    }
+    assert!(holders.len() > 3);
+    check(wire, "", "CREATE TEMP TABLE scratch ()");
+    holders.iter_mut().for_each(|holder| check(holder, "", "COMMIT; SELECT count(*) FROM pg_namespace"));
+    check(wire, "", &define);
+}
+
+#[test]
 fn the_number_of_jobs_is_limited() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);

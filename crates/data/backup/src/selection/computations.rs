@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use catalog::{
-    Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, RoutineDescriptor, StoredExpr, Table,
-    TypeDefinition,
+    BodyText, Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, RoutineDescriptor, StoredExpr,
+    Table, TypeDefinition,
 };
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
@@ -164,7 +164,8 @@ fn body(routine: &RoutineDescriptor) -> Vec<&str> {
 }
 
 fn named_in(catalog: &Catalog, routine: &RoutineDescriptor) -> Vec<DescriptorId> {
-    let source = routine.source.to_lowercase();
+    let mut text = BodyText::default();
+    text.add(routine);
     let is_named = |descriptor: &&Descriptor| {
         let (database, name) = match descriptor {
             Descriptor::Routine(it) => (it.database, &it.name),
@@ -175,14 +176,7 @@ fn named_in(catalog: &Catalog, routine: &RoutineDescriptor) -> Vec<DescriptorId>
             Descriptor::Relation(it) => (it.database, &it.name),
             _ => return false,
         };
-        database == routine.database && contains_name(&source, &name.to_lowercase())
+        database == routine.database && text.contains(name)
     };
     catalog.descriptors().filter(is_named).map(Descriptor::id).collect()
-}
-
-/// A part of a longer word does not count.
-fn contains_name(text: &str, name: &str) -> bool {
-    let is_letter = |letter: char| letter.is_alphanumeric() || letter == '_';
-    let joins = |left: &str, right: &str| left.ends_with(is_letter) && right.starts_with(is_letter);
-    text.match_indices(name).any(|(at, _)| !joins(&text[..at], name) && !joins(name, &text[at + name.len()..]))
 }

@@ -47,7 +47,7 @@ use self::reads::Lookups;
 pub use self::requirement::{RequiredColumns, Requirement};
 pub use self::role_uses::RoleUse;
 pub use self::search_path::SearchPath;
-pub use self::size::check_job_count;
+pub use self::size::{check_job_count, check_other_nodes};
 use crate::builtin;
 use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use keyspace::NodeId;
 use sqlstate::{SqlError, SqlResult};
 
 use super::Catalog;
@@ -21,6 +22,12 @@ const JOB_BYTES: usize = 16 << 10;
 /// The sum of all [`Size`] values in this process, whose heap the limit protects.
 static HELD_BYTES: AtomicUsize = AtomicUsize::new(0);
 
+/// The sum of the sizes that were created since the other nodes last reported that they have room.
+static UNREPORTED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// The other nodes are asked whenever that sum reaches this fraction of the limit, so most changes need no request.
+const REPORT_DIVISOR: usize = 8;
+
 /// The size of one version of a descriptor. It counts for as long as any snapshot has that version.
 #[derive(Debug)]
 pub(super) struct Size {
@@ -32,6 +39,7 @@ impl Size {
     fn new(bytes: usize, is_temporary: bool) -> Option<Arc<Size>> {
         let bytes = bytes.next_multiple_of(UNIT_BYTES);
         HELD_BYTES.fetch_add(bytes, Ordering::Relaxed);
+        UNREPORTED_BYTES.fetch_add(bytes, Ordering::Relaxed);
         (bytes > 0).then(|| Arc::new(Size { bytes, is_temporary }))
     }
 
@@ -107,6 +115,20 @@ impl Catalog {
     pub fn displaces_older_versions(&self) -> bool {
         self.other_bytes() > limit_bytes() / 2
     }
+}
+
+/// Fails with 53200 if another node holds too many descriptors. Each change makes it hold one more version of those that its
+/// sessions keep. `find_full` asks the other nodes, and returns one that fails [`Catalog::check_other_versions`].
+pub async fn check_other_nodes(find_full: impl Future<Output = Option<NodeId>>) -> SqlResult<()> {
+    if UNREPORTED_BYTES.load(Ordering::Relaxed) < limit_bytes() / REPORT_DIVISOR {
+        return Ok(());
+    }
+    let Some(NodeId(node)) = find_full.await else {
+        UNREPORTED_BYTES.store(0, Ordering::Relaxed);
+        return Ok(());
+    };
+    let detail = format!("The temporary, uncommitted and replaced definitions on node {node} exceed their limit.");
+    Err(out_of_memory(detail, "Drop temporary objects, end old transactions and idle sessions on that node"))
 }
 
 /// Fails with 53200 if this node could not run `count` jobs.

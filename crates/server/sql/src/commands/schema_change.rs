@@ -24,6 +24,7 @@ use types::{Datum, EvalContext, Oid, Row, SqlType, Volatility};
 
 use super::event_triggers::Events;
 use super::{branch, constraints, placement_warning, schema_locks, variable};
+use crate::services::peers;
 use crate::statement::locks::lock_for_query;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
@@ -367,6 +368,10 @@ impl DdlHost for Host<'_> {
         Box::pin(
             async move { self.cx.server().inherit_statistics(old, new, rows, &changed, self.ctx.txn().id()).await },
         )
+    }
+
+    fn node_with_full_catalog(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(peers::node_with_full_catalog(self.cx.server().views()))
     }
 
     fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>> {

@@ -41,6 +41,8 @@ pub(crate) enum PeerRequest {
         role: Oid,
         database: Oid,
     },
+    /// Whether the receiver has room for more versions of the catalog.
+    CatalogRoom,
     /// The user of a session.
     UserOf(u32),
     Signal {
@@ -60,6 +62,8 @@ pub(crate) enum PeerResponse {
     Owners(Vec<OwnerRow>),
     AdvisoryLocks(Vec<AdvisoryLockRow>),
     SessionCounts(SessionCounts),
+    /// This node has no room for more versions of the catalog.
+    CatalogFull(NodeId),
     /// `None`: there is no such session.
     User(Option<Oid>),
     /// `None` if the transaction has ended or the snapshot never existed.
@@ -109,6 +113,12 @@ impl Server {
                 Some(PeerRequest::CountSessions { role, database }) => {
                     PeerResponse::SessionCounts(self.sessions.count(role, database))
                 }
+                Some(PeerRequest::CatalogRoom) => match self.catalogs.newest() {
+                    Some(newest) if newest.check_other_versions().is_err() => {
+                        PeerResponse::CatalogFull(self.config.node)
+                    }
+                    _ => PeerResponse::Done,
+                },
                 Some(PeerRequest::UserOf(session)) => PeerResponse::User(self.sessions.user_of(session)),
                 Some(PeerRequest::Signal { session, signal }) => {
                     self.sessions.signal(session, signal);
@@ -168,6 +178,14 @@ pub(crate) async fn count_sessions(server: &Server, role: Oid, database: Oid) ->
         }
     }
     all
+}
+
+/// Another node that has no room for more versions of the catalog, among those that respond.
+pub(crate) async fn node_with_full_catalog(views: &Views) -> Option<NodeId> {
+    ask_others(views, &PeerRequest::CatalogRoom).await.into_iter().find_map(|response| match response {
+        PeerResponse::CatalogFull(node) => Some(node),
+        _ => None,
+    })
 }
 
 /// The ids under which sessions of all nodes hold locks.

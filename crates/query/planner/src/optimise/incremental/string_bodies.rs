@@ -1,8 +1,6 @@
 //! The objects that function bodies in strings may use. Such a body is bound only when it runs, so the catalog does not know them.
 
-use std::collections::BTreeSet;
-
-use catalog::{Catalog, ObjectId, RelationKind, RoutineDescriptor, TextSearchKind};
+use catalog::{BodyText, Catalog, ObjectId, RelationKind, RoutineDescriptor, TextSearchKind};
 use types::Oid;
 
 /// The statement and the functions that run a query whose text is computed.
@@ -11,30 +9,11 @@ const DYNAMIC_SQL: [&str; 8] =
 
 /// The bodies of functions that may call each other, and so may run under each other's search paths.
 #[derive(Default)]
-pub(super) struct StringBodies {
-    /// In lower case.
-    text: String,
-    words: BTreeSet<String>,
-}
+pub(super) struct StringBodies(BodyText);
 
 impl StringBodies {
     pub fn add(&mut self, routine: &RoutineDescriptor) {
-        self.add_text(&routine.source);
-        routine.settings.iter().for_each(|(_, value)| self.add_text(value));
-    }
-
-    fn add_text(&mut self, text: &str) {
-        if !text.is_empty() {
-            let text = text.to_lowercase();
-            self.words.extend(text.split(is_separator).map(str::to_owned));
-            self.text += &text;
-            self.text.push(' ');
-        }
-    }
-
-    fn contain(&self, name: &str) -> bool {
-        let name = name.to_lowercase();
-        if name.contains(is_separator) { self.text.contains(&name) } else { self.words.contains(&name) }
+        self.0.add(routine);
     }
 
     /// Each object whose name occurs, or all if a body can compute names. `schemas` need no qualifier.
@@ -46,12 +25,13 @@ impl StringBodies {
         schemas: &[Oid],
         is_used: impl Fn(ObjectId) -> bool,
     ) -> Vec<ObjectId> {
-        if self.text.is_empty() {
+        if self.0.is_empty() {
             return Vec::new();
         }
-        let is_dynamic = DYNAMIC_SQL.iter().any(|word| self.contain(word));
+        let is_dynamic = DYNAMIC_SQL.iter().any(|word| self.0.contains(word));
         let is_named = |schema: Oid, name: &str| {
-            is_dynamic || self.contain(name) && (schemas.contains(&schema) || self.contain(catalog.schema_name(schema)))
+            is_dynamic
+                || self.0.contains(name) && (schemas.contains(&schema) || self.0.contains(catalog.schema_name(schema)))
         };
         let routines = catalog.routines(database).into_iter().filter(|it| is_named(it.schema, &it.name));
         let mut named: Vec<ObjectId> = routines.map(|it| ObjectId::Routine(it.oid)).collect();
@@ -79,8 +59,4 @@ impl StringBodies {
 /// True for a relation that has no rows of its own.
 pub(super) fn is_mere_definition(kind: &RelationKind) -> bool {
     matches!(kind, RelationKind::Composite | RelationKind::View { .. })
-}
-
-fn is_separator(character: char) -> bool {
-    !character.is_alphanumeric() && character != '_'
 }

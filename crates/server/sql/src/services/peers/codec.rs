@@ -40,6 +40,7 @@ impl PeerRequest {
                 out.push(21);
                 [role, database].iter().for_each(|oid| put_uint(&mut out, u64::from(oid.0)));
             }
+            PeerRequest::CatalogRoom => out.push(23),
             PeerRequest::UserOf(session) => {
                 out.push(6);
                 put_uint(&mut out, u64::from(*session));
@@ -72,6 +73,7 @@ impl PeerRequest {
             5 => PeerRequest::Owners,
             20 => PeerRequest::AdvisoryLocks,
             21 => PeerRequest::CountSessions { role: take_oid(&mut rest)?, database: take_oid(&mut rest)? },
+            23 => PeerRequest::CatalogRoom,
             6 => PeerRequest::UserOf(take_session(&mut rest)?),
             7 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Cancel },
             8 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Terminate },
@@ -122,6 +124,10 @@ impl PeerResponse {
                 put_uint(&mut out, *of_role);
                 put_uint(&mut out, *of_database);
             }
+            PeerResponse::CatalogFull(node) => {
+                out.push(23);
+                put_uint(&mut out, node.0);
+            }
             PeerResponse::User(user) => {
                 out.push(6);
                 put_uint(&mut out, user.map_or(0, |user| u64::from(user.0) + 1));
@@ -169,6 +175,7 @@ impl PeerResponse {
                 of_role: take_uint(&mut rest)?,
                 of_database: take_uint(&mut rest)?,
             }),
+            23 => PeerResponse::CatalogFull(NodeId(take_uint(&mut rest)?)),
             6 => match take_uint(&mut rest)? {
                 0 => PeerResponse::User(None),
                 user => PeerResponse::User(Some(Oid((user - 1).try_into().ok()?))),
@@ -302,6 +309,7 @@ mod tests {
             snapshot,
             count,
             PeerRequest::AdvisoryLocks,
+            PeerRequest::CatalogRoom,
         ];
         for request in others.into_iter().chain(queries).chain(signals) {
             let bytes = request.encode();
@@ -330,6 +338,7 @@ mod tests {
             PeerResponse::Owners(vec![owner, owner]),
             PeerResponse::AdvisoryLocks(vec![advisory]),
             PeerResponse::SessionCounts(SessionCounts { of_role: 3, of_database: 300 }),
+            PeerResponse::CatalogFull(NodeId(4)),
         ];
         let users = [PeerResponse::User(None), PeerResponse::User(Some(Oid(u32::MAX)))];
         let timestamp = CatalogTimestamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };
