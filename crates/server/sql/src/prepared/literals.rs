@@ -35,6 +35,11 @@ impl<'a> Literals<'a> {
         self.text
     }
 
+    /// The cache key of the text's template.
+    pub fn key(&self) -> &str {
+        &self.fingerprint.key
+    }
+
     pub(super) fn for_template(&self) -> Box<[TemplateLiteral]> {
         let literals = self.fingerprint.literals.iter();
         literals
@@ -80,7 +85,7 @@ impl Lifting {
     }
 
     /// The cache key of a template that has the client's constants. `None` if nothing is lifted.
-    pub(super) fn variant_key(&self, literals: &Literals<'_>) -> Option<String> {
+    pub fn variant_key(&self, literals: &Literals<'_>) -> Option<String> {
         let parts = self.constants.iter().map(|number| literals.value(*number));
         // SQL text cannot contain a NUL.
         let key = || parts.fold(literals.fingerprint.key.clone(), |key, value| key + "\0" + value);

@@ -80,11 +80,13 @@ fn plan_with_literals(
 ) -> SqlResult<Invocation> {
     let cache = &cx.server().statements;
     let lifted = || {
-        let (mut prepared, mut planned) = (template.clone(), plan(cx, template, catalog).ok()?);
+        let try_plan = |key: &str, template: &Prepared| cache.try_template(key, || plan(cx, template, catalog).ok());
+        let (mut prepared, mut planned) = (template.clone(), try_plan(literals.key(), template)?);
+        // A constant such as the LIMIT may differ from that of the first template of its kind.
         if !planned.lifting.has_constants_of(template, literals) {
-            prepared = cache.variant(&planned.lifting, literals, cx.fast_paths())?;
-            planned =
-                plan(cx, &prepared, catalog).ok().filter(|it| it.lifting.has_constants_of(&prepared, literals))?;
+            let key = planned.lifting.variant_key(literals)?;
+            prepared = cache.template(&key, literals, cx.fast_paths())?;
+            planned = try_plan(&key, &prepared).filter(|it| it.lifting.has_constants_of(&prepared, literals))?;
         }
         let mut invocation = Invocation::new(planned, &[]);
         invocation.planned.lifting.fill(literals, &cx.eval_scope().eval(), &mut invocation.slots)?;
