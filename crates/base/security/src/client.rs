@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsConnector, TlsStream};
 
 use crate::certificate::{chain_of, read_key, root_store};
-use crate::revocation::RevocationList;
+use crate::revocation::{RevocationList, unrevoked};
 use crate::verifier::ServerVerifier;
 use crate::{Error, NODE_NAME, Peekable, Result, Stream, read_certificates};
 
@@ -50,14 +50,15 @@ impl ClientTls {
         identity: Option<&(PathBuf, PathBuf)>,
         alpn: &[u8],
     ) -> Result<ClientTls> {
-        let roots = |path: &PathBuf| read_certificates(path).map(|authorities| root_store(&authorities));
+        let lists = revocations.map(RevocationList::read_file).transpose()?.unwrap_or_default();
+        let roots = |path: &PathBuf| read_certificates(path).map(|all| root_store(&unrevoked(&lists, all)));
         let mut verifier = match verification {
             Verification::None => ServerVerifier::Any,
             Verification::Authority(path) => ServerVerifier::IssuedBy(roots(path)?),
             Verification::AuthorityAndHost(path) => ServerVerifier::IssuedForHostBy(roots(path)?),
         };
-        if let Some(path) = revocations {
-            verifier = ServerVerifier::Unrevoked(Box::new(verifier), RevocationList::read_file(path)?);
+        if !lists.is_empty() {
+            verifier = ServerVerifier::Unrevoked(Box::new(verifier), lists);
         }
         let builder = verifier.into_builder();
         let config = match identity {

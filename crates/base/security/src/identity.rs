@@ -11,7 +11,7 @@ use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientV
 use crate::certificate::{chain_of, read_key, root_store};
 use crate::client::describe;
 use crate::join::ALPN_JOIN;
-use crate::revocation::RevocationList;
+use crate::revocation::{RevocationList, unrevoked};
 use crate::verifier::{PROVIDER, ServerVerifier, verify_chain};
 use crate::{
     ALPN_HTTP, ALPN_POSTGRESQL, Certificate, CertsDir, ClientTls, Error, NODE_NAME, Result, read_certificates,
@@ -46,8 +46,8 @@ impl Identity {
         }
         let (chain, authorities) = (read_certificates(&path)?, read_certificates(&dir.ca_certificates())?);
         let key = read_key(&dir.node_key())?;
-        let roots = Arc::new(root_store(&authorities));
         let revocation_lists = RevocationList::read_all(dir)?;
+        let roots = Arc::new(root_store(&unrevoked(&revocation_lists, authorities.clone())));
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), PROVIDER.clone())
             .with_crls(revocation_lists.iter().map(|list| list.der.clone()))
             .allow_unknown_revocation_status();

@@ -57,6 +57,21 @@ pub(crate) fn is_revoked(lists: &[RevocationList], chain: &[Certificate]) -> boo
         .any(|link| lists.iter().any(|list| list.issuer == link.issuer && list.revoked.contains_key(&link.serial)))
 }
 
+/// The CAs that are not revoked, themselves or through an issuer among them. Each trusted CA ends a chain, so a peer need not
+/// present a revoked intermediate that the file of CAs has too.
+pub(crate) fn unrevoked(lists: &[RevocationList], authorities: Vec<Certificate>) -> Vec<Certificate> {
+    let is_root = |authority: &Certificate| authority.names_as_issuer(authority);
+    let (mut revoked, mut trusted): (Vec<_>, Vec<_>) =
+        authorities.into_iter().partition(|it| !is_root(it) && is_revoked(lists, std::slice::from_ref(it)));
+    while let Some(issuer) = revoked.pop() {
+        // A CA may have been issued again under its name.
+        if trusted.iter().all(|other| other.subject != issuer.subject) {
+            revoked.extend(trusted.extract_if(.., |other| other.names_as_issuer(&issuer)));
+        }
+    }
+    trusted
+}
+
 /// Tells a connection that its peer's certificate has been revoked.
 #[derive(Default)]
 pub(crate) struct RevokedFlag {

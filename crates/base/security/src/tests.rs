@@ -168,6 +168,24 @@ async fn a_revoked_node_loses_its_connections_and_gets_no_new_ones() {
     assert!(third.start().is_err() && !peers_connect(&leaked, &joined).await);
 }
 
+#[test]
+fn a_revoked_intermediate_is_not_trusted_and_neither_are_those_below_it() {
+    let site = Site::with_ca();
+    let [root, revoked] = [site.dir.ca_certificates(), site.dir.node_certificate()]
+        .map(|path| read_certificates(&path).unwrap().remove(0));
+    let issued_by = |issuer: &Certificate, name: u8| Certificate {
+        subject: vec![name],
+        issuer: issuer.subject.clone(),
+        serial: vec![name],
+        ..issuer.clone()
+    };
+    let (below, beside) = (issued_by(&revoked, 1), issued_by(&root, 2));
+    Authority::open(&site.dir).unwrap().revoke(&site.dir, &revoked).unwrap();
+    let lists = revocation::RevocationList::read_all(&site.dir).unwrap();
+    let trusted = revocation::unrevoked(&lists, vec![issued_by(&below, 3), below, root.clone(), revoked, beside]);
+    assert_eq!(Vec::from_iter(trusted.into_iter().map(|it| it.subject)), [root.subject, vec![2]]);
+}
+
 #[tokio::test]
 async fn invalid_token_keys_do_not_delay_a_revocation() {
     let (first, second) = (Site::with_ca(), Site::empty());
