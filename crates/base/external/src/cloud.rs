@@ -131,8 +131,10 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
         Some(_) => return Err(invalid_url("the only value of auth is implicit")),
         None => false,
     };
-    if is_implicit && parameters.contains_key("endpoint") {
-        return Err(invalid_url("auth=implicit cannot be combined with endpoint")
+    // The key of a service account can name an endpoint too.
+    let endpoint = ["endpoint", "service_account_key"].into_iter().find(|name| parameters.contains_key(*name));
+    if let Some(name) = endpoint.filter(|_| is_implicit) {
+        return Err(invalid_url(format_args!("auth=implicit cannot be combined with {name}"))
             .with_hint("Add the credentials as parameters, or set the endpoint in the environment of the nodes."));
     }
     let (public, secret) = provider.parameters();
@@ -364,10 +366,12 @@ mod tests {
 
     #[test]
     fn the_credentials_of_the_node_go_to_no_endpoint_of_a_url() {
-        for provider in [Provider::S3, Provider::Azure] {
+        let (url, key) =
+            (("endpoint", "http://127.0.0.1:1"), ("service_account_key", r#"{"gcs_base_url": "http://127.0.0.1:1"}"#));
+        for (provider, (name, value)) in [(Provider::S3, url), (Provider::Azure, url), (Provider::Gcs, key)] {
             let mut parameters = BTreeMap::from([("auth".to_owned(), "implicit".to_owned())]);
             assert!(check_parameters(provider, &mut parameters.clone()).unwrap());
-            parameters.insert("endpoint".to_owned(), "http://127.0.0.1:1".to_owned());
+            parameters.insert(name.to_owned(), value.to_owned());
             assert_eq!(check_parameters(provider, &mut parameters).unwrap_err().state(), "22023");
         }
     }
