@@ -74,6 +74,16 @@ impl Config {
         self.options.get_dbname().unwrap_or_default()
     }
 
+    /// True under `channel_binding=require`: the password must reach no server that does not know it already.
+    pub fn requires_channel_binding(&self) -> bool {
+        self.options.get_channel_binding() == tokio_postgres::config::ChannelBinding::Require
+    }
+
+    /// True if the user has chosen to encrypt connections without any check of the server.
+    fn trusts_any_server(&self) -> bool {
+        self.tls.mode == SslMode::Require && !self.requires_channel_binding()
+    }
+
     /// The same servers with another database or user. A password and a certificate apply only to their own user.
     pub fn switch_to(&self, database: Option<&str>, user: Option<&str>) -> Config {
         let mut config = self.clone();
@@ -301,6 +311,21 @@ mod tests {
         assert!(config("", &[("PGSSLMODE", "requir")]).is_err());
         assert!(config("", &[("PGSSLCRL", "x")]).is_err(), "a revocation list is not ignored");
         assert_eq!(config("sslrootcert=ca.crt sslcrl=x", &[]).unwrap().tls.revocations, Some("x".into()));
+    }
+
+    #[test]
+    fn channel_binding_withdraws_the_trust_in_any_server() {
+        let trusts = |url| config(url, &[]).unwrap().trusts_any_server();
+        assert_eq!(
+            ["sslmode=require", "sslmode=require channel_binding=require", ""].map(trusts),
+            [true, false, false]
+        );
+    }
+
+    #[test]
+    fn tcp_user_timeout_counts_milliseconds() {
+        let options = config("tcp_user_timeout=2500", &[]).unwrap().options;
+        assert_eq!(options.get_tcp_user_timeout().map(|timeout| timeout.as_millis()), Some(2500));
     }
 
     #[test]

@@ -104,6 +104,22 @@ fn systemd_is_notified_of_readiness_and_shutdown() {
 }
 
 #[test]
+fn the_shell_takes_only_the_kind_of_session_that_is_wanted() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = process::Node::start(folder.path(), &[]);
+    let separator = if node.url.contains('?') { '&' } else { '?' };
+    let url = |kind: &str| format!("{}{separator}target_session_attrs={kind}", node.url);
+    assert!(
+        output(&["sql", &url("read-write"), "-c", "ALTER DATABASE cairn SET default_transaction_read_only = on"])
+            .status
+            .success()
+    );
+    assert!(output(&["sql", &url("read-only"), "-c", "SELECT 1"]).status.success());
+    let refused = output(&["sql", &url("read-write"), "-c", "SELECT 1"]);
+    assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("the session is read-only"));
+}
+
+#[test]
 fn status_reports_a_lost_quorum_promptly() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let first = process::Node::start(&folder.path().join("1"), &[]);

@@ -171,7 +171,7 @@ async fn fetch(
 }
 
 /// Also returns whether a password may be sent. Unlike SCRAM, HTTP reveals it to the server. So the server must be
-/// verified or on this machine, unless the user has chosen `sslmode=require`.
+/// verified or on this machine, unless the user has chosen `sslmode=require` without channel binding.
 async fn open(config: &Config, tls: &ClientTls, address: &str) -> io::Result<(Stream<TcpStream>, bool)> {
     let (socket, mode) = (TcpStream::connect(address).await?, config.tls.mode);
     if mode == SslMode::Disable {
@@ -179,7 +179,7 @@ async fn open(config: &Config, tls: &ClientTls, address: &str) -> io::Result<(St
     }
     let is_trusted = config.tls.verification != security::Verification::None || socket.peer_addr()?.ip().is_loopback();
     match tls.connect(conninfo::split_host(address).0, socket).await {
-        Ok(stream) => Ok((stream, is_trusted || mode == SslMode::Require)),
+        Ok(stream) => Ok((stream, is_trusted || config.trusts_any_server())),
         Err(error) if mode == SslMode::Require || certificate_error(&error).is_some() => Err(error),
         Err(_) => Ok((Stream::plain(TcpStream::connect(address).await?), false)),
     }

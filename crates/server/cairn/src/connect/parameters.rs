@@ -139,7 +139,12 @@ impl Parameters {
     pub fn into_options(self) -> Result<tokio_postgres::Config, Failure> {
         let quote = |value: &str| value.replace('\\', "\\\\").replace('\'', "\\'");
         let text: String = self.values.iter().map(|(name, value)| format!("{name}='{}' ", quote(value))).collect();
-        Ok(text.parse::<tokio_postgres::Config>()?)
+        let mut options = text.parse::<tokio_postgres::Config>()?;
+        // libpq counts milliseconds, and the library seconds.
+        if let Some(timeout) = options.get_tcp_user_timeout().copied() {
+            options.tcp_user_timeout(timeout / 1000);
+        }
+        Ok(options)
     }
 }
 

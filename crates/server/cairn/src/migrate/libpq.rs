@@ -34,10 +34,23 @@ pub fn conninfo(config: &Config) -> String {
     let files =
         [("sslrootcert", root), ("sslcrl", tls.revocations.as_ref()), ("sslcert", certificate), ("sslkey", key)];
     let files = files.map(|(name, path)| (name, path.map(|path| path.display().to_string())));
-    let all = endpoints.into_iter().chain(named).chain(files);
+    let binding = ("channel_binding", config.requires_channel_binding().then(|| "require".to_owned()));
+    let all = endpoints.into_iter().chain(named).chain(files).chain([binding]);
     all.filter_map(|(name, value)| Some(parameter(name, &value?))).collect()
 }
 
 pub fn parameter(name: &str, value: &str) -> String {
     format!("{name}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_required_channel_binding_is_passed_on() {
+        let has_binding = |url| Config::of_url(url).is_ok_and(|it| conninfo(&it).contains("channel_binding='require'"));
+        assert!(has_binding("postgresql://ann@db1/shop?sslmode=require&channel_binding=require"));
+        assert!(!has_binding("postgresql://ann@db1/shop?sslmode=require"));
+    }
 }

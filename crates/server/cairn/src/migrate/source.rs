@@ -91,6 +91,9 @@ impl Source {
         if config.endpoints[0].is_unix() || tls.verification != Verification::None || tls.identity.is_some() {
             return Err(Failure::new("the nodes cannot use the files or the socket that --from names; add --node-url"));
         }
+        if config.requires_channel_binding() {
+            return Err(Failure::new("the nodes cannot use channel binding; add --node-url, with sslmode=verify-full"));
+        }
         Ok(libpq::conninfo(config)
             + &libpq::password(config).map(|it| libpq::parameter("password", &it)).unwrap_or_default())
     }

@@ -12,7 +12,7 @@ use postgres_protocol::message::frontend;
 use security::{ClientTls, Stream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
-use tokio_postgres::config::{ChannelBinding as BindingMode, SslMode, SslNegotiation};
+use tokio_postgres::config::{ChannelBinding as BindingMode, SslMode, SslNegotiation, TargetSessionAttrs};
 use tokio_postgres::fallible_iterator::FallibleIterator;
 
 use super::report::Report;
@@ -71,7 +71,29 @@ impl Session {
             match session.next_in_startup().await? {
                 Message::BackendKeyData(keys) => session.cancel_key = (keys.process_id(), keys.secret_key()),
                 Message::NoticeResponse(notice) => Report::read(notice.fields())?.print(""),
-                Message::ReadyForQuery(_) => return Ok(session),
+                Message::ReadyForQuery(_) => break,
+                _ => {}
+            }
+        }
+        session.check_access_mode(config.options.get_target_session_attrs()).await?;
+        Ok(session)
+    }
+
+    /// Applies `target_session_attrs`.
+    async fn check_access_mode(&mut self, wanted: TargetSessionAttrs) -> Result<(), Refusal> {
+        if wanted == TargetSessionAttrs::Any {
+            return Ok(());
+        }
+        self.send(|buffer| frontend::query("SHOW transaction_read_only", buffer)).await?;
+        let mut is_read_only = false;
+        loop {
+            match self.next_in_startup().await? {
+                Message::DataRow(row) => is_read_only = row.buffer().ends_with(b"on"),
+                Message::ReadyForQuery(_) if is_read_only == (wanted == TargetSessionAttrs::ReadOnly) => return Ok(()),
+                Message::ReadyForQuery(_) => {
+                    let negation = if is_read_only { "" } else { "not " };
+                    return Err(Refusal::Unreachable(format!("the session is {negation}read-only")));
+                }
                 _ => {}
             }
         }
