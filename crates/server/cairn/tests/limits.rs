@@ -198,6 +198,18 @@ fn definitions_that_another_node_holds_are_limited_too() {
 }
 
 #[test]
+fn a_statement_does_not_evaluate_the_literals_of_another_session() {
+    let (_folder, node) = small_node();
+    let [first, second] = &mut [(); 2].map(|()| Wire::session(&node.sql));
+    let product = |factor: u32| format!("SELECT {}1 > 0", format!("factorial({factor}) % 7 * ").repeat(200));
+    check(first, "", "SET statement_timeout = 100");
+    // The second statement of a shape becomes its template. This one would take many minutes to plan.
+    (0..2).for_each(|_| check(first, "57014", &product(30_000)));
+    check(second, "", "SET statement_timeout = '30s'");
+    check(second, "", &product(3));
+}
+
+#[test]
 fn the_number_of_jobs_is_limited() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);

@@ -15,6 +15,7 @@ use hashbrown::HashMap;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
+use super::literals::Lifting;
 use super::{Literals, Prepared};
 
 const SHARDS: usize = 16;
@@ -59,18 +60,6 @@ struct Entry {
     was_used: AtomicBool,
 }
 
-/// Removes an entry when it is dropped.
-struct Eviction<'a>(&'a StatementCache, Key<'a>);
-
-impl Drop for Eviction<'_> {
-    fn drop(&mut self) {
-        let Some(hash) = self.0.hash(self.1) else { return };
-        let mut shard = self.0.shard(hash).write();
-        shard.entries.remove(&hash);
-        shard.clock.retain(|other| *other != hash);
-    }
-}
-
 impl Default for StatementCache {
     fn default() -> StatementCache {
         StatementCache {
@@ -91,7 +80,7 @@ impl StatementCache {
         let fingerprint = if text.len() <= TEXT_BYTES_MAX { syntax::fingerprint(text) } else { None };
         if let Some(fingerprint) = fingerprint.filter(|it| !it.literals.is_empty() && !it.has_parameters) {
             let literals = Literals { text, fingerprint };
-            if let Some(template) = self.template(literals.key(), &literals, paths) {
+            if let Some(template) = self.template(&literals.fingerprint.key, &literals, paths) {
                 return Ok(Lookup::Template(template, literals));
             }
         }
@@ -123,11 +112,9 @@ impl StatementCache {
         Ok(prepared)
     }
 
-    /// Evicts the template under the key `text` if `plan` fails or panics. A template is planned with the literals of the
-    /// statement that it was made from. They may be the cause, and other statements must not pay for that again.
-    pub fn try_template<T>(&self, text: &str, plan: impl FnOnce() -> Option<T>) -> Option<T> {
-        let eviction = Eviction(self, Key { text, declared: &[], is_template: true });
-        plan().inspect(|_| std::mem::forget(eviction))
+    /// A template for a text whose constants, such as its LIMIT, differ from those of the first template of its kind.
+    pub fn variant(&self, lifting: &Lifting, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
+        self.template(&lifting.variant_key(literals)?, literals, paths)
     }
 
     /// Frees the statements and plans that no session holds.
@@ -137,18 +124,15 @@ impl StatementCache {
         }
     }
 
-    /// The template under the key `text`, which is a fingerprint or that of a variant. A missing one is made from `literals`.
-    pub fn template(&self, text: &str, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
+    fn template(&self, text: &str, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
         let key = Key { text, declared: &[], is_template: true };
         self.find(key, paths).or_else(|| {
             let hash = self.admit(key, paths)?;
-            let parsed = syntax::parse(literals.text).ok()?.pop()?;
-            let prepared = Prepared::parsed(literals.text.into(), parsed, Vec::new());
+            let template = literals.template().ok()?;
             // The runner evaluates AS OF SYSTEM TIME from the syntax tree, so that literal cannot vary.
-            if !prepared.is_planned() || prepared.statement.as_ref()?.system_time().is_some() {
+            if !template.is_planned() || template.statement.as_ref()?.system_time().is_some() {
                 return None;
             }
-            let template = Arc::new(Prepared { literals: Some(literals.for_template()), ..prepared });
             self.shard(hash).write().insert(hash, key, &template);
             Some(template)
         })
@@ -251,22 +235,6 @@ mod tests {
         let second = template("select a from t where b = 2").unwrap();
         assert!(Arc::ptr_eq(&second, &template("select a from t where b = 3").unwrap()));
         assert!(template("select a from t where b = '3'").is_none());
-    }
-
-    #[test]
-    fn a_template_that_cannot_be_planned_gives_way_to_the_next_statement() {
-        let cache = StatementCache::default();
-        let planned_text = |text, outcome: Option<()>| match cache.lookup(text, &FastPaths::ALWAYS_ON).unwrap() {
-            Lookup::Template(template, literals) => {
-                cache.try_template(literals.key(), || outcome);
-                template.source.to_string()
-            }
-            _ => String::new(),
-        };
-        planned_text("select f(1)", None);
-        assert_eq!(planned_text("select f(2)", None), "select f(2)");
-        assert_eq!(planned_text("select f(3)", Some(())), "select f(3)");
-        assert_eq!(planned_text("select f(4)", Some(())), "select f(3)");
     }
 
     #[test]

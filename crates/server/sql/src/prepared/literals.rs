@@ -3,8 +3,14 @@
 //! The shared statement is a *template*. The binder turns some of its literals into parameters. The others stay constants
 //! of the plan, which therefore serves only texts that have the same values there. A literal that is a parameter in one
 //! place and a constant in another counts as a constant.
+//!
+//! Planning evaluates constants, which may take long or fail. So a template's plan is always made from the text of the client
+//! that needs it, and never from the text that the template was made from.
+
+use std::sync::{Arc, OnceLock};
 
 use planner::bind::{Lifted, LiftedLiteral};
+use sqlstate::{SqlError, SqlResult};
 use syntax::Fingerprint;
 use types::{Datum, EvalContext};
 
@@ -28,6 +34,8 @@ pub struct Lifting {
     /// Each with the numbers of its literals.
     parameters: Vec<(Vec<usize>, Lifted)>,
     constants: Vec<usize>,
+    /// The statement from which a template's generic plan was made. The plan has its constants.
+    pub origin: OnceLock<Arc<Prepared>>,
 }
 
 impl<'a> Literals<'a> {
@@ -35,12 +43,15 @@ impl<'a> Literals<'a> {
         self.text
     }
 
-    /// The cache key of the text's template.
-    pub fn key(&self) -> &str {
-        &self.fingerprint.key
+    /// A template with the client's own text.
+    pub fn template(&self) -> SqlResult<Arc<Prepared>> {
+        let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a text with literals has no statement");
+        let parsed = syntax::parse(self.text)?.pop().ok_or_else(missing)?;
+        let prepared = Prepared::parsed(self.text.into(), parsed, Vec::new());
+        Ok(Arc::new(Prepared { literals: Some(self.for_template()), ..prepared }))
     }
 
-    pub(super) fn for_template(&self) -> Box<[TemplateLiteral]> {
+    fn for_template(&self) -> Box<[TemplateLiteral]> {
         let literals = self.fingerprint.literals.iter();
         literals
             .map(|literal| TemplateLiteral { at: literal.range.start, value: literal.value.as_ref().into() })
@@ -66,7 +77,8 @@ impl Lifting {
             number
         };
         let parameters = lifted.into_iter().map(|it| (it.literals.iter().map(&mut number).collect(), it)).collect();
-        Lifting { parameters, constants: (0..literals.len()).filter(|number| is_constant[*number]).collect() }
+        let constants = (0..literals.len()).filter(|number| is_constant[*number]).collect();
+        Lifting { parameters, constants, origin: OnceLock::new() }
     }
 
     /// True if the literals that are constants of the plan are the same in the template and in the client's text.
@@ -85,7 +97,7 @@ impl Lifting {
     }
 
     /// The cache key of a template that has the client's constants. `None` if nothing is lifted.
-    pub fn variant_key(&self, literals: &Literals<'_>) -> Option<String> {
+    pub(super) fn variant_key(&self, literals: &Literals<'_>) -> Option<String> {
         let parts = self.constants.iter().map(|number| literals.value(*number));
         // SQL text cannot contain a NUL.
         let key = || parts.fold(literals.fingerprint.key.clone(), |key, value| key + "\0" + value);

@@ -80,13 +80,11 @@ fn plan_with_literals(
 ) -> SqlResult<Invocation> {
     let cache = &cx.server().statements;
     let lifted = || {
-        let try_plan = |key: &str, template: &Prepared| cache.try_template(key, || plan(cx, template, catalog).ok());
-        let (mut prepared, mut planned) = (template.clone(), try_plan(literals.key(), template)?);
-        // A constant such as the LIMIT may differ from that of the first template of its kind.
-        if !planned.lifting.has_constants_of(template, literals) {
-            let key = planned.lifting.variant_key(literals)?;
-            prepared = cache.template(&key, literals, cx.fast_paths())?;
-            planned = try_plan(&key, &prepared).filter(|it| it.lifting.has_constants_of(&prepared, literals))?;
+        let (mut prepared, mut planned) = plan_template(cx, template, literals, catalog)?;
+        if !planned.lifting.has_constants_of(&prepared, literals) {
+            let variant = cache.variant(&planned.lifting, literals, cx.fast_paths())?;
+            (prepared, planned) = plan_template(cx, &variant, literals, catalog)
+                .filter(|(origin, planned)| planned.lifting.has_constants_of(origin, literals))?;
         }
         let mut invocation = Invocation::new(planned, &[]);
         invocation.planned.lifting.fill(literals, &cx.eval_scope().eval(), &mut invocation.slots)?;
@@ -99,6 +97,23 @@ fn plan_with_literals(
             with_partitions(cx, &prepared, catalog, Invocation::new(plan(cx, &prepared, catalog)?, &[]))
         }
     }
+}
+
+/// The generic plan of a template, with the statement that it was made from. A missing one is made from the client's text.
+fn plan_template(
+    cx: &StatementContext,
+    template: &Prepared,
+    literals: &Literals<'_>,
+    catalog: &Arc<Catalog>,
+) -> Option<(Arc<Prepared>, Arc<Planned>)> {
+    let make = |settings| {
+        let origin = literals.template()?;
+        let planned = make_plan(cx, &origin, catalog, settings, None)?;
+        planned.lifting.origin.get_or_init(|| origin);
+        Ok(planned)
+    };
+    let planned = kept_plan(cx, template, catalog, make).ok()?;
+    Some((planned.lifting.origin.get()?.clone(), planned))
 }
 
 /// Replaces a generic plan by its variant for the values of the parameters.
@@ -160,11 +175,21 @@ fn with_partitions(
 /// The generic plan of a query or of a statement that changes rows. It may lack partitions, so it only describes the
 /// statement: [`Request::plan`] returns the plan to run.
 pub fn plan(cx: &StatementContext, prepared: &Prepared, catalog: &Arc<Catalog>) -> SqlResult<Arc<Planned>> {
+    kept_plan(cx, prepared, catalog, |settings| make_plan(cx, prepared, catalog, settings, None))
+}
+
+/// The generic plan that `prepared` has for this catalog and these settings. Otherwise it gets one from `make`.
+fn kept_plan(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Catalog,
+    make: impl FnOnce(Arc<PlanSettings>) -> SqlResult<Arc<Planned>>,
+) -> SqlResult<Arc<Planned>> {
     let settings = plan_settings(cx);
     let planned = match prepared.plan_for(catalog, &settings) {
         Some(planned) if cx.fast_paths().take(FastPath::PlanCache) => planned,
-        _ if !cx.fast_paths().are_enabled() => make_plan(cx, prepared, catalog, settings, None)?,
-        _ => make_plan(cx, prepared, catalog, settings, None).inspect(|planned| prepared.keep_plan(planned.clone()))?,
+        _ if !cx.fast_paths().are_enabled() => make(settings)?,
+        _ => make(settings).inspect(|planned| prepared.keep_plan(planned.clone()))?,
     };
     note_use(cx, &planned);
     Ok(planned)
