@@ -26,7 +26,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResu
     let mut descriptor = sequence.into_descriptor(editor.storage().await?);
     if let Some(at) = restart {
         check_in_range(&descriptor, at, "RESTART")?;
-        write_ahead(editor, descriptor.storage, at).await?;
+        write_ahead(editor, descriptor.storage, SequenceState { last_value: at, is_called: false }).await?;
     }
     if let Some(owner) = owner {
         descriptor.owned_by = find_owner(editor, &owner, schema, editor.cx.user)?;
@@ -58,7 +58,8 @@ pub async fn alter(
     }
 }
 
-/// Applies options to an existing sequence. RESTART gives it a new storage id, so that a rollback undoes it.
+/// Applies options to an existing sequence. It gets a new storage id if it may go back to used values, so that a rollback
+/// restores its position.
 pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceOption]) -> SqlResult<()> {
     let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller has checked the kind") };
     let mut sequence = spec(editor, SequenceSpec::of(old), options)?;
@@ -81,6 +82,12 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     } else if (descriptor.start, descriptor.min, descriptor.max) != (old.start, old.min, old.max) {
         keep_position(editor, old, &descriptor).await?;
     }
+    if restart.is_none() && may_repeat_values(old, &descriptor) {
+        let state = state_of(editor, old).await?;
+        editor.drop_storage(old.storage);
+        descriptor.storage = editor.storage().await?;
+        write_ahead(editor, descriptor.storage, state).await?;
+    }
     let mut changed = TableDescriptor::clone(table);
     changed.kind = RelationKind::Sequence(descriptor);
     if let Some(persistence) = persistence(options) {
@@ -94,24 +101,34 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     Ok(())
 }
 
+/// Whether the new options can lead to values that the old ones would give only once.
+fn may_repeat_values(old: &SequenceDescriptor, new: &SequenceDescriptor) -> bool {
+    let course = |it: &SequenceDescriptor| (it.increment, it.min, it.max, it.cycle);
+    (old.increment > 0) != (new.increment > 0) || new.cycle && course(old) != course(new)
+}
+
+async fn state_of(editor: &Editor<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
+    let leaders_count = editor.cx.host.is_version_active(V3).await;
+    Ok(current_state(sequence, editor.cx.used.cache().client(), leaders_count).await?)
+}
+
 /// Makes `at` the next value, under a new storage id.
 async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
     editor.drop_storage(descriptor.storage);
     descriptor.storage = editor.storage().await?;
     // A sequence without a stored state is at its start value.
     if at != descriptor.start {
-        write_ahead(editor, descriptor.storage, at).await?;
+        write_ahead(editor, descriptor.storage, SequenceState { last_value: at, is_called: false }).await?;
     }
     Ok(())
 }
 
-/// Stores the state of a restarted sequence before the statement's transaction commits.
+/// Stores the state of a sequence under a new storage id before the statement's transaction commits.
 ///
 /// `nextval` runs outside that transaction, so it would not see a buffered state, and the commit would overwrite its
 /// allocations. A marker lets garbage collection clear the state if the transaction aborts ([`txn::AheadRows`]).
-async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> SqlResult<()> {
+async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, state: SequenceState) -> SqlResult<()> {
     let ahead = rows::ahead_rows(storage, None);
-    let state = SequenceState { last_value: next, is_called: false };
     let txn = begin(editor).await?;
     txn.put(ahead.note.0, Some(ahead.note.1), false)?;
     txn.put(value_key(storage), Some(state.encode()), false)?;
@@ -123,8 +140,7 @@ async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> Sq
 /// Without RESTART a sequence continues from its current value, which must be within the new bounds. An unused
 /// sequence is at its old start value, which is stored before the descriptor gets a new one.
 async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
-    let leaders_count = editor.cx.host.is_version_active(V3).await;
-    let state = current_state(old, editor.cx.used.cache().client(), leaders_count).await?;
+    let state = state_of(editor, old).await?;
     check_in_range(new, state.last_value, "RESTART")?;
     if new.start == old.start || state != SequenceState::initial(options(old)) {
         return Ok(());
