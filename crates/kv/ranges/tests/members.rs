@@ -96,6 +96,16 @@ async fn learners_have_the_log_and_no_vote() {
     cluster.check_replicas_agree("a").await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_voter_is_not_demoted() {
+    let cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let (client, leader) = (cluster.client(), cluster.leader("a").await);
+    let demotion = change(vec![replica(leader, 200 + leader, ReplicaRole::Learner)], vec![]);
+    let refusal = client.admin("a", demotion).await.unwrap_err();
+    assert!(refusal.to_string().contains("a voter does not become a learner"), "{refusal}");
+}
+
 /// Each of two admins takes one replica of three away. Together they would leave a single one, which neither of them
 /// wants.
 #[tokio::test(start_paused = true)]

@@ -139,11 +139,14 @@ impl Storage for LogStorage {
                 self.backfill_wanted.store(true, Ordering::Relaxed);
                 return Err(StorageError::LogTemporarilyUnavailable.into());
             };
-            fetched
+            // Raft sends a snapshot after `Compacted`, and panics after any other failure.
+            fetched.map_err(|error| {
+                tracing::warn!(range = self.log.range(), %error, "could not read log entries for a follower");
+                StorageError::Compacted
+            })?
         } else {
-            self.log.entries(low..high, max_size.into().unwrap_or(u64::MAX))
+            self.log.entries(low..high, max_size.into().unwrap_or(u64::MAX)).map_err(other)?
         };
-        let entries = entries.map_err(other)?;
         entries.into_iter().map(from_log).collect()
     }
 

@@ -295,6 +295,32 @@ fn a_leader_changes_members_once_it_has_committed_in_its_term() {
     assert_eq!(change(&mut story), Err(NotProposed::Busy), "one after the other");
 }
 
+#[test]
+fn a_follower_gets_a_snapshot_if_its_entries_cannot_be_read() {
+    let (mut story, mut told) = (open_group(&[1, 2, 3]), String::new());
+    let leader = story.member(1).unwrap();
+    leader.consensus.pace_backfill();
+    leader.consensus.campaign(leader.now).unwrap();
+    story.run_all(&mut told).unwrap();
+    let absent = story.replicas.remove(&3).unwrap();
+    for _ in 0..4 {
+        story.member(1).unwrap().consensus.propose(vec![vec![b'x'; 512 << 10]; 4]).unwrap();
+        story.run_all(&mut told).unwrap();
+    }
+    story.replicas.insert(3, absent);
+    for _ in 0..2 * TIMING.heartbeat_ticks {
+        let leader = story.member(1).unwrap();
+        leader.now = leader.now + TICK;
+        leader.consensus.tick(leader.now, &mut draw(1)).unwrap();
+        story.run_all(&mut told).unwrap();
+    }
+
+    let leader = &mut story.member(1).unwrap().consensus;
+    let wanted = leader.wanted_entries(ReplicaId(3)).expect("its entries have left the cache");
+    assert!(leader.backfill(&wanted, Err(storage::Error::Corrupt("a flipped bit".to_owned()))).is_none());
+    assert_eq!(leader.poll(&mut Batch::new()).unwrap().unwrap().outgoing.len(), 1);
+}
+
 /// After a crash there may be hundreds of megabytes that are committed and not applied.
 #[test]
 fn a_backlog_is_applied_before_an_election() {

@@ -152,6 +152,10 @@ fn addition(
         if known.role == replica.role {
             return Ok(None);
         }
+        // Raft leaves a demoted leader in office, where it could confirm reads without a quorum.
+        if replica.role == ReplicaRole::Learner {
+            return Err(refused(request, "a voter does not become a learner"));
+        }
         known.role = replica.role;
     } else {
         if next.replicas.iter().any(|known| known.node == replica.node) {
