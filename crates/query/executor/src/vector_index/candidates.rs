@@ -24,7 +24,10 @@ const INNER_BEAM_MIN: usize = 4;
 const REQUEST_NODES_MAX: usize = 128;
 
 /// The memory that a queued member takes.
-const MEMBER_BYTES: usize = 32;
+const MEMBER_BYTES: usize = 16;
+
+/// Above the [`score_rank`] of every score.
+const TAKEN: u32 = u32::MAX;
 
 pub struct Candidates {
     target: Vec<f32>,
@@ -35,20 +38,26 @@ pub struct Candidates {
     beam: usize,
     leaves_in_tree: u64,
     /// The leaves that were read, and pages of the log in the same form.
-    leaves: Vec<Node>,
+    leaves: Vec<Leaf>,
     /// The number of members that came from the tree.
     entries: usize,
-    /// The rank of the bound, the position in `leaves`, and the member's offset. It is unordered, because few are ever taken.
-    queue: Vec<(u64, u32, u32)>,
+    /// The number of members of `leaves` that have not been taken.
+    queued: usize,
     /// The rows without coordinates, which come last. At first it has only those of the log.
     unplaced: Vec<Key>,
     has_read_unplaced: bool,
     held: Reservation,
 }
 
+struct Leaf {
+    node: Node,
+    /// For each member the rank of its bound, or [`TAKEN`], and its offset. They are unordered, because few are ever taken.
+    bounds: Vec<(u32, u32)>,
+}
+
 #[derive(Clone, Default)]
 struct Level {
-    unread: BinaryHeap<Reverse<(u64, NodeId)>>,
+    unread: BinaryHeap<Reverse<(u32, NodeId)>>,
     read: usize,
 }
 
@@ -62,6 +71,13 @@ pub fn rank(number: f64) -> u64 {
     }
 }
 
+/// A score as an integer in the same order. Both zeros have the same one.
+#[inline(always)]
+fn score_rank(score: f32) -> u32 {
+    let bits = (score + 0.0).to_bits();
+    (bits ^ ((bits.cast_signed() >> 31).cast_unsigned() | (1 << 31))).min(TAKEN - 1)
+}
+
 impl Candidates {
     /// Reads the root and the log.
     pub async fn open(
@@ -72,7 +88,7 @@ impl Candidates {
     ) -> SqlResult<Candidates> {
         let (format, read_at) = (&rows.format, ctx.txn().snapshot().timestamp);
         let head = rows.get(ctx, &format.head_keys()).await?;
-        let (counters, root) = (format.read_counters(head[0].as_deref())?, format.read_node(ROOT, head[1].as_deref())?);
+        let (counters, root) = (format.read_counters(head[0].as_deref())?, format.read_node(ROOT, head[1].clone())?);
         let mut candidates = Candidates {
             target: rotated(target.to_vec()),
             read_at,
@@ -81,7 +97,7 @@ impl Candidates {
             leaves_in_tree: counters.leaves,
             leaves: Vec::new(),
             entries: 0,
-            queue: Vec::new(),
+            queued: 0,
             unplaced: Vec::new(),
             has_read_unplaced: false,
             held: ctx.reservation(),
@@ -104,13 +120,13 @@ impl Candidates {
     /// Reads leaves until they have had so many `entries`. If the caller `lacks_rows`, it also goes on until it has a candidate.
     pub async fn read(&mut self, ctx: &Context, rows: &IndexedRows, entries: usize, lacks_rows: bool) -> SqlResult<()> {
         self.descend(ctx, rows).await?;
-        while (self.entries < entries || lacks_rows && self.queue.is_empty())
+        while (self.entries < entries || lacks_rows && self.queued == 0)
             && self.levels.iter().any(|level| !level.unread.is_empty())
         {
             self.beam += self.beam / 2 + 4;
             self.descend(ctx, rows).await?;
         }
-        if lacks_rows && self.queue.is_empty() && !self.has_read_unplaced {
+        if lacks_rows && self.queued == 0 && !self.has_read_unplaced {
             let mut pages = rows.scan(ctx, rows.format.span(Section::Unplaced));
             while let Some(page) = pages.next(ctx).await? {
                 for entry in page {
@@ -127,17 +143,24 @@ impl Candidates {
         if self.has_read_unplaced {
             return self.unplaced.split_off(self.unplaced.len().saturating_sub(count));
         }
-        let cutoff = cutoff.map_or(u64::MAX, |score| rank(score.into()));
-        let count = count.min(self.queue.iter().filter(|(bound, ..)| *bound < cutoff).count());
-        let (kept, mut keys) = (self.queue.len() - count, Vec::with_capacity(count));
-        if count > 0 {
-            self.queue.select_nth_unstable_by_key(kept, |(bound, ..)| Reverse(*bound));
+        let (mut limit, mut nearest) = (cutoff.map_or(TAKEN, score_rank), BinaryHeap::new());
+        for (number, leaf) in self.leaves.iter().enumerate() {
+            for (position, &(bound, _)) in leaf.bounds.iter().enumerate() {
+                if bound < limit {
+                    nearest.push((bound, number, position));
+                    if nearest.len() > count {
+                        limit = nearest.pop().map_or(limit, |(farthest, ..)| farthest);
+                    }
+                }
+            }
         }
-        for (_, leaf, offset) in self.queue.drain(kept..) {
-            let member = self.leaves[leaf as usize].member_at(offset as usize).expect("the member was scored");
-            keys.push(format.row_key(member.name));
-        }
-        keys
+        self.queued -= nearest.len();
+        let key = |(_, number, position): (u32, usize, usize)| {
+            let Leaf { node, bounds } = &mut self.leaves[number];
+            bounds[position].0 = TAKEN;
+            format.row_key(node.member_at(bounds[position].1 as usize).expect("the member was scored").name)
+        };
+        nearest.into_iter().map(key).collect()
     }
 
     async fn read_log(&mut self, ctx: &Context, rows: &IndexedRows) -> SqlResult<()> {
@@ -170,7 +193,7 @@ impl Candidates {
                 let keys: Vec<Key> = ids.iter().map(|id| rows.format.node_key(*id)).collect();
                 let values = rows.get(ctx, &keys).await?;
                 for (id, value) in ids.iter().zip(values) {
-                    let node = rows.format.read_node(*id, value.as_deref())?;
+                    let node = rows.format.read_node(*id, value)?;
                     if usize::from(node.level) != number {
                         return Err(rows.format.damaged());
                     }
@@ -188,15 +211,14 @@ impl Candidates {
         let is_by_product = format.space.is_by_product();
         if let Some(below) = node.level.checked_sub(1) {
             let unread = &mut self.levels[usize::from(below)].unread;
-            node.score(&self.target, is_by_product, |score, it| unread.push(Reverse((rank(score.into()), it.child()))));
+            node.score(&self.target, is_by_product, |score, it| unread.push(Reverse((score_rank(score), it.child()))));
             return Ok(());
         }
         self.held.grow(node.bytes())?;
-        let (queue, leaf) = (&mut self.queue, self.leaves.len() as u32);
-        node.score(&self.target, is_by_product, |bound, member| {
-            queue.push((rank(bound.into()), leaf, member.offset as u32));
-        });
-        self.leaves.push(node);
+        let mut bounds = Vec::with_capacity(node.count());
+        node.score(&self.target, is_by_product, |bound, member| bounds.push((score_rank(bound), member.offset as u32)));
+        self.queued += bounds.len();
+        self.leaves.push(Leaf { node, bounds });
         Ok(())
     }
 
@@ -204,5 +226,17 @@ impl Candidates {
         self.held.grow(size_of::<Key>() + name.len())?;
         self.unplaced.push(format.row_key(name));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranks_have_the_order_of_their_scores() {
+        let ranks = [f32::NEG_INFINITY, -2.0, -1e-40, 0.0, 1e-40, 2.0, f32::INFINITY, f32::NAN].map(score_rank);
+        assert!(ranks.is_sorted_by(|a, b| a < b) && ranks[7] < TAKEN);
+        assert_eq!(score_rank(-0.0), score_rank(0.0));
     }
 }

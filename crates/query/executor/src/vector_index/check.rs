@@ -57,7 +57,7 @@ impl IndexCheck<'_> {
         let (ctx, rows) = (self.ctx, self.rows);
         let head = rows.get(ctx, &rows.format.head_keys()).await?;
         let counters = rows.format.read_counters(head[0].as_deref())?;
-        let mut stack = vec![(ROOT, rows.format.read_node(ROOT, head[1].as_deref())?)];
+        let mut stack = vec![(ROOT, rows.format.read_node(ROOT, head[1].clone())?)];
         let (mut nodes, mut leaves) = (usize::from(head[1].is_some()), 0);
         while let Some((id, node)) = stack.pop() {
             if node.level == 0 {
@@ -69,7 +69,7 @@ impl IndexCheck<'_> {
             self.require(!keys.is_empty(), "has an empty inner node", &rows.format.node_key(id));
             let values = rows.get(ctx, &keys).await?;
             for ((member, value), key) in node.members().zip(values).zip(&keys) {
-                let child = rows.format.read_node(member.child(), value.as_deref())?;
+                let child = rows.format.read_node(member.child(), value)?;
                 let fits = (child.level, child.parent) == (node.level - 1, id)
                     && member.child() <= counters.last_id
                     && node.code_of(&child.centroid) == member.code;

@@ -56,11 +56,13 @@ pub struct Estimator {
 /// The vector d.
 enum Direction {
     Exact(Vec<f32>),
-    /// Each element is `step * (level - 7.5)`. Each group of 64 levels is sliced into its four bits.
+    /// Each element is `step * (level - 7.5)`. Each group of 64 levels is sliced into its four bits. With each bit read as a
+    /// sign, an element is `step / 2` times their weighted sum, so a product with other signs follows from where they differ.
     Levels {
         planes: Vec<[u64; 4]>,
         step: f32,
-        sum: f32,
+        /// The product, in steps, with signs that agree with every bit.
+        product_max: f32,
     },
 }
 
@@ -84,18 +86,17 @@ impl Estimator {
         let (norm, factor) = (f32::from_le_bytes(header[0]), f32::from_le_bytes(header[1]));
         let unscaled = match &self.direction {
             Direction::Exact(direction) => simd::sum(integers, direction, |a: u8, b| f32::from(a as i8) * b),
-            Direction::Levels { planes, step, sum } => {
-                let (mut positive, mut counts) = (0_u32, [0_u64; 4]);
+            Direction::Levels { planes, step, product_max } => {
+                let mut counts = [0_u64; 4];
                 for (signs, planes) in integers.as_chunks::<8>().0.iter().zip(planes) {
                     // The barrier keeps this short loop from being vectorised across words, which is slower.
                     let signs = std::hint::black_box(u64::from_le_bytes(*signs));
-                    positive += signs.count_ones();
                     for (count, plane) in counts.iter_mut().zip(planes) {
-                        *count += u64::from((signs & plane).count_ones());
+                        *count += u64::from((signs ^ plane).count_ones());
                     }
                 }
-                let levels = (counts[0] + 2 * counts[1] + 4 * counts[2] + 8 * counts[3]) as u32;
-                step * (2.0 * (levels as f32 - 7.5 * positive as f32) - sum)
+                let differences = (counts[0] + 2 * counts[1] + 4 * counts[2] + 8 * counts[3]) as u32;
+                step * (product_max - differences as f32)
             }
         };
         let product = factor * unscaled + norm * self.margin;
@@ -114,8 +115,7 @@ fn in_levels(direction: &[f32]) -> Direction {
         group.as_chunks::<8>().0.iter().rfold(0_u64, |plane, eight| (plane << 8) | gather(u64::from_le_bytes(*eight)))
     };
     let planes = levels.chunks(64).map(|group| [0, 1, 2, 3].map(|bit| plane(group, bit))).collect();
-    let sum = levels.iter().map(|level| u32::from(*level)).sum::<u32>() as f32 - 7.5 * levels.len() as f32;
-    Direction::Levels { planes, step, sum }
+    Direction::Levels { planes, step, product_max: 7.5 * levels.len() as f32 }
 }
 
 fn difference(a: &[f32], b: &[f32]) -> Vec<f32> {

@@ -183,11 +183,12 @@ impl VectorFormat {
         self.read_fixed(value, 8).map(id_of)
     }
 
-    pub fn read_node(&self, id: NodeId, value: Option<&[u8]>) -> SqlResult<Node> {
+    pub fn read_node(&self, id: NodeId, value: Option<Bytes>) -> SqlResult<Node> {
         if id == ROOT && value.is_none() {
             return Ok(self.empty_leaf());
         }
-        value.and_then(unwrapped).and_then(|it| Node::decode(it, self.space.width())).ok_or_else(|| self.damaged())
+        let body = value.and_then(|value| unwrapped(&value).map(|body| value.slice_ref(body)));
+        body.and_then(|body| Node::decode(body, self.space.width())).ok_or_else(|| self.damaged())
     }
 
     pub fn empty_leaf(&self) -> Node {

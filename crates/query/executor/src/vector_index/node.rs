@@ -7,6 +7,7 @@
 //!
 //! The name of a row is its key without the prefix of the primary index. That of a node is its id.
 
+use bytes::{Buf, Bytes, BytesMut};
 use keyspace::encoding::{put_uint, take_uint};
 use types::simd;
 
@@ -28,7 +29,7 @@ pub struct Node {
     pub parent: NodeId,
     /// It never changes, because the codes refer to it.
     pub centroid: Vec<f32>,
-    members: Vec<u8>,
+    members: BytesMut,
     count: usize,
 }
 
@@ -47,22 +48,47 @@ impl Member<'_> {
     }
 }
 
+/// It ends early at a malformed member.
+pub struct Members<'n> {
+    offset: usize,
+    rest: &'n [u8],
+    code_bytes: usize,
+}
+
+impl<'n> Iterator for Members<'n> {
+    type Item = Member<'n>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Member<'n>> {
+        let (code, mut rest) = self.rest.split_at_checked(self.code_bytes)?;
+        let length = usize::try_from(take_uint(&mut rest)?).ok()?;
+        let (name, rest) = rest.split_at_checked(length)?;
+        let member = Member { offset: self.offset, end: self.offset + self.rest.len() - rest.len(), code, name };
+        (self.offset, self.rest) = (member.end, rest);
+        Some(member)
+    }
+}
+
 pub fn id_of(name: &[u8]) -> NodeId {
     name.iter().fold(0, |id, byte| (id << 8) | NodeId::from(*byte))
 }
 
 impl Node {
     pub fn new(level: u8, parent: NodeId, centroid: Vec<f32>) -> Node {
-        Node { level, parent, centroid, members: Vec::new(), count: 0 }
+        Node { level, parent, centroid, members: BytesMut::new(), count: 0 }
     }
 
-    pub fn decode(mut bytes: &[u8], width: usize) -> Option<Node> {
-        let (level, parent) = (u8::try_from(take_uint(&mut bytes)?).ok()?, take_uint(&mut bytes)?);
-        let (centroid, members) = bytes.split_at_checked(4 * width)?;
+    /// The members are not copied unless something else shares `stored`.
+    pub fn decode(mut stored: Bytes, width: usize) -> Option<Node> {
+        let mut rest = &stored[..];
+        let (level, parent) = (u8::try_from(take_uint(&mut rest)?).ok()?, take_uint(&mut rest)?);
+        let (centroid, members) = rest.split_at_checked(4 * width)?;
         let centroid = centroid.as_chunks::<4>().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect();
-        let node = Node { level, parent, centroid, members: members.to_vec(), count: 0 };
+        let header_bytes = stored.len() - members.len();
+        stored.advance(header_bytes);
+        let node = Node { level, parent, centroid, members: stored.into(), count: 0 };
         let (count, end) = node.members().fold((0, 0), |(count, _), member| (count + 1, member.end));
-        (end == members.len()).then_some(Node { count, ..node })
+        (end == node.members.len()).then_some(Node { count, ..node })
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -91,23 +117,25 @@ impl Node {
         self.coding().encode(point, &self.centroid)
     }
 
-    #[inline]
     pub fn member_at(&self, offset: usize) -> Option<Member<'_>> {
-        let (code, mut rest) =
-            self.members[offset..].split_at_checked(self.coding().code_bytes(self.centroid.len()))?;
-        let length = usize::try_from(take_uint(&mut rest)?).ok()?;
-        let (name, rest) = rest.split_at_checked(length)?;
-        Some(Member { offset, end: self.members.len() - rest.len(), code, name })
+        self.members_from(offset).next()
     }
 
-    pub fn members(&self) -> impl Iterator<Item = Member<'_>> {
-        std::iter::successors(self.member_at(0), |previous| self.member_at(previous.end))
+    pub fn members(&self) -> Members<'_> {
+        self.members_from(0)
+    }
+
+    #[inline]
+    fn members_from(&self, offset: usize) -> Members<'_> {
+        Members { offset, rest: &self.members[offset..], code_bytes: self.coding().code_bytes(self.centroid.len()) }
     }
 
     pub fn push(&mut self, name: &[u8], code: &[u8]) {
         assert_eq!(code.len(), self.coding().code_bytes(self.centroid.len()));
         self.members.extend_from_slice(code);
-        put_uint(&mut self.members, name.len() as u64);
+        let mut length = Vec::new();
+        put_uint(&mut length, name.len() as u64);
+        self.members.extend_from_slice(&length);
         self.members.extend_from_slice(name);
         self.count += 1;
     }
@@ -116,7 +144,8 @@ impl Node {
     pub fn remove(&mut self, name: &[u8]) -> bool {
         let found = self.members().find(|member| member.name == name).map(|member| member.offset..member.end);
         let Some(extent) = found else { return false };
-        self.members.drain(extent);
+        self.members.copy_within(extent.end.., extent.start);
+        self.members.truncate(self.members.len() - extent.len());
         self.count -= 1;
         true
     }

@@ -37,7 +37,7 @@ impl<'a> NodeCache<'a> {
         let keys: Vec<Key> = ids.iter().map(|id| self.rows.format.node_key(*id)).collect();
         let values = self.rows.get(self.ctx, &keys).await?;
         for (id, value) in ids.into_iter().zip(values) {
-            let node = self.rows.format.read_node(id, value.as_deref())?;
+            let node = self.rows.format.read_node(id, value)?;
             self.held.grow(node.bytes())?;
             self.nodes.insert(id, node);
         }
