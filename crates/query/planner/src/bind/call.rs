@@ -298,7 +298,13 @@ impl Binder<'_> {
         if let Some(first) = found.variadic_from {
             let elements = args.split_off(first);
             let ty = self.array_type(elements.first().map_or(SqlType::TEXT, |element| element.ty().base()), at)?;
-            args.push(Expr::Array { elements, ty });
+            let array = Expr::Array { elements, ty };
+            // A polymorphic parameter has the domain of its elements.
+            let element = found.arg_types.get(first).copied().filter(|it| Some(*it) != found.function.variadic());
+            args.push(match element.and_then(|it| SqlType::from(it).array()) {
+                Some(declared) => self.known_as(array, declared),
+                None => array,
+            });
         }
         self.findings.needs.routines.insert(Oid(found.function.id().0));
         if let Function::User(function) = &found.function {
