@@ -212,6 +212,7 @@ pub fn exclusion_operators(
         }
         let is_member = match symbol {
             _ if SqlType::from(ty).is_geometric() => matches!(symbol, "&&" | "~="),
+            "=" if found.right == SqlType::ANYARRAY.oid => true,
             // The keys of `citext` are equal in more cases than its values are as `text`.
             "=" => extension_of(ty).is_none() || extension_of(ty) == extension_of(found.right),
             _ => matches!(index.method, IndexMethod::Gist | IndexMethod::SpGist),
