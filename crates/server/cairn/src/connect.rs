@@ -57,6 +57,10 @@ pub enum Refusal {
     },
     /// TLS could not be set up as the parameters demand.
     Tls(String),
+    /// The session is not of the kind that `target_session_attrs` asks for.
+    AccessMode {
+        is_read_only: bool,
+    },
     Unreachable(String),
 }
 
@@ -143,6 +147,8 @@ impl Config {
             Refusal::Server { code, message } => {
                 format!("{endpoint} refused the connection: {message} (SQLSTATE {code})")
             }
+            Refusal::AccessMode { is_read_only: true } => format!("at {endpoint} the session is read-only"),
+            Refusal::AccessMode { is_read_only: false } => format!("at {endpoint} the session is not read-only"),
             Refusal::Tls(why) => format!("cannot connect securely to {endpoint}: {why}"),
             Refusal::Unreachable(why) => {
                 let all = self.endpoints.iter().map(Endpoint::to_string).collect::<Vec<_>>().join(", ");

@@ -90,10 +90,7 @@ impl Session {
             match self.next_in_startup().await? {
                 Message::DataRow(row) => is_read_only = row.buffer().ends_with(b"on"),
                 Message::ReadyForQuery(_) if is_read_only == (wanted == TargetSessionAttrs::ReadOnly) => return Ok(()),
-                Message::ReadyForQuery(_) => {
-                    let negation = if is_read_only { "" } else { "not " };
-                    return Err(Refusal::Unreachable(format!("the session is {negation}read-only")));
-                }
+                Message::ReadyForQuery(_) => return Err(Refusal::AccessMode { is_read_only }),
                 _ => {}
             }
         }
