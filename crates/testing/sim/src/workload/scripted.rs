@@ -64,9 +64,16 @@ impl Scripted {
     }
 
     /// Returns true if the statement succeeded. Conflicts and unavailability are expected; internal errors are not.
+    /// After a query that ends with `\gexec`, the text that it has selected is run too.
     async fn run_in(&self, server: &Arc<Server>, database: &str, text: &str) -> bool {
         let Ok(mut client) = SqlClient::connect_to(server, database).await else { return false };
-        let result = client.run(text).await;
+        let result = match text.trim_end().strip_suffix(r"\gexec") {
+            Some(query) => match client.text(query).await {
+                Ok(Some(generated)) => client.run(&generated).await,
+                other => other.map(drop),
+            },
+            None => client.run(text).await,
+        };
         client.session.close().await;
         match &result {
             Ok(()) => self.state.lock().acknowledged += 1,
