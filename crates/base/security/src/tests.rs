@@ -173,11 +173,10 @@ fn a_revoked_intermediate_is_not_trusted_and_neither_are_those_below_it() {
     let site = Site::with_ca();
     let [root, revoked] = [site.dir.ca_certificates(), site.dir.node_certificate()]
         .map(|path| read_certificates(&path).unwrap().remove(0));
-    let issued_by = |issuer: &Certificate, name: u8| Certificate {
-        subject: vec![name],
-        issuer: issuer.subject.clone(),
-        serial: vec![name],
-        ..issuer.clone()
+    let issued_by = |issuer: &Certificate, name: u8| {
+        let mut issued = issuer.clone();
+        (issued.subject, issued.issuer, issued.serial) = (vec![name], issuer.subject.clone(), vec![name]);
+        issued
     };
     let (below, beside) = (issued_by(&revoked, 1), issued_by(&root, 2));
     Authority::open(&site.dir).unwrap().revoke(&site.dir, &revoked).unwrap();
