@@ -4,6 +4,7 @@
 //! truncates `INT96` timestamps.
 
 mod cursor;
+mod footer;
 mod padding;
 mod reader;
 mod scalar;

@@ -8,6 +8,7 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use serde_json::Value;
 
 use super::cursor::Cursor;
+use super::footer;
 use super::padding::Padding;
 use super::scalar::Scalar;
 use super::schema::{self, Node, Shape};
@@ -34,6 +35,9 @@ impl ParquetRecords {
     /// `targets` has the shapes of the columns that take the fields, as far as they are known.
     pub fn open(source: &Source, targets: &[Option<crate::Shape>]) -> Result<ParquetRecords, Error> {
         let file = source.open()?;
+        if guarded(|| footer::schema_depth(&file))? > schema::GROUP_DEPTH_MAX {
+            return Err(Error::Unreadable("the schema of the Parquet file is nested too deeply".to_owned()));
+        }
         let file = guarded(|| SerializedFileReader::new(file))?;
         let mut fields = schema::fields(file.metadata().file_metadata().schema()).map_err(Error::Unreadable)?;
         for ((_, node), target) in fields.iter_mut().zip(targets) {

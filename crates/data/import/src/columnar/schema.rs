@@ -11,6 +11,9 @@ use crate::Kind;
 /// Bounds the recursion over a schema.
 const DEPTH_MAX: i16 = 100;
 
+/// The most groups that enclose a field within that bound: the root, and two for each list.
+pub const GROUP_DEPTH_MAX: usize = 1 + 2 * DEPTH_MAX as usize;
+
 pub struct Node {
     pub shape: Shape,
     /// The value is NULL at lower definition levels.

@@ -97,3 +97,19 @@ fn nested_values_become_json_and_old_lists_become_arrays() {
     assert_eq!(nested(map, &columns), "m jsonb\n{\"1\":[7,8],\"2\":null}\n{}\nNULL");
     assert_eq!(nested("repeated int32 n;", &[(&[1, 2], &[1, 1, 0], &[0, 1, 0])]), "n integer[]\n{1,2}\n{}");
 }
+
+#[test]
+fn a_schema_may_be_wide_but_not_deep() {
+    // The library's writer recurses too, so the footer is encoded by hand. Its schema has 2^17 groups and one integer.
+    let groups = b"\x35\x00\x18\x01g\x15\x02\x00".repeat(1 << 17);
+    let footer =
+        [&b"\x15\x02\x19\xfc\x81\x80\x08"[..], &groups[..], &b"\x15\x02\x25\x00\x18\x01n\x00\x16\x00\x19\x0c\x00"[..]]
+            .concat();
+    let length = (footer.len() as u32).to_le_bytes();
+    let file = [&b"PAR1"[..], &footer[..], &length[..], &b"PAR1"[..]].concat();
+    assert_eq!(read(file), "the schema of the Parquet file is nested too deeply");
+
+    let wide = Vec::from_iter((0..250).map(|number| format!("optional group g{number} {{ required int32 n; }}")));
+    let column: (&[i32], &[i16], &[i16]) = (&[7], &[1], &[0]);
+    assert_eq!(nested(&wide.join(" "), &vec![column; wide.len()]).matches("{\"n\":7}").count(), wide.len());
+}
