@@ -235,6 +235,9 @@ pub struct Selection {
     /// [`Manifest::cluster`].
     #[prost(fixed64, tag = "5")]
     pub cluster: u64,
+    /// Set if that cluster may be only a copy of this other one.
+    #[prost(fixed64, optional, tag = "6")]
+    pub original: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -463,6 +463,8 @@ fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
         assert!(second.run("BACKUP TO 'file:a'").await.contains("has passed from cluster 0000000000000001"));
         assert!(first.fails("BACKUP TO 'file:a' WITH (take_over)").await.contains("a later one of another cluster"));
         first.sleep(20).await;
+        let restored = first.run("RESTORE DATABASE cairn AS other FROM 'file:a'").await;
+        assert!(restored.contains("a restored copy of cluster 0000000000000001"), "{restored}");
         first.run("BACKUP TO 'file:a'").await;
         assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
         let listed = first.run("LIST BACKUPS IN 'file:a'").await;

@@ -167,7 +167,10 @@ impl Backups {
             let at = [manifest.at, manifest.since].into_iter().find(is_shown_as).unwrap_or(as_of.0);
             (manifest.since..=manifest.at).contains(&at).then(|| RestorePoint { backup: name.to_owned(), at })
         };
-        if let Some(point) = self.complete().find_map(point) {
+        // A copy of the owner may have made backups of the same time.
+        let owner = self.complete().next_back().map(|(_, latest)| latest.cluster);
+        let of_owner = self.complete().filter(|(_, manifest)| Some(manifest.cluster) == owner);
+        if let Some(point) = of_owner.chain(self.complete()).find_map(point) {
             return Ok(point);
         }
         self.all.values().try_for_each(|backup| match backup {

@@ -6,6 +6,7 @@
 //!
 //! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
 //! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
+//! A restore prefers the owner's backups, and warns if it reads one that may be a copy's.
 
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
@@ -18,6 +19,19 @@ use crate::time::format_timestamp;
 /// Counted from the restore. It covers a weekly schedule.
 const RECLAIM_MS: u64 = 8 * 24 * 3_600_000;
 
+impl Origin {
+    fn may_reclaim(self, now_ms: u64) -> bool {
+        now_ms < Timestamp(self.restored_at).unix_ms() + RECLAIM_MS
+    }
+}
+
+impl Manifest {
+    /// The cluster that could still get the archive back when this backup was made.
+    pub(crate) fn original(&self) -> Option<u64> {
+        self.inherited.filter(|origin| origin.may_reclaim(Timestamp(self.at).unix_ms())).map(|origin| origin.cluster)
+    }
+}
+
 impl Backups {
     /// Fails unless the archive is empty, or belongs to the cluster, to the one that it has replaced, or to a recent copy of it.
     pub fn check_owner(&self, writer: &ActiveJobs) -> SqlResult<()> {
@@ -25,9 +39,7 @@ impl Backups {
         let Some(owner) = self.complete().next_back().map(|(_, latest)| latest).or_else(begun) else { return Ok(()) };
         // An original that has made a backup since the restore is still in use, and the writer is only a copy of it.
         let is_replaced = |origin: Origin| origin.cluster == owner.cluster && owner.at <= origin.restored_at;
-        let is_reclaimed = |origin: Origin| {
-            origin.cluster == writer.cluster && writer.now_ms < Timestamp(origin.restored_at).unix_ms() + RECLAIM_MS
-        };
+        let is_reclaimed = |origin: Origin| origin.cluster == writer.cluster && origin.may_reclaim(writer.now_ms);
         if owner.cluster == writer.cluster
             || writer.origin.is_some_and(is_replaced)
             || owner.inherited.is_some_and(is_reclaimed)

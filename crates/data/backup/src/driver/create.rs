@@ -152,7 +152,9 @@ impl Driver<'_> {
 
     async fn new_plan(&self, backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<BackupPlan> {
         let mut request = PlanBackup { as_of: options.as_of, ..PlanBackup::default() };
-        if let Some((name, previous)) = backups.latest().ok().filter(|(_, latest)| latest.cluster == active.cluster) {
+        // A cluster that gets its archive back continues its own backups, so that they cover the time in between.
+        let own = backups.complete().rfind(|(_, manifest)| manifest.cluster == active.cluster);
+        if let Some((name, previous)) = own.filter(|_| backups.latest().is_ok()) {
             // An increment on a chain that has lost a file could not be restored.
             let chain = match self.archive.whole_chain(backups, name).await {
                 Err(error) if is_store_failure(&error) => return Err(error),

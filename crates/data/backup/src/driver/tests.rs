@@ -196,3 +196,16 @@ async fn an_original_gets_its_archive_back_from_a_recent_copy_that_has_not_taken
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_original_that_gets_its_archive_back_covers_the_time_of_its_copy() {
+    let site = Site::new().await;
+    site.back_up(1, BackupOptions::default()).await;
+    site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
+    site.back_up(2, BackupOptions::default()).await;
+    let of_copy = site.archive.restore_point(None).await.unwrap();
+    site.back_up(1, BackupOptions::default()).await;
+    assert_eq!(site.verified().await, ["full", "full", "incremental"]);
+    let of_original = site.archive.restore_point(None).await.unwrap();
+    assert_eq!(site.archive.restore_point(Some(Timestamp(of_copy.at))).await.unwrap().backup, of_original.backup);
+}
