@@ -80,7 +80,36 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
         locks.extend(members.map(|member| (member.clone(), mode)));
     }
     locks.extend(linked.into_iter().flatten().map(|table| (table, LockMode::ShareRowExclusive)));
+    let sequences = altered_identities(statement, catalog, path);
+    locks.extend(sequences.into_iter().map(|sequence| (sequence, LockMode::ShareRowExclusive)));
     locks
+}
+
+/// The identity sequences whose options the statement changes. The change reads the position of a sequence, so `nextval`
+/// must be locked out before it runs.
+fn altered_identities(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<Table> {
+    let Ddl::AlterTable(alter) = statement else { return Vec::new() };
+    let Some(table) = table_behind(catalog, path, &alter.name).filter(|table| !table.is_temporary()) else {
+        return Vec::new();
+    };
+    let mut sequences = BTreeSet::new();
+    for action in &alter.actions {
+        let name = match action {
+            AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } => name,
+            AlterTableAction::AlterColumn { name, change: ColumnChange::SetIdentity { options, .. } }
+                if !options.is_empty() =>
+            {
+                name
+            }
+            _ => continue,
+        };
+        let recurses = !alter.only && is_inherited(action);
+        let members = if recurses { catalog.with_descendants(&table) } else { vec![&table] };
+        let members = members.into_iter().filter(|member| !member.is_temporary());
+        let columns = members.filter_map(|member| member.column_named(name.as_str()));
+        sequences.extend(columns.filter_map(|column| column.identity_sequence()));
+    }
+    sequences.into_iter().filter_map(|oid| catalog.table(oid).cloned()).collect()
 }
 
 /// Whether the statement is going to lock the descriptors of the tables whose writers [`locks_needed`] blocks.

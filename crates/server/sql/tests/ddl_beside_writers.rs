@@ -205,6 +205,23 @@ fn nextval_waits_for_a_restart() {
 }
 
 #[test]
+fn a_change_of_an_identity_sees_the_values_that_were_allocated_while_it_waited() {
+    for (change, expected) in [("SET CYCLE", "ok"), ("SET MAXVALUE 2", "22023")] {
+        block_on(async {
+            let [mut admin, mut user, _] = sessions().await;
+            let next = "SELECT nextval('ticket_id_seq')";
+            must(&mut admin, "CREATE TABLE ticket (id int GENERATED ALWAYS AS IDENTITY)").await;
+            must(&mut user, &format!("BEGIN; {next}")).await;
+            let alter = format!("ALTER TABLE ticket ALTER id {change}");
+            let allocate = format!("SELECT pg_sleep(0.3); {next}; {next}; COMMIT");
+            let (altered, ()) = tokio::join!(outcome(&mut admin, &alter), must(&mut user, &allocate));
+            assert_eq!(altered, expected, "{change}");
+            assert_eq!(outcome(&mut user, next).await, "4", "{change}");
+        });
+    }
+}
+
+#[test]
 fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
     block_on(async {
         let [mut admin, mut owner, _] = sessions().await;
