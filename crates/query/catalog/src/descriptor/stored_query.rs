@@ -26,6 +26,8 @@ pub struct StoredQuery {
     pub(crate) legacy_text: Option<String>,
 }
 
+const JOIN_QUALIFIER_BYTES: usize = 64;
+
 /// What the binder chose beyond one [`Referent`] for each token. Nodes of earlier releases skip it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Choices {
@@ -70,7 +72,8 @@ pub enum Referent {
 /// A reference to a column of a FROM item. It is needed only to print the query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColumnUse {
-    /// The name or alias of the FROM item in the query; `None` for a column that JOIN USING merged.
+    /// The name or alias of the FROM item in the query. A column that JOIN USING merged has none, or a
+    /// [`StoredQuery::join_qualifier`] if its name is ambiguous.
     pub qualifier: Option<String>,
     /// The column's name in the query.
     pub name: String,
@@ -123,6 +126,21 @@ impl StoredQuery {
     /// some of them share a name, and is needed only to print the query.
     pub fn namesakes_position(at: At) -> At {
         StoredQuery::second_position(at)
+    }
+
+    /// The position of a [`Referent::Star`] with the columns that the NATURAL join at `at` merges. It is needed only to print
+    /// the query.
+    pub fn common_columns_position(at: At) -> At {
+        StoredQuery::second_position(at)
+    }
+
+    /// Stands for the join at `at`, which has no name. It is longer than any identifier.
+    pub fn join_qualifier(at: At) -> String {
+        format!("{at:0JOIN_QUALIFIER_BYTES$}")
+    }
+
+    pub fn is_join_qualifier(qualifier: &str) -> bool {
+        qualifier.len() == JOIN_QUALIFIER_BYTES
     }
 
     /// The constraint that is named at a position.

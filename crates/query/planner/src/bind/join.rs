@@ -162,8 +162,12 @@ impl Binder<'_> {
                 self.reads_column(column);
                 self.depend_on_column(column);
             }
-            visible.push(self.merged_column(&a, &b, kind, *at)?);
+            let column = self.merged_column(&a, &b, kind, *at)?;
+            visible.push(Column { merged_at: column.computed.is_some().then_some(join.at), ..column });
             conditions.push(self.binary("=", a.expr(), b.expr(), join.at)?);
+        }
+        if matches!(join.constraint, JoinConstraint::Natural) {
+            self.record_common_columns(&visible, join.at);
         }
         if let JoinConstraint::Using { alias: Some(alias), .. } = &join.constraint {
             let named = Scope::of(Relation::derived(alias.as_str(), visible.clone()));

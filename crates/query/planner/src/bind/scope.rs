@@ -96,6 +96,8 @@ pub(super) struct Column {
     pub unexpanded: bool,
     /// The value of a column that USING merges, where it is not simply the column `id`.
     pub computed: Option<Expr>,
+    /// The position of the join that has merged a `computed` column.
+    pub merged_at: Option<ast::At>,
 }
 
 impl Scope {
@@ -144,6 +146,7 @@ impl Column {
             hidden: false,
             unexpanded: false,
             computed: None,
+            merged_at: None,
         }
     }
 

@@ -255,8 +255,12 @@ impl<'a> Binder<'a> {
     pub(super) fn record_star(&mut self, depth: usize, columns: &[Column], at: ast::At) {
         columns.iter().for_each(|column| self.reads_column(column));
         if self.recorder.is_some() {
-            let columns = columns.iter().map(|column| self.column_use(depth, column)).collect();
-            self.record(at, None, || Referent::Star(columns));
+            let mut uses: Vec<ColumnUse> = columns.iter().map(|column| self.column_use(depth, column)).collect();
+            for (used, column) in uses.iter_mut().zip(columns).filter(|(used, _)| used.qualifier.is_none()) {
+                let is_ambiguous = columns.iter().filter(|other| other.name == column.name).count() > 1;
+                used.qualifier = column.merged_at.filter(|_| is_ambiguous).map(StoredQuery::join_qualifier);
+            }
+            self.record(at, None, || Referent::Star(uses));
         }
     }
 
@@ -264,20 +268,31 @@ impl<'a> Binder<'a> {
     pub(super) fn record_namesakes(&mut self, columns: &[Column], at: ast::At) {
         let (shown, mut names) = (columns.iter().filter(|column| !column.hidden), BTreeSet::new());
         if self.recorder.is_some() && !shown.clone().all(|column| names.insert(&column.name)) {
-            let unqualified =
-                |column: &Column| ColumnUse { qualifier: None, name: column.name.clone(), relation: None };
             self.record(StoredQuery::namesakes_position(at), None, || Referent::Star(shown.map(unqualified).collect()));
+        }
+    }
+
+    /// Records the columns that the NATURAL join at `at` merges, if the join may need a name when it is printed.
+    pub(super) fn record_common_columns(&mut self, columns: &[Column], at: ast::At) {
+        if columns.iter().any(|column| column.merged_at.is_some()) {
+            let common = || Referent::Star(columns.iter().map(unqualified).collect());
+            self.record(StoredQuery::common_columns_position(at), None, common);
         }
     }
 
     fn column_use(&mut self, depth: usize, column: &Column) -> ColumnUse {
         self.depend_on_column(column);
         let mut relations = self.scopes.levels[depth].scope.relations.iter();
-        let relation = relations.find(|relation| relation.columns.iter().any(|other| other.is(column)));
+        let is_same = |other: &Column| other.is(column) && other.merged_at == column.merged_at;
+        let relation = relations.find(|relation| relation.columns.iter().any(is_same));
         ColumnUse {
             qualifier: relation.filter(|relation| !relation.anonymous).map(|relation| relation.name.clone()),
             name: column.name.clone(),
             relation: relation.and_then(|relation| relation.table),
         }
     }
+}
+
+fn unqualified(column: &Column) -> ColumnUse {
+    ColumnUse { qualifier: None, name: column.name.clone(), relation: None }
 }

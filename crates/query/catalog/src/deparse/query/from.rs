@@ -229,7 +229,10 @@ impl<'a> QueryWriter<'a> {
 
     fn join(&mut self, join: &JoinRef) {
         self.table_ref(&join.left);
-        let natural = if matches!(join.constraint, JoinConstraint::Natural) { " NATURAL" } else { "" };
+        // Only USING can give a name to the merged columns, so it replaces NATURAL if they need one.
+        let invented = self.naming.join_alias(join.at);
+        let is_natural = matches!(join.constraint, JoinConstraint::Natural) && invented.is_none();
+        let natural = if is_natural { " NATURAL" } else { "" };
         let kind = match join.join {
             JoinType::Inner => "",
             JoinType::Left => " LEFT",
@@ -242,7 +245,15 @@ impl<'a> QueryWriter<'a> {
         self.enclosed_if(is_nested && self.deparser.pretty, |writer| writer.table_ref(&join.right));
         match &join.constraint {
             JoinConstraint::None => {}
-            JoinConstraint::Natural => self.naming.matches_columns = true,
+            JoinConstraint::Natural => {
+                self.naming.matches_columns = true;
+                if !is_natural
+                    && let Some(Referent::Star(columns)) = self.referent(StoredQuery::common_columns_position(join.at))
+                {
+                    let names: Vec<String> = columns.iter().map(|column| quote_ident(&column.name)).collect();
+                    self.push(format!(" USING ({})", names.join(", ")));
+                }
+            }
             JoinConstraint::On(condition) => {
                 self.push(" ON ");
                 self.enclosed_if(!self.deparser.pretty, |writer| writer.expr(condition));
@@ -255,6 +266,9 @@ impl<'a> QueryWriter<'a> {
                     self.alias(Some(&Alias { name: alias.clone(), columns: Vec::new() }));
                 }
             }
+        }
+        if let Some(alias) = invented {
+            self.push(format!(" AS {alias}"));
         }
     }
 }

@@ -2,13 +2,15 @@
 //!
 //! These are normally the current names. A relation keeps its old name as an alias if the query uses the new one otherwise.
 //! If the name of a column could change the meaning of the query, every changed relation gets a column list that restores
-//! the names from the time when the query was bound. So does a FROM item whose columns share a name.
+//! the names from the time when the query was bound. So does a FROM item whose columns share a name. A join gets an
+//! alias if a `*` covers a column that the join has merged, and another column with that name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use syntax::ast::At;
 use types::Oid;
 
-use crate::descriptor::{RelationReference, TableDescriptor};
+use crate::descriptor::{RelationReference, StoredQuery, TableDescriptor};
 
 /// Leaves room for a number in an identifier.
 const STEM_BYTES_MAX: usize = 50;
@@ -36,6 +38,8 @@ pub(super) struct Naming {
     pub fixed: Option<Range>,
     /// The FROM items that only their schema tells from a namesake. They get names of their own.
     pub ambiguous: BTreeSet<Range>,
+    /// The qualifiers that stand for joins without a name. These joins get one.
+    pub unnamed_joins: BTreeSet<String>,
     has_changes: bool,
     ranges: BTreeSet<Range>,
     /// The current names of renamed relations without an alias.
@@ -125,6 +129,10 @@ impl Naming {
             let name = self.invent(&range.0, 1);
             self.printed.insert(range, name);
         }
+        for qualifier in std::mem::take(&mut self.unnamed_joins) {
+            let name = self.invent("unnamed_join", 1);
+            self.printed.insert((qualifier, None), name);
+        }
         self.has_changes || !self.printed.is_empty()
     }
 
@@ -157,6 +165,11 @@ impl Naming {
     /// The printed name of a FROM item.
     pub fn range(&self, name: &str, relation: Option<Oid>) -> String {
         self.printed.get(&(name.to_owned(), relation)).map_or(name, String::as_str).to_owned()
+    }
+
+    /// The name that was invented for the join at `at`, if it needs one.
+    pub fn join_alias(&self, at: At) -> Option<String> {
+        self.printed.get(&(StoredQuery::join_qualifier(at), None)).cloned()
     }
 
     /// The printed name of a column of a relation.

@@ -9,7 +9,7 @@ use syntax::ast::{
 
 use super::naming::NameCounts;
 use super::{LEVEL, QueryWriter, dotted, name_list};
-use crate::descriptor::{ColumnUse, Referent};
+use crate::descriptor::{ColumnUse, Referent, StoredQuery};
 use crate::quote::quote_ident;
 
 /// An entry of a select list.
@@ -225,6 +225,7 @@ impl QueryWriter<'_> {
         let mut earlier: BTreeMap<_, NameCounts> = BTreeMap::new();
         let mut outputs = Vec::with_capacity(columns.len());
         for column in columns {
+            self.naming.unnamed_joins.extend(column.qualifier.clone().filter(|it| StoredQuery::is_join_qualifier(it)));
             let name = match &column.qualifier {
                 Some(item) => self.naming.distinct(&column.name, earlier.entry((item, column.relation)).or_default()),
                 None => column.name.clone(),
