@@ -24,6 +24,7 @@ pub struct StatisticsCache {
     entries: RwLock<BTreeMap<TableId, Arc<StatisticsEntry>>>,
     /// Set while a background refresh is scheduled or running.
     pub is_refreshing: AtomicBool,
+    uncommitted_versions: AtomicU64,
 }
 
 /// What the node knows about one table storage.
@@ -63,6 +64,11 @@ impl StatisticsCache {
         let entries = self.entries.read();
         let entry = entries.get(&table.storage()?)?;
         Some((entry.current()?, entry.changes.load(Relaxed)))
+    }
+
+    /// A new positive number, which tells the plans that use a transaction's own statistics from all other plans.
+    pub fn next_uncommitted_version(&self) -> u64 {
+        self.uncommitted_versions.fetch_add(1, Relaxed) + 1
     }
 
     pub fn entries(&self) -> Vec<Arc<StatisticsEntry>> {

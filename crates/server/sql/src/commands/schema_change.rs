@@ -355,7 +355,8 @@ impl DdlHost for Host<'_> {
     }
 
     fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
-        Box::pin(self.cx.server().stored_statistics(table))
+        let own = self.cx.session().own_statistics();
+        Box::pin(async move { self.cx.server().visible_statistics(&own, table).await })
     }
 
     fn inherit_statistics<'a>(
@@ -365,9 +366,10 @@ impl DdlHost for Host<'_> {
         rows: u64,
         changed: Vec<catalog::ColumnId>,
     ) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(
-            async move { self.cx.server().inherit_statistics(old, new, rows, &changed, self.ctx.txn().id()).await },
-        )
+        let own = self.cx.session().own_statistics();
+        Box::pin(async move {
+            self.cx.server().inherit_statistics(&own, old, new, rows, &changed, self.ctx.txn().id()).await
+        })
     }
 
     fn node_with_full_catalog(&self) -> BoxFuture<'_, Option<NodeId>> {

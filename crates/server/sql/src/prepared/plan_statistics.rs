@@ -13,6 +13,7 @@ use planner::optimise::{
     unoptimised,
 };
 use planner::plan::{KeyRange, Node, Plan};
+use planner::statistics::TableStatistics;
 use sqlstate::SqlResult;
 use types::EvalContext;
 
@@ -43,6 +44,8 @@ pub struct PlanStatistics {
 pub struct Optimiser<'a> {
     pub catalog: &'a Catalog,
     pub statistics: &'a StatisticsCache,
+    /// The uncommitted statistics of the transaction, which take precedence.
+    pub own_statistics: &'a dyn Fn(&Table) -> Option<Arc<TableStatistics>>,
     pub hints: Hints<'a>,
     /// `hints` has the parameters of an execution, so the plan is not the generic one.
     pub has_values: bool,
@@ -60,7 +63,7 @@ impl Optimiser<'_> {
         let mut statistics_of = |table: &Table| {
             let entry = self.statistics.entry_of(table).filter(|_| self.is_enabled)?;
             entries.borrow_mut().push((entry.clone(), entry.generation()));
-            let current = entry.current()?;
+            let current = (self.own_statistics)(table).or_else(|| entry.current())?;
             Some(current.without_dropped_groups(self.catalog, table).map_or(current, Arc::new))
         };
         let mut plan = std::mem::replace(&mut bound.plan, Plan::one_row());

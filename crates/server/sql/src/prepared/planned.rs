@@ -76,6 +76,8 @@ pub struct PlanSettings {
     pub avoids_vector_indexes: bool,
     /// `cairn.random_costs`.
     pub random_costs: u32,
+    /// The version of the transaction's uncommitted statistics. It keeps other sessions from plans that were made with them.
+    pub own_statistics: u64,
 }
 
 impl Planned {

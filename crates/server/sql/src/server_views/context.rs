@@ -6,6 +6,7 @@ use catalog::Principal;
 use system_views::VirtualContext;
 
 use crate::services::providers::Views;
+use crate::services::uncommitted_statistics::UncommittedStatistics;
 
 /// The inputs of the catalog's views, with the node's providers and the session that reads.
 pub(super) struct ViewContext<'a> {
@@ -13,6 +14,7 @@ pub(super) struct ViewContext<'a> {
     pub views: &'a Views,
     /// `Session::id`.
     pub session: u32,
+    pub own_statistics: Option<&'a UncommittedStatistics>,
 }
 
 impl ViewContext<'_> {

@@ -36,6 +36,7 @@ pub(crate) use self::statements::pg_stat_statements;
 pub(crate) use self::usage::zero;
 use crate::services::Server;
 use crate::services::providers::Views;
+use crate::services::uncommitted_statistics::UncommittedStatistics;
 
 /// The server as the system views of one session see it.
 pub(crate) struct ServerViews<'a> {
@@ -43,21 +44,27 @@ pub(crate) struct ServerViews<'a> {
     /// `None` if nothing may be read from the ranges. Sequences then show their initial values.
     server: Option<&'a Server>,
     session: u32,
+    own_statistics: Option<&'a UncommittedStatistics>,
 }
 
 impl<'a> ServerViews<'a> {
-    pub fn of_session(server: &'a Server, session: u32) -> ServerViews<'a> {
-        ServerViews { views: server.views(), server: Some(server), session }
+    pub fn of_session(
+        server: &'a Server,
+        session: u32,
+        own_statistics: Option<&'a UncommittedStatistics>,
+    ) -> ServerViews<'a> {
+        ServerViews { views: server.views(), server: Some(server), session, own_statistics }
     }
 
     pub fn without_session(views: &'a Views) -> ServerViews<'a> {
-        ServerViews { views, server: None, session: 0 }
+        ServerViews { views, server: None, session: 0, own_statistics: None }
     }
 }
 
 impl ViewHost for ServerViews<'_> {
     fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>> {
-        self.views.statistics.get(table).map(|(statistics, _)| statistics)
+        let own = self.own_statistics.and_then(|own| own.get(table));
+        own.or_else(|| self.views.statistics.get(table).map(|(statistics, _)| statistics))
     }
 
     fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>> {
@@ -78,7 +85,8 @@ impl ViewHost for ServerViews<'_> {
             if let Some(rows) = extensions::rows(cx, self.server, &equal.relation.table.name).await? {
                 return Ok(Some(rows));
             }
-            rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal, self.server).await
+            let ServerViews { views, session, own_statistics, .. } = *self;
+            rows(&ViewContext { base: *cx, views, session, own_statistics }, equal, self.server).await
         })
     }
 }

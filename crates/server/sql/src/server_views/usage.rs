@@ -95,7 +95,10 @@ pub(super) async fn relations(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Option
 
 /// A column of `pg_stat_user_tables` that ANALYZE fills; `None` for any other, and for a table without statistics.
 fn analyzed(cx: &ViewContext<'_>, table: &TableDescriptor, column: &str) -> Option<Datum> {
-    let (statistics, changes) = cx.views.statistics.get(table)?;
+    let (statistics, changes) = match cx.own_statistics.and_then(|own| own.find(table)) {
+        Some(own) => (own.statistics, cx.views.statistics.entry_of(table)?.changes().saturating_sub(own.changes_seen)),
+        None => cx.views.statistics.get(table)?,
+    };
     Some(match column {
         "n_live_tup" => Datum::Int8(statistics.rows as i64),
         "n_mod_since_analyze" => Datum::Int8(changes.cast_signed()),

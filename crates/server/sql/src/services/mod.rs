@@ -31,6 +31,7 @@ mod shuffle;
 mod statistics;
 pub(crate) mod table_locks;
 mod temporary;
+pub(crate) mod uncommitted_statistics;
 mod vector_backlogs;
 pub(crate) mod waits;
 

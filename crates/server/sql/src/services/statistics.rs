@@ -17,6 +17,7 @@ use sqlstate::SqlResult;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions, TxnResult};
 
 use super::Server;
+use super::uncommitted_statistics::{NewStatistics, UncommittedStatistics};
 use crate::prepared::PlanStatistics;
 
 const REFRESH_DELAY: Duration = Duration::from_secs(10);
@@ -52,6 +53,18 @@ impl Server {
         Ok(entry.current())
     }
 
+    /// The statistics of a table as a transaction sees them: its own, or else the stored ones.
+    pub(crate) async fn visible_statistics(
+        self: &Arc<Server>,
+        own: &UncommittedStatistics,
+        table: &Table,
+    ) -> SqlResult<Option<Arc<TableStatistics>>> {
+        match own.get(table) {
+            Some(statistics) => Ok(Some(statistics)),
+            None => self.stored_statistics(table).await,
+        }
+    }
+
     /// Loads the statistics of a table, unless the background refresh keeps them recent.
     pub(crate) async fn cache_statistics(self: &Arc<Server>, table: &Table) -> SqlResult<()> {
         if self.statistics.entry_of(table).is_some_and(|entry| entry.current().is_none() || entry.note_use()) {
@@ -60,31 +73,46 @@ impl Server {
         Ok(())
     }
 
+    /// Publishes the statistics of a transaction that has committed. A failure to store them is only logged.
+    pub(crate) async fn commit_statistics(&self, all: Vec<NewStatistics>) {
+        for NewStatistics { table, statistics, changes_seen, writer } in all {
+            let Some(entry) = self.statistics.entry_of(&table) else { continue };
+            let later_changes = entry.changes().saturating_sub(changes_seen);
+            let writer = entry.stale_since().unwrap_or(writer);
+            if let Err(error) = self.publish_statistics(&table, statistics).await {
+                tracing::warn!(table = %table.name, %error, "could not store table statistics");
+            }
+            entry.count_changes(later_changes, writer);
+        }
+    }
+
     /// Makes new statistics those of a table: on this node at once, and on the others at their next refresh.
     pub(crate) async fn publish_statistics(
         &self,
         table: &TableDescriptor,
-        statistics: TableStatistics,
+        statistics: Arc<TableStatistics>,
     ) -> SqlResult<()> {
         let Some(entry) = self.statistics.entry_of(table) else { return Ok(()) };
         let value = statistics.encode();
-        entry.set(Arc::new(statistics));
+        entry.set(statistics);
         if !table.is_temporary() {
             self.store(entry.storage, Some(value)).await?;
         }
         Ok(())
     }
 
-    /// Keeps the statistics of a table that `writer` has rewritten, except those of the `changed` columns.
+    /// Keeps the statistics of a table that `writer` has rewritten, except those of the `changed` columns. They are
+    /// published at once, because no other transaction knows the new storage before the commit.
     pub(crate) async fn inherit_statistics(
         self: &Arc<Server>,
+        own: &UncommittedStatistics,
         old: &Table,
         new: &Table,
         rows: u64,
         changed: &[ColumnId],
         writer: TxnId,
     ) -> SqlResult<()> {
-        let Some(earlier) = self.stored_statistics(old).await?.filter(|earlier| earlier.rows > 0.0) else {
+        let Some(earlier) = self.visible_statistics(own, old).await?.filter(|earlier| earlier.rows > 0.0) else {
             return Ok(());
         };
         let mut statistics = TableStatistics::clone(&earlier);
@@ -92,8 +120,10 @@ impl Server {
         statistics.retain(|known| known.used_columns().iter().all(|column| !changed.contains(column)));
         // A column without statistics calls for an automatic ANALYZE, as if all rows had changed.
         let is_complete = new.visible_columns().all(|column| statistics.column(column).is_some());
-        let changes = self.statistics.get(old).filter(|_| is_complete).map_or(rows, |(_, changes)| changes);
-        self.publish_statistics(new, statistics).await?;
+        let counted = self.statistics.entry_of(old).filter(|_| is_complete).map(|entry| entry.changes());
+        let seen = own.find(old).map_or(0, |uncommitted| uncommitted.changes_seen);
+        let changes = counted.map_or(rows, |counted| counted.saturating_sub(seen));
+        self.publish_statistics(new, Arc::new(statistics)).await?;
         if let Some(entry) = self.statistics.entry_of(new) {
             entry.count_changes(changes, writer);
         }
@@ -173,7 +203,11 @@ impl Server {
         let mut statistics = analysis.run(table, table.row_columns().collect()).await?;
         statistics.analyzed_at = entry.current().and_then(|earlier| earlier.analyzed_at);
         statistics.auto_analyzed_at = Some(self.now_micros());
-        if entry.is_worth_keeping(&statistics) { self.publish_statistics(table, statistics).await } else { Ok(()) }
+        if entry.is_worth_keeping(&statistics) {
+            self.publish_statistics(table, Arc::new(statistics)).await
+        } else {
+            Ok(())
+        }
     }
 
     async fn forget_statistics(&self, entry: &StatisticsEntry) -> TxnResult<()> {

@@ -25,6 +25,7 @@ use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlTy
 
 use self::sequence::StatementSequences;
 use crate::prepared::Planned;
+use crate::services::uncommitted_statistics::UncommittedStatistics;
 use crate::services::{Server, SessionState};
 use crate::settings::{self, Active};
 
@@ -51,6 +52,8 @@ pub(crate) struct Functions {
     pub planned: Option<Arc<Planned>>,
     /// The statement is a superuser's, and evaluates expressions of another role's table.
     pub calls_as_owner: bool,
+    /// `None` outside a running plan.
+    pub own_statistics: Option<Arc<UncommittedStatistics>>,
     ctids: Option<Arc<Ctids>>,
     path: OnceLock<SearchPath>,
     sequences: Mutex<StatementSequences>,
@@ -96,6 +99,7 @@ impl Functions {
             trigger_depth: 0,
             planned: None,
             calls_as_owner: false,
+            own_statistics: None,
             ctids: None,
             path: OnceLock::new(),
             sequences: Mutex::default(),
@@ -114,7 +118,8 @@ impl Functions {
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
         let functions = Functions::new(self.server.clone(), self.state.clone(), catalog);
-        Functions { calls_as_owner: self.calls_as_owner, ..functions }.within(
+        let own_statistics = self.own_statistics.clone();
+        Functions { calls_as_owner: self.calls_as_owner, own_statistics, ..functions }.within(
             self.block,
             self.trigger_depth,
             self.planned.clone(),

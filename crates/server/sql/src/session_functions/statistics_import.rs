@@ -2,9 +2,10 @@
 //! that clear statistics.
 //!
 //! Only tables with rows have statistics. Those of a partitioned table, a hierarchy or an index are derived from them, so
-//! there is nothing to store for these. Like ANALYZE, an import is kept even if the transaction rolls back.
+//! there is nothing to store for these. Like ANALYZE, an import is published when its transaction commits.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use catalog::{ColumnDescriptor, Named, Securable, Table};
 use env::BoxFuture;
@@ -14,6 +15,7 @@ use sqlstate::{Notice, SqlError, SqlResult};
 use types::{Datum, FunctionId, SqlType};
 
 use super::{Functions, integer, text};
+use crate::services::uncommitted_statistics::NewStatistics;
 
 const RESTORE_RELATION: FunctionId = FunctionId(6362);
 const RESTORE_ATTRIBUTE: FunctionId = FunctionId(6363);
@@ -121,7 +123,9 @@ impl<'a> Import<'a> {
     async fn run(&mut self, function: FunctionId) -> SqlResult<()> {
         let Some(table) = self.table()? else { return Ok(()) };
         let (server, txn) = (&self.session.server, self.ctx.txn());
-        let earlier = server.stored_statistics(table).await?;
+        let own = self.session.own_statistics.clone();
+        let own = own.ok_or_else(|| SqlError::not_supported("importing statistics outside a query"))?;
+        let earlier = server.visible_statistics(&own, table).await?;
         let (rows, bytes, analyzed_at, auto_analyzed_at, columns, groups) = Default::default();
         let read_at = txn.timestamp().at;
         let empty =
@@ -154,10 +158,11 @@ impl<'a> Import<'a> {
             }
         }
         // The rows that a restore has loaded still call for an automatic ANALYZE, which adds what a dump lacks.
-        let Some(entry) = server.statistics.entry_of(table) else { return Ok(()) };
-        let (changes, writer) = (entry.changes(), entry.stale_since().unwrap_or(txn.id()));
-        server.publish_statistics(table, statistics).await?;
-        entry.count_changes(changes, writer);
+        let (statistics, changes_seen) = (Arc::new(statistics), own.find(table).map_or(0, |it| it.changes_seen));
+        own.insert(
+            &server.statistics,
+            NewStatistics { table: table.clone(), statistics, changes_seen, writer: txn.id() },
+        );
         Ok(())
     }
 

@@ -22,6 +22,7 @@ use crate::services::advisory::AtSavepoint;
 use crate::services::notify::{Pending, PendingMark};
 use crate::services::open_objects::OpenObjects;
 use crate::services::table_locks::Announcer;
+use crate::services::uncommitted_statistics::{StatisticsMark, UncommittedStatistics};
 use crate::session_functions::BlockStatus;
 use crate::session_memory::SessionMemory;
 use crate::settings::Layers;
@@ -47,6 +48,7 @@ pub struct Block {
     pub notifications: Pending,
     pub deferred: Arc<DeferredChecks>,
     pub large_objects: OpenObjects,
+    pub statistics: Arc<UncommittedStatistics>,
     open: Option<Open>,
     /// The settings before the block began.
     settings: Layers,
@@ -78,13 +80,14 @@ pub struct Open {
     pub announcer: Arc<Announcer>,
 }
 
-/// The length of the block's lists of work to do at commit.
-#[derive(Clone, Copy)]
+/// The extent of the block's work to do at commit.
+#[derive(Clone)]
 pub struct BlockMark {
     after_commit: usize,
     audit: usize,
     notifications: PendingMark,
     large_objects: u64,
+    statistics: StatisticsMark,
 }
 
 /// The session state outside the block that a savepoint restores.
@@ -149,6 +152,7 @@ impl Block {
             notifications: Pending::default(),
             deferred: Arc::default(),
             large_objects: OpenObjects::default(),
+            statistics: Arc::default(),
             open: None,
             settings,
             catalog,
@@ -199,6 +203,7 @@ impl Block {
     pub(super) fn reopen(&mut self) -> Option<Open> {
         self.has_begun = false;
         self.audit.clear();
+        self.statistics.rollback_to(StatisticsMark::default());
         self.take_open()
     }
 
@@ -276,6 +281,7 @@ impl Block {
             audit: self.audit.len(),
             notifications: self.notifications.mark(),
             large_objects: self.large_objects.mark(),
+            statistics: self.statistics.mark(),
         }
     }
 
@@ -284,6 +290,7 @@ impl Block {
         self.audit.truncate(mark.audit);
         self.notifications.rollback_to(mark.notifications);
         self.large_objects.rollback_to(mark.large_objects);
+        self.statistics.rollback_to(mark.statistics);
     }
 
     pub fn has_savepoints(&self) -> bool {
@@ -347,7 +354,7 @@ impl Block {
             open.used.rollback_modes_to(state.tables.clone());
             (open.clone(), state.savepoint.unwrap_or_else(|| open.txn.beginning()))
         });
-        let (session, mark, read_only) = (state.session.clone(), state.block, state.read_only);
+        let (session, mark, read_only) = (state.session.clone(), state.block.clone(), state.read_only);
         self.rewind(mark);
         self.restore_read_only(read_only);
         Some((session, undo))

@@ -41,6 +41,10 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
         }
         session.portals.keep_after_commit();
         session.state.settings(|settings| settings.end_transaction());
+        let statistics = block.statistics.take();
+        if !statistics.is_empty() {
+            Box::pin(session.server.commit_statistics(statistics)).await;
+        }
         if !block.after_commit.is_empty() {
             Box::pin(after_commit::run(&session.server, block.after_commit)).await;
         }

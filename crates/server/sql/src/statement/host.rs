@@ -36,6 +36,7 @@ pub fn executor_context(
     let config = &cx.server().config;
     let mut functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
     functions.calls_as_owner = cx.calls_as_owner();
+    functions.own_statistics = Some(cx.session.own_statistics());
     let memory = match &cx.caller {
         Some(caller) => caller.memory.clone(),
         None => cx.server().statement_budget(&functions.active),
@@ -268,7 +269,7 @@ impl Host for SessionHost {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
             state.require_client()?;
-            let host = ServerViews::of_session(server, state.id);
+            let host = ServerViews::of_session(server, state.id, self.functions.own_statistics.as_deref());
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             let mut rows = system_views::rows(&cx, table, equal).await?;
             super::dump_clients::adapt(state, catalog, table, &mut rows);
@@ -295,7 +296,8 @@ impl Host for SessionHost {
     }
 
     fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
-        self.functions.server.statistics.get(table).map(|(statistics, _)| statistics)
+        let own = self.functions.own_statistics.as_ref().and_then(|own| own.get(table));
+        own.or_else(|| self.functions.server.statistics.get(table).map(|(statistics, _)| statistics))
     }
 
     fn count_indexed(&self, table: &TableDescriptor, index: &IndexDescriptor, rows: u64) {

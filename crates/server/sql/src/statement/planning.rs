@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::Catalog;
+use catalog::{Catalog, Table};
 use env::FastPath;
 use planner::bind;
 use planner::optimise::Hints;
@@ -247,9 +247,11 @@ fn bind_and_optimise(
         is_cursor: prepared.is_cursor,
         random_costs: settings.random_costs,
     };
+    let own_statistics = cx.session.own_statistics();
     let optimiser = Optimiser {
         catalog,
         statistics: &cx.server().statistics,
+        own_statistics: &|table: &Table| own_statistics.get(table),
         hints,
         has_values: params.is_some(),
         has_varying_parameters: prepared.has_varying_parameters,
@@ -265,8 +267,11 @@ fn bind_and_optimise(
 pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
     let state = cx.state();
     let generation = state.settings(|settings| settings.generation());
+    let own_statistics = cx.session.block(|block| block.statistics.version()).unwrap_or(0);
     let interned = &mut *cx.session.plan_settings.lock();
-    if let Some((_, settings)) = interned.as_ref().filter(|(made_at, _)| *made_at == generation) {
+    if let Some((_, settings)) = interned.as_ref().filter(|(made_at, _)| *made_at == generation)
+        && settings.own_statistics == own_statistics
+    {
         return settings.clone();
     }
     let active = state.active();
@@ -280,6 +285,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         avoids_vector_indexes: active.avoids_vector_indexes,
         random_costs: active.random_costs,
         optimizer: active.optimizer,
+        own_statistics,
     };
     let settings = match interned.take() {
         Some((_, known)) if *known == settings => known,

@@ -16,6 +16,7 @@ use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
 use crate::prepared::PlanSettings;
 use crate::services::notify::Listener;
+use crate::services::uncommitted_statistics::UncommittedStatistics;
 use crate::services::{Server, SessionState};
 use crate::session_functions::{EvalScope, Functions};
 
@@ -141,6 +142,11 @@ impl SessionContext {
     /// True if there is a transaction block that satisfies `test`.
     pub fn block_is(&self, test: impl FnOnce(&Block) -> bool) -> bool {
         self.transaction().block.as_ref().is_some_and(test)
+    }
+
+    /// The uncommitted statistics of the transaction block; an empty set outside one.
+    pub fn own_statistics(&self) -> Arc<UncommittedStatistics> {
+        self.block(|block| block.statistics.clone()).unwrap_or_default()
     }
 
     pub fn has_block(&self) -> bool {

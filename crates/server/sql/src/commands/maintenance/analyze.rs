@@ -1,11 +1,14 @@
 //! ANALYZE, and VACUUM, which only counts rows here: garbage collection needs no command.
 
+use std::sync::Arc;
+
 use catalog::{Catalog, ColumnDescriptor, RelationKind, Table, TableDescriptor};
 use executor::Pace;
 use executor::statistics::Analysis;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{MaintenanceTarget, Name};
 
+use crate::services::uncommitted_statistics::NewStatistics;
 use crate::statement::{StatementContext, snapshot};
 
 #[derive(Clone, Copy)]
@@ -16,7 +19,7 @@ pub struct Options {
     pub verbose: bool,
 }
 
-/// Without targets, all tables of the database. The statistics are kept even if the transaction rolls back.
+/// Without targets, all tables of the database. The statistics are published when the transaction commits.
 /// Returns the tables that were processed.
 pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: Options) -> SqlResult<Vec<Table>> {
     let snapshot = snapshot::begin_statement(cx).await?;
@@ -75,7 +78,8 @@ async fn analyze(
         options.analyzes && (names.is_empty() || names.iter().any(|name| name.as_str() == column.name))
     };
     let mut statistics = analysis.run(table, table.row_columns().filter(is_wanted).collect()).await?;
-    if let Some(earlier) = cx.server().stored_statistics(table).await? {
+    let (server, own) = (cx.server(), cx.session().own_statistics());
+    if let Some(earlier) = server.visible_statistics(&own, table).await? {
         let others = table.row_columns().filter(|column| !is_wanted(column));
         statistics.columns.extend(others.filter_map(|column| earlier.column(column).cloned()));
         if !table.row_columns().all(|column| is_wanted(&column)) {
@@ -85,13 +89,21 @@ async fn analyze(
         (statistics.analyzed_at, statistics.auto_analyzed_at) = (earlier.analyzed_at, earlier.auto_analyzed_at);
     }
     if options.analyzes {
-        statistics.analyzed_at = Some(cx.server().now_micros());
+        statistics.analyzed_at = Some(server.now_micros());
     }
     if options.verbose {
         let message = format!("\"{}\": counted {} rows", table.name, statistics.rows);
         cx.notice(Notice { severity: "INFO", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message) });
     }
-    cx.server().publish_statistics(table, statistics).await
+    let statistics = Arc::new(statistics);
+    // VACUUM is alone in its transaction, so it has read only committed rows.
+    if options.is_vacuum {
+        return server.publish_statistics(table, statistics).await;
+    }
+    let changes_seen = server.statistics.entry_of(table).map_or(0, |entry| entry.changes());
+    let writer = analysis.txn.id();
+    own.insert(&server.statistics, NewStatistics { table: table.clone(), statistics, changes_seen, writer });
+    Ok(())
 }
 
 fn is_permitted(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor) -> bool {
