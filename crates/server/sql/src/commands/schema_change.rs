@@ -26,6 +26,7 @@ use super::event_triggers::Events;
 use super::{branch, constraints, placement_warning, schema_locks, variable};
 use crate::services::peers;
 use crate::statement::locks::lock_for_query;
+use crate::statement::planning::refuse_user_views;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
 use crate::statement::{Command, Prepared, StatementContext, audit, transaction};
@@ -351,7 +352,12 @@ impl DdlHost for Host<'_> {
     }
 
     fn lock_for_query<'a>(&'a self, tables: &'a TableUses) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(lock_for_query(self.cx, &self.ctx.shared.catalog, tables))
+        Box::pin(async move {
+            if self.cx.state().active().restricts_views {
+                refuse_user_views(tables)?;
+            }
+            lock_for_query(self.cx, &self.ctx.shared.catalog, tables).await
+        })
     }
 
     fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {

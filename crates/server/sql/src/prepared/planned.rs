@@ -66,6 +66,7 @@ pub struct PlanSettings {
     pub database: Oid,
     pub user: Oid,
     pub row_security: bool,
+    pub restricts_views: bool,
     pub search_path: Vec<String>,
     pub eval: types::Settings,
     /// `cairn.optimizer`: if it is off, plans run as the binder makes them.

@@ -7,6 +7,7 @@ use syntax::ast::IsolationLevel;
 use types::encoding::{Converter, Encoding};
 use types::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
 
+use super::check::restricts_views;
 use super::ids::IDS;
 use super::{Settings, Value, split_identifiers};
 
@@ -39,6 +40,8 @@ pub(crate) struct Active {
     pub is_replica: bool,
     /// When false, a query that policies would restrict fails instead.
     pub row_security: bool,
+    /// `restrict_nonsystem_relation_kind` names views.
+    pub restricts_views: bool,
     /// `enable_seqscan = off`.
     pub avoids_seq_scans: bool,
     /// `enable_indexscan` is off.
@@ -86,6 +89,7 @@ impl Active {
             optimizer: true,
             is_replica: false,
             row_security: true,
+            restricts_views: false,
             avoids_seq_scans: false,
             avoids_vector_indexes: false,
             random_costs: 0,
@@ -137,6 +141,7 @@ impl Active {
             optimizer: flag(IDS.optimizer),
             is_replica: &*text(IDS.replication_role) == "replica",
             row_security: flag(IDS.row_security),
+            restricts_views: restricts_views(&text(IDS.restricted_kinds)) == Ok(true),
             avoids_seq_scans: !flag(IDS.enable_seqscan),
             avoids_vector_indexes: !flag(IDS.enable_indexscan),
             random_costs: number(IDS.random_costs) as u32,

@@ -34,6 +34,10 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
             split_identifiers(text).ok_or_else(|| invalid(definition, text).with_detail("List syntax is invalid."))?;
             return Ok(value);
         }
+        "restrict_nonsystem_relation_kind" => {
+            restricts_views(text).map_err(|detail| invalid(definition, text).with_detail(detail))?;
+            return Ok(value);
+        }
         "application_name" | "cluster_name" => {
             text.chars().map(|c| if matches!(c, ' '..='~') { c } else { '?' }).collect()
         }
@@ -47,6 +51,16 @@ pub(crate) fn invalid(definition: &Definition, text: &str) -> SqlError {
         sqlstate::INVALID_PARAMETER_VALUE,
         format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
     )
+}
+
+/// Whether a value of `restrict_nonsystem_relation_kind` names views. There are no foreign tables to restrict.
+pub(super) fn restricts_views(text: &str) -> Result<bool, String> {
+    let kinds = split_identifiers(text).ok_or_else(|| "List syntax is invalid.".to_owned())?;
+    let is_view = |kind: &String| kind.eq_ignore_ascii_case("view");
+    match kinds.iter().find(|kind| !is_view(kind) && !kind.eq_ignore_ascii_case("foreign-table")) {
+        Some(unknown) => Err(format!("Unrecognized key word: \"{unknown}\".")),
+        None => Ok(kinds.iter().any(is_view)),
+    }
 }
 
 /// The canonical name of an encoding that can be converted to and from UTF-8.

@@ -14,6 +14,7 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
     let is_supported = match definition.name {
         "allow_in_place_tablespaces"
         | "allow_system_table_mods"
+        | "composite_type_mismatch"
         | "default_with_oids"
         | "exit_on_error"
         | "extension_destdir"
@@ -24,7 +25,10 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
         | "session_preload_libraries"
         | "standard_conforming_strings"
         | "timezone_abbreviations"
+        | "track_activities"
+        | "track_counts"
         | "transform_null_equals"
+        | "xmloption"
         | "zero_damaged_pages" => text == definition.boot,
         "backslash_quote" => text != "off",
         "pg_stat_statements.track" => text != "all",

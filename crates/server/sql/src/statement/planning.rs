@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Table};
+use catalog::{Catalog, FIRST_USER_OID, RelationKind, Table, TableUses};
 use env::FastPath;
 use planner::bind;
 use planner::optimise::Hints;
@@ -238,6 +238,9 @@ fn bind_and_optimise(
         prepared.environment(catalog, &path).with_cancellation(cancellation).with_row_security(settings.row_security);
     let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
     let mut bound = bind::bind(statement, environment)?;
+    if settings.restricts_views {
+        refuse_user_views(&bound.tables)?;
+    }
     let denial = catalog.authorize(&path, &bound.privileges).err();
     let scope = cx.eval_scope();
     let hints = Hints {
@@ -263,6 +266,14 @@ fn bind_and_optimise(
     Ok(Planned::new(prepared, bound, catalog, settings, statistics, denial))
 }
 
+/// Enforces `restrict_nonsystem_relation_kind`. With it `pg_dump` avoids running a view that has replaced a table.
+pub fn refuse_user_views(tables: &TableUses) -> SqlResult<()> {
+    let is_user_view = |table: &Table| table.oid.0 >= FIRST_USER_OID && matches!(table.kind, RelationKind::View { .. });
+    let Some((view, _)) = tables.iter().find(|(table, _)| is_user_view(table)) else { return Ok(()) };
+    let message = format!("access to non-system view \"{}\" is restricted", view.name);
+    Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+}
+
 /// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.
 pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
     let state = cx.state();
@@ -279,6 +290,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         database: state.database.oid,
         user: state.role().oid,
         row_security: active.row_security,
+        restricts_views: active.restricts_views,
         search_path: active.search_path.clone(),
         eval: active.eval.clone(),
         avoids_seq_scans: active.avoids_seq_scans,
