@@ -24,7 +24,7 @@ pub struct StoreMetrics {
 impl StoreMetrics {
     pub fn new(metrics: &Metrics) -> StoreMetrics {
         StoreMetrics {
-            sync_seconds: metrics.seconds("log_sync_seconds", "Time one sync of the raft log took"),
+            sync_seconds: metrics.seconds("log_sync_seconds", "Duration of a sync of the Raft log"),
             syncs: AtomicU64::new(0),
             sync_micros: AtomicU64::new(0),
             entries_synced: metrics.counter("log_entries_synced", "Raft log entries written and synced"),
@@ -32,16 +32,15 @@ impl StoreMetrics {
             entries_applied_serially: metrics
                 .counter("log_entries_applied_serially", "Raft log entries applied while the Raft threads were paused"),
             messages_dropped: metrics
-                .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
+                .counter("raft_messages_dropped", "Raft messages dropped because a queue was full"),
             elections_won: metrics
                 .counter("elections_won", "Times a replica on this node became leader, also by a transfer or a split"),
-            replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),
+            replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that are not quiescent"),
             column_rows_decoded: metrics
                 .counter("column_rows_decoded", "Rows that large scans read because their columns were not cached"),
             column_rows_patched: metrics
                 .counter("column_rows_patched", "Changed rows that large scans read to update cached columns"),
-            follower_reads: metrics
-                .counter("follower_reads", "Reads of the past answered by replicas that do not lead"),
+            follower_reads: metrics.counter("follower_reads", "Historical reads that follower replicas served"),
         }
     }
 

@@ -33,24 +33,27 @@ impl Metrics {
         let timestamps = counter("timestamps", "Timestamps that transactions fetched from the oracle");
         registry.alias("txn_numbers", "txn_timestamps");
         Metrics {
-            begins_delayed: counter("begins_delayed", "Transactions that load control made wait before they began"),
+            begins_delayed: counter("begins_delayed", "Transactions whose start was delayed by load control"),
             commits_read_only: counter("commits_read_only", "Transactions that committed without a write"),
             commits_one_range: counter("commits_one_range", "Transactions that committed in one range"),
             commits_colocated: counter("commits_colocated", "Commits over several ranges of one node, without intents"),
-            commits_one_round: counter("commits_one_round", "Commits over several ranges in one round"),
-            commits_two_rounds: counter("commits_two_rounds", "Commits over several ranges in two rounds"),
-            commits_ahead: counter("commits_ahead", "Commits that wrote new tables or indexes ahead of the commit"),
-            commit_rounds: counter("commit_rounds", "Rounds of messages that commits waited for"),
+            commits_one_round: counter("commits_one_round", "Multi-range commits that took one round trip"),
+            commits_two_rounds: counter("commits_two_rounds", "Multi-range commits that took two round trips"),
+            commits_ahead: counter("commits_ahead", "Commits whose new tables or indexes were written in advance"),
+            commit_rounds: counter("commit_rounds", "Network round trips that commits waited for"),
             intents: counter("intents", "Intents that commits wrote, counted for each attempt"),
             writes_forwarded: counter(
                 "writes_forwarded",
-                "Statements that were sent to the leader of their row to run there",
+                "Single-row writes that were forwarded to the leader of the row's range",
             ),
             timestamps,
             rollbacks: counter("rollbacks", "Transactions that were rolled back"),
-            outcomes_unknown: counter("outcomes_unknown", "Commits whose outcome could not be learned"),
-            refreshes: counter("refreshes", "Refreshes of what a transaction had read"),
-            refreshes_failed: counter("refreshes_failed", "Refreshes that found a change"),
+            outcomes_unknown: counter("outcomes_unknown", "Commits with an ambiguous result"),
+            refreshes: counter(
+                "refreshes",
+                "Read refreshes, which validate a transaction's reads at a later timestamp",
+            ),
+            refreshes_failed: counter("refreshes_failed", "Read refreshes that found a conflicting write"),
             statement_restarts: counter("statement_restarts", "Statements that restarted after a lock was granted"),
             retries_pushed: counter("retries_pushed", "Commit timestamps pushed by a read"),
             retries_newer_version: counter(
@@ -58,9 +61,15 @@ impl Metrics {
                 "Commit timestamps rejected because of a newer version",
             ),
             serialization_failures: counter("serialization_failures", "Commits that ended in 40001"),
-            buffer_spills: counter("buffer_spills", "Write buffers written out because they outgrew their memory"),
-            route_corrections: counter("route_corrections", "Times a range corrected the range cache"),
-            route_retries: counter("route_retries", "Requests to ranges that were sent again after a pause"),
+            buffer_spills: counter(
+                "buffer_spills",
+                "Write buffers that were spilled because they exceeded their memory limit",
+            ),
+            route_corrections: counter(
+                "route_corrections",
+                "Stale entries of the range cache that a response corrected",
+            ),
+            route_retries: counter("route_retries", "Requests to ranges that were retried after a backoff"),
         }
     }
 }

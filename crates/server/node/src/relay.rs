@@ -74,9 +74,10 @@ struct Seen {
 
 impl RelayingTransport {
     pub fn new(env: Env, transport: Arc<dyn Transport>) -> Arc<RelayingTransport> {
-        let passed_on = env
-            .metrics()
-            .counter("requests_passed_on", "Requests that went over a third node, as the other was silent");
+        let passed_on = env.metrics().counter(
+            "requests_passed_on",
+            "Requests relayed through a third node because their target was unresponsive",
+        );
         Arc::new(RelayingTransport { env, transport, node: AtomicU64::new(0), peers: RwLock::default(), passed_on })
     }
 

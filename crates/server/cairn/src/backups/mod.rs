@@ -59,7 +59,8 @@ struct CreateArguments {
     /// Delete the backups that no restore to a time within this period needs [default: keep all]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     keep: Option<u64>,
-    /// How long the cluster keeps old row versions for the next increment; 0 for a single backup [default: 25h]
+    /// How long the cluster keeps old row versions for the next increment; 0 for a single backup [default: 25h, or two
+    /// intervals of --every if that is longer]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     hold: Option<u64>,
     /// Back up a recent past time, such as -5m, instead of the present

@@ -21,9 +21,9 @@ pub fn render(command: Command) -> String {
     for verb in subcommands(&command) {
         page += &format!("| [`{0}`](#cairn-{0}) | {1} |\n", verb.get_name(), cell(verb.get_about()));
     }
-    let shell = command.find_subcommand("sql").expect("the shell is a client verb");
+    let shell = command.find_subcommand("sql").expect("the shell is a client command");
     let options = table(shell.get_arguments().filter(|argument| is_connection_option(argument)));
-    page += &format!("\n## Connection options\n\nEvery client verb takes these.\n\n{options}\n{CONNECTING}\n");
+    page += &format!("\n## Connection options\n\nEvery client command takes these.\n\n{options}\n{CONNECTING}\n");
     for verb in subcommands(&command) {
         describe(verb, "cairn", &mut Vec::new(), &mut page);
     }

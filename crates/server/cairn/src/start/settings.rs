@@ -129,8 +129,9 @@ pub struct Arguments {
     /// Memory for row locks, beyond which large transactions fail [default: a sixth of what the cache leaves]
     #[arg(long, env = "CAIRN_LOCK_MEMORY", value_name = "SIZE", value_parser = parse_size)]
     lock_memory: Option<u64>,
-    /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
-    /// accepted only where most replicas have free space. 0 disables the check [default: 256MiB]
+    /// The free disk space to keep, at most a sixteenth of the disk. Space for flushes and compactions comes on top, so
+    /// by default the limit is up to about 768MiB. Below it the node sheds leadership and takes no new replicas, and
+    /// new rows are accepted only where most replicas have free space. 0 removes the reserve [default: 256MiB]
     #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_size_or_zero)]
     disk_reserve: Option<u64>,
     /// Split ranges that are larger, as in 64MiB [default: 512MiB]

@@ -169,15 +169,15 @@ fn expose_sessions(sql: &Server, out: &mut Exposition) {
 fn expose_resource_groups(sql: &Server, out: &mut Exposition) {
     let groups = sql.resource_group_usage();
     let admitted = groups.iter().map(|group| (&group.name, group.admitted));
-    out.counters("resource_group_admitted", "Slots that were granted, by `group`", "group", admitted);
+    out.counters("resource_group_admitted", "Admission requests that were granted, by `group`", "group", admitted);
     let memory_bytes = groups.iter().map(|group| (&group.name, group.memory_bytes));
     out.gauges("resource_group_memory_bytes", "Memory that running statements hold, by `group`", "group", memory_bytes);
     let queued = groups.iter().map(|group| (&group.name, group.queued));
-    out.gauges("resource_group_queued", "Sessions that wait for a slot, by `group`", "group", queued);
+    out.gauges("resource_group_queued", "Sessions that wait for admission, by `group`", "group", queued);
     let running = groups.iter().map(|group| (&group.name, group.running));
-    out.gauges("resource_group_running", "Sessions that have a slot, by `group`", "group", running);
+    out.gauges("resource_group_running", "Admitted sessions, by `group`", "group", running);
     let waits = groups.iter().map(|group| (&group.name, group.waits));
-    out.counters("resource_group_waits", "Requests for a slot that had to wait, by `group`", "group", waits);
+    out.counters("resource_group_waits", "Admission requests that had to wait, by `group`", "group", waits);
 }
 
 /// An engine in memory has none of these.
@@ -185,7 +185,7 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
     if let (Some(usage), Some(space)) = (engine.disk_usage(), engine.free_space()) {
         out.gauge("disk_used_bytes", "Size of the data directory", usage.used_bytes);
         out.gauge("disk_free_bytes", "Free space on the disk of the data directory", space.free_bytes);
-        out.gauge("disk_size_bytes", "Size of that disk", space.total_bytes);
+        out.gauge("disk_size_bytes", "Size of the disk of the data directory", space.total_bytes);
         let help = "1 while writes are postponed because flushes or compactions lag";
         out.gauge("rocksdb_write_stall", help, u8::from(engine.is_stalled()));
     }
