@@ -15,8 +15,10 @@ const SHARED: &str = include_str!("../../grammars/shared.txt");
 const RELATIONS_MAX: usize = 7;
 
 /// Each grammar, and whether it needs PostgreSQL 18.
-const GRAMMARS: [(&str, bool); 8] = [
+const GRAMMARS: [(&str, bool); 11] = [
     (include_str!("../../grammars/cube.txt"), false),
+    (include_str!("../../grammars/definitions.txt"), false),
+    (include_str!("../../grammars/domains.txt"), false),
     (include_str!("../../grammars/event_triggers.txt"), false),
     (include_str!("../../grammars/intarray.txt"), false),
     (include_str!("../../grammars/large_objects.txt"), false),
@@ -24,6 +26,7 @@ const GRAMMARS: [(&str, bool); 8] = [
     (include_str!("../../grammars/newer_values.txt"), true),
     (include_str!("../../grammars/plans.txt"), false),
     (include_str!("../../grammars/words.txt"), false),
+    (include_str!("../../grammars/write_order.txt"), false),
 ];
 
 pub(super) fn script(random: &mut Random, additions: bool) -> Vec<Statement> {
