@@ -3,7 +3,6 @@
 //! `placement::version` lists what each version adds, and raises the active one.
 
 pub const V3: u32 = 3;
-pub const V4: u32 = 4;
 pub const V5: u32 = 5;
 pub const V6: u32 = 6;
 pub const V7: u32 = 7;
