@@ -51,6 +51,23 @@ fn a_referenced_row_stays_and_the_job_reports_it() {
 }
 
 #[test]
+fn foreign_keys_apply_whatever_the_replication_role_of_the_owner_is() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE ROLE loader NOLOGIN;
+            ALTER ROLE loader SET session_replication_role = replica;
+            CREATE TABLE carts (id int PRIMARY KEY, expires date) WITH (ttl_column = 'expires');
+            CREATE TABLE orders (cart int REFERENCES carts);
+            INSERT INTO carts VALUES (1, '2001-01-01'), (2, '2001-01-01'); INSERT INTO orders VALUES (1);
+            ALTER TABLE carts OWNER TO loader";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT id FROM carts").await, "1");
+    });
+}
+
+#[test]
 fn the_job_ignores_the_search_path_of_its_database() {
     support::block_on(async {
         let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;

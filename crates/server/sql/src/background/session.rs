@@ -16,7 +16,7 @@ use types::{EvalContext, Oid, Row};
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 
 /// They override the defaults of the role and the database, so that names and values mean the same everywhere.
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 7] = [
     // The owner of the database can set a default role, from which its code could return to the job's.
     ("role", "none"),
     ("application_name", "cairn job"),
@@ -24,6 +24,8 @@ const SETTINGS: [(&str, &str); 6] = [
     ("datestyle", "ISO"),
     ("intervalstyle", "postgres"),
     ("default_transaction_isolation", "read committed"),
+    // A role for bulk loads may have `replica`, under which its jobs would skip foreign keys and triggers.
+    ("session_replication_role", "origin"),
 ];
 
 pub struct JobSession(Session);
@@ -50,7 +52,7 @@ impl JobSession {
         JobSession::with_settings(server, user, database, &[]).await
     }
 
-    /// Like [`JobSession::open`], with further settings, which take precedence.
+    /// Like [`JobSession::open`], with further settings, which take precedence. They need no privilege.
     pub async fn with_settings(
         server: &Arc<Server>,
         user: &str,

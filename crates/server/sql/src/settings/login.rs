@@ -11,7 +11,8 @@ use crate::session_memory::SessionMemory;
 
 impl Settings {
     /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an
-    /// error. An invalid stored value is returned as a warning, so that it cannot lock its role out.
+    /// error. An invalid stored value is returned as a warning, so that it cannot lock its role out. `cluster` is `None` for
+    /// the session of a job, whose `client` values come from the server.
     pub fn at_login(
         catalog: &Catalog,
         role: &RoleDescriptor,
@@ -36,12 +37,13 @@ impl Settings {
                 warnings.extend(settings.set_at_start(catalog, name, text, source).err());
             }
         }
+        let source = if cluster.is_some() { Source::Client } else { Source::Job };
         // The values of ALTER SYSTEM limit what the client may request.
         if let Some(cluster) = cluster {
             settings.set_cluster(cluster);
         }
         for (name, text) in client {
-            settings.set_at_start(catalog, name, text, Source::Client)?;
+            settings.set_at_start(catalog, name, text, source)?;
         }
         settings.memory = SessionMemory::new(settings.active.statement_memory);
         Ok((settings, warnings))

@@ -71,6 +71,8 @@ enum Source {
     Role,
     RoleInDatabase,
     Client,
+    /// The server has chosen it for the session of a job, so the role needs no privilege to set it.
+    Job,
 }
 
 /// The state that a savepoint restores.
@@ -278,7 +280,7 @@ impl Settings {
             Some(Source::Database) => "database",
             Some(Source::Role) => "user",
             Some(Source::RoleInDatabase) => "database user",
-            Some(Source::Client) => "client",
+            Some(Source::Client | Source::Job) => "client",
         }
     }
 
