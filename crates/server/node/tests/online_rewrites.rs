@@ -352,6 +352,26 @@ async fn concurrent_changes_end_after_an_event_trigger_has_written() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_settings_of_the_client_decide_whether_event_triggers_fire() {
+    let (_cluster, client) = start(1).await;
+    let schema = "
+        CREATE TABLE t (id int PRIMARY KEY, n int);
+        CREATE TABLE log (tag text);
+        CREATE FUNCTION log_tag() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO log VALUES (tg_tag); END';
+        CREATE EVENT TRIGGER log_end ON ddl_command_end EXECUTE FUNCTION log_tag()";
+    client.batch_execute(schema).await.unwrap();
+    for (settings, count) in [
+        ("SET event_triggers = off", "0"),
+        ("RESET ALL; SET session_replication_role = replica", "0"),
+        ("RESET ALL; ALTER DATABASE cairn SET event_triggers = off", "1"),
+    ] {
+        client.batch_execute(settings).await.unwrap();
+        let alter = "ALTER TABLE CONCURRENTLY t ALTER n TYPE bigint USING n + 1";
+        check(&client, &[(alter, "0 rows"), ("SELECT count(*) FROM log", count)]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_row_takes_the_key_of_a_later_one_while_another_leaves_the_partition() {
     let (cluster, client) = start(1).await;
     let partitions = "ALTER TABLE t RENAME TO low; CREATE TABLE t (LIKE low) PARTITION BY RANGE (id);

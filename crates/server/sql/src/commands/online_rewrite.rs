@@ -27,6 +27,9 @@ use crate::statement::{Command, StatementContext, snapshot, transaction};
 
 const TAG: &str = "ALTER TABLE";
 
+/// The client's settings that apply to the job, but not to the writers that convert rows.
+const STATEMENT_SETTINGS: [&str; 3] = ["lock_timeout", "event_triggers", "session_replication_role"];
+
 /// A writer waits for the batch that has its row.
 const ROWS_MAX: u64 = 1024;
 
@@ -96,7 +99,9 @@ fn settings_for_writers(cx: &StatementContext) -> SqlResult<Vec<(String, String)
 
 fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
     let mut values = conversion_settings(cx)?;
-    values.push(("lock_timeout".to_owned(), variable::value_of(cx, "lock_timeout")?));
+    for name in STATEMENT_SETTINGS {
+        values.push((name.to_owned(), variable::value_of(cx, name)?));
+    }
     let settings = values.into_iter().map(|(name, value)| RewriteSetting { name, value }).collect();
     let (role, text) = (cx.state().role(), command.prepared.text());
     let details =
