@@ -28,5 +28,5 @@ pub use detach::DETACH;
 pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds};
 pub use options::BackupOptions;
 pub use selection::scope::Scope;
-pub use service::{Branch, Caller, Peers, RangeInfo, Service, Template, copy_database};
+pub use service::{Branch, Caller, Peers, RangeInfo, Service, Template, copy_database, pause_row_ttl};
 pub use time::format_timestamp;

@@ -312,6 +312,21 @@ impl Jobs {
         }
     }
 
+    /// Creates paused jobs in the caller's transaction, and returns their ids. No other job can be created until it ends.
+    /// It does not look for jobs with the same subjects, because that read would conflict with every renewal of a lease.
+    pub async fn create_paused_in(txn: &Transaction, jobs: &[NewJob]) -> SqlResult<RangeInclusive<u64>> {
+        let last = txn.get_latest(txn.snapshot(), &[Index::LastId.key(0)], Some(LOCK)).await?.pop().flatten();
+        let last = last.map(decode::<u64>).transpose()?.unwrap_or(0);
+        let ids = last + 1..=last + jobs.len() as u64;
+        for (id, new) in ids.clone().zip(jobs) {
+            let job = Job { state: JobState::Paused.into(), ..first_record(txn, id, new) };
+            txn.put(Index::Active.key(id), Some(job.encode_to_vec().into()), false)?;
+            txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
+        }
+        txn.put(Index::LastId.key(0), Some(ids.end().encode_to_vec().into()), false)?;
+        Ok(ids)
+    }
+
     /// Makes the job succeed if and when the caller's transaction commits.
     pub async fn succeed_in(&self, txn: &Transaction, lease: Lease, result: &str) -> SqlResult<()> {
         let mut job = self.lock_in(txn, lease).await?;
@@ -345,20 +360,6 @@ impl JobUpdate {
     pub fn succeed(&mut self, result: &str) {
         let now_ms = self.now_ms();
         self.job.succeed(result, now_ms);
-    }
-
-    /// Creates other jobs in this transaction, paused, and returns their ids. It does not look for jobs with the same subjects,
-    /// because that read would conflict with every renewal of a lease.
-    pub async fn create_paused(&self, jobs: &[NewJob]) -> SqlResult<RangeInclusive<u64>> {
-        let last = lock(&self.txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?.unwrap_or(0);
-        let ids = last + 1..=last + jobs.len() as u64;
-        for (id, new) in ids.clone().zip(jobs) {
-            let job = Job { state: JobState::Paused.into(), ..first_record(&self.txn, id, new) };
-            self.txn.put(Index::Active.key(id), Some(job.encode_to_vec().into()), false)?;
-            self.txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
-        }
-        self.txn.put(Index::LastId.key(0), Some(ids.end().encode_to_vec().into()), false)?;
-        Ok(ids)
     }
 
     /// Ends one run of a recurring job.

@@ -308,6 +308,22 @@ async fn a_branch_from_the_past_follows_a_renamed_role() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_branch_from_the_past_keeps_the_rows_that_have_expired_since() {
+    let (cluster, root) = with_ten_rows().await;
+    let table = "CREATE TABLE visit (at date) WITH (ttl_column = at); INSERT INTO visit VALUES ('2001-01-01')";
+    execute(&root, &[table]).await;
+    let at = cluster.node(0).txn().timestamp().await.unwrap().at.0;
+    let create = format!("CREATE DATABASE past TEMPLATE cairn AS OF SYSTEM TIME {at}");
+    assert_eq!(run(&root, &format!("BEGIN; {create}")).await, "25001");
+    execute(&root, &["ROLLBACK", &create]).await;
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    let (past, count) = (connect_to(cluster.node(0), "past").await, "SELECT count(*) FROM visit");
+    assert_eq!([run(&root, count).await, run(&past, count).await], ["0", "1"]);
+    let paused = "SELECT description FROM cairn.jobs WHERE state = 'paused'";
+    assert_eq!(run(&root, paused).await, "of past.public.visit");
+}
+
 const STORED_OIDS: &str = "
     CREATE TEXT SEARCH CONFIGURATION own (COPY = english);
     CREATE TYPE mood AS ENUM ('calm');

@@ -13,6 +13,7 @@ mod statistics;
 mod template;
 
 pub use self::branch::Branch;
+pub use self::row_ttl::pause_row_ttl;
 pub use self::template::{Template, copy_database};
 
 use std::collections::BTreeSet;

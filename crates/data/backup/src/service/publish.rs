@@ -140,7 +140,7 @@ impl Service {
             omissions.extend(settings::restore(&update.txn, &source.settings).await?);
             origin::write(&update.txn, selection)?;
         }
-        let remark = row_ttl::pause(&update, &target, &restored).await?;
+        let remark = row_ttl::pause_row_ttl(&update.txn, &target, &restored.descriptors).await?;
         update.succeed(&describe(selection, omissions, remark));
         update.commit().await
     }

@@ -1,28 +1,28 @@
-//! Pauses the row TTL of restored tables, which would otherwise delete the rows that have expired since the backup.
+//! Pauses the row TTL of tables that a restore or a branch brings back from the past. It would otherwise delete the rows
+//! that have expired since.
 
 use std::collections::BTreeMap;
 
 use catalog::quote::quote_ident;
 use catalog::{Catalog, Descriptor, Table};
-use jobs::{JobUpdate, NewJob, ROW_TTL};
+use jobs::{Jobs, NewJob, ROW_TTL};
 use sqlstate::SqlResult;
+use txn::Transaction;
 use types::Oid;
 
-use crate::selection::Restored;
-
 /// Creates the tables' jobs, paused, in the transaction that creates the tables. Returns a remark for the result.
-pub(super) async fn pause(update: &JobUpdate, target: &Catalog, restored: &Restored) -> SqlResult<Option<String>> {
+pub async fn pause_row_ttl(txn: &Transaction, target: &Catalog, restored: &[Descriptor]) -> SqlResult<Option<String>> {
     let jobs = jobs_of(target, restored);
     if jobs.is_empty() {
         return Ok(None);
     }
-    let ids = update.create_paused(&jobs).await?;
+    let ids = Jobs::create_paused_in(txn, &jobs).await?;
     let paused: Vec<String> = jobs.iter().zip(ids).map(|(job, id)| format!("{} (job {id})", job.description)).collect();
     Ok(Some(format!("the row TTL {} is paused until RESUME JOB", paused.join(" and "))))
 }
 
-fn jobs_of(target: &Catalog, restored: &Restored) -> Vec<NewJob> {
-    let names: BTreeMap<Oid, &str> = target.descriptors().chain(&restored.descriptors).filter_map(named).collect();
+fn jobs_of(target: &Catalog, restored: &[Descriptor]) -> Vec<NewJob> {
+    let names: BTreeMap<Oid, &str> = target.descriptors().chain(restored).filter_map(named).collect();
     let name = |oid: Oid| names.get(&oid).copied().unwrap_or_default();
     let job = |table: &Table| {
         let (database, schema) = (name(table.database), quote_ident(name(table.schema)));
@@ -34,7 +34,10 @@ fn jobs_of(target: &Catalog, restored: &Restored) -> Vec<NewJob> {
             ..NewJob::default()
         }
     };
-    let tables = restored.stored_relations().into_values();
+    let tables = restored.iter().filter_map(|descriptor| match descriptor {
+        Descriptor::Relation(table) => Some(table),
+        _ => None,
+    });
     tables.filter(|table| table.options.iter().any(|(option, _)| option == "ttl_column")).map(job).collect()
 }
 

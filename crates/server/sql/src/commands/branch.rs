@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use backup::Template;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor};
-use ddl::DatabaseCopy;
+use ddl::{DatabaseCopy, RowTtl};
 use keyspace::cluster_version::V8;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use txn::{Transaction, TxnOptions};
 use types::{Datum, SqlType};
@@ -43,7 +43,30 @@ pub async fn copy_database(
     };
     let template = Template { reader: &reader, catalog: &then, database };
     branch_privileges::check(cx.state().role().oid, template, present).await?;
-    backup::copy_database(client, txn, catalog, template, copy.name, branches).await
+    let descriptors = backup::copy_database(client, txn, catalog, template, copy.name, branches).await?;
+    pause_row_ttl(cx, txn, catalog, &descriptors).await?;
+    Ok(descriptors)
+}
+
+/// Keeps the rows of a copy from the past that have expired since.
+async fn pause_row_ttl(
+    cx: &StatementContext,
+    txn: &Transaction,
+    catalog: &Catalog,
+    copy: &[Descriptor],
+) -> SqlResult<()> {
+    let has_ttl =
+        |it: &Descriptor| matches!(it, Descriptor::Relation(table) if matches!(RowTtl::of(table), Ok(Some(_))));
+    let is_in_block = cx.is_nested() || cx.placement().in_message || cx.session().block_is(|block| block.explicit);
+    // The transaction would hold up the creation of all other jobs.
+    if is_in_block && copy.iter().any(has_ttl) {
+        let message = "a database with row TTL cannot be copied from the past inside a transaction block";
+        return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+    }
+    if let Some(remark) = backup::pause_row_ttl(txn, catalog, copy).await? {
+        cx.notice(Notice { severity: "NOTICE", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, remark) });
+    }
+    Ok(())
 }
 
 /// Waits for the job. That goes on if the statement is cancelled.
