@@ -319,6 +319,7 @@ async fn a_refusal_names_its_reason() {
         ("SELECT n FROM t LIMIT 1", "LIMIT"),
         ("SELECT rank() OVER (ORDER BY n) FROM t", "window function"),
         ("SELECT n, now() FROM t", "now, which is not immutable"),
+        ("SELECT t::text FROM t", "a cast from type t to type text"),
         ("SELECT string_agg(s, ',') FROM t", "string_agg"),
         ("SELECT n FROM t GROUP BY ROLLUP (n)", "ROLLUP"),
         ("SELECT n FROM t EXCEPT SELECT id FROM t", "EXCEPT"),

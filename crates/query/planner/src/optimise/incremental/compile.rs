@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, ObjectId, SearchPath, Table};
+use catalog::{Catalog, ColumnId, Deparser, ObjectId, SearchPath, Table};
 use functions::{Aggregate, Expr};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
@@ -250,7 +250,7 @@ impl Compiler<'_> {
         let (catalog, path, mut parts) = (self.catalog, self.path, Vec::new());
         plan.node.exprs(&mut |expr| expr.walk(&mut |part| parts.push(part)));
         for part in parts {
-            require_immutable(part)?;
+            require_immutable(part, Deparser::new(catalog, path))?;
             self.objects.extend(objects_of(catalog, path.database, part));
         }
         for ty in plan.fields.iter().map(|field| field.ty).filter(|ty| ty.has_parts()) {
