@@ -108,6 +108,29 @@ async fn a_restarted_replica_has_caught_up_when_it_has_applied_what_it_missed() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replica_that_needs_a_snapshot_is_behind_until_it_has_installed_it() {
+    let (mut cluster, client, leader, follower) = three_nodes(5).await;
+    cluster.crash(follower);
+    sleep(Duration::from_secs(3)).await;
+    for value in ["2", "3", "4"] {
+        client.put("a", value).await.unwrap();
+    }
+    settle().await;
+    let missed = cluster.store(leader).applied(RANGE);
+    cluster.store(leader).reclaim_disk_space().await.unwrap();
+    cluster.lose_snapshots(RANGE.0, true);
+    cluster.start(follower);
+    sleep(Duration::from_secs(4)).await;
+    assert_eq!(cluster.store(leader).status(RANGE).unwrap().caught_up.len(), 1, "the missed entries are truncated");
+    cluster.slow_down(follower, Duration::from_millis(300));
+    cluster.lose_snapshots(RANGE.0, false);
+    until("accepting the snapshot", || cluster.is_installing(follower, RANGE.0)).await;
+    assert!(!cluster.store(follower).has_state(RANGE));
+    until("installing it", || cluster.store(follower).has_state(RANGE)).await;
+    assert!(cluster.store(follower).applied(RANGE) >= missed);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_replay_ends_even_without_a_quorum() {
     let (mut cluster, client, leader, _) = three_nodes(5).await;
     client.put("a", "2").await.unwrap();

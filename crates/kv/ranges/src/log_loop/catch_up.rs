@@ -36,7 +36,8 @@ pub struct CatchUp {
 struct Progress {
     first_heard_tick: Option<u64>,
     /// A heartbeat carries no more than the follower has acknowledged. The true commit index comes with the append that
-    /// follows the response, so `leader_commit` counts only once the leader was heard in a later tick, too.
+    /// follows the response, so `leader_commit` counts only once the leader was heard in a later tick, too. A follower that
+    /// needs a snapshot gets no append, and only its leader knows that it is behind.
     is_commit_known: bool,
     leader_commit: u64,
     /// `leader_commit` at the previous check.

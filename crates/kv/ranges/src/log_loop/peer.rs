@@ -605,12 +605,16 @@ impl Peer {
         self.replica.set_caught_up(self.close(silence).collect());
     }
 
-    /// The followers that are close behind and were heard recently.
+    /// The followers that are close behind, need no snapshot, and were heard recently.
     pub fn close(&self, silence: u64) -> impl Iterator<Item = ReplicaId> {
-        let last = self.consensus.committed_index();
+        let (first, last) = (self.consensus.first_index(), self.consensus.committed_index());
         // Zero means that it has not responded to this leader yet.
         let is_close = move |id: ReplicaId, matched: u64| {
-            matched > 0 && matched + CLOSE_ENTRIES >= last && self.is_heard(id, silence) && !self.is_unready(id)
+            matched > 0
+                && matched + 1 >= first
+                && matched + CLOSE_ENTRIES >= last
+                && self.is_heard(id, silence)
+                && !self.is_unready(id)
         };
         let peers = self.consensus.peers().into_iter();
         peers.filter(move |(id, peer)| is_close(*id, peer.matched)).map(|(id, _)| id)

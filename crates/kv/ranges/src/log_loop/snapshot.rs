@@ -21,6 +21,7 @@
 //!   for one.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
@@ -207,6 +208,7 @@ pub fn accept_snapshot(replicas: &mut Replicas, range: RangeId, at: SnapshotAt, 
     state::put_installing(&mut log, range, &installing);
     let peer = replicas.peers.get_mut(&range).expect("a snapshot does not subsume its own range");
     peer.halted = Some(Halt::Installing);
+    peer.replica.last_snapshot.store(at.index, Ordering::Relaxed);
     peer.unapplied.clear();
     peer.ingestion = None;
     peer.log_size = LogSize::new(at.index, 0);

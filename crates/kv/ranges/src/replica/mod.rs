@@ -84,6 +84,8 @@ pub struct Replica {
     pub(crate) counting: tokio::sync::Mutex<()>,
     /// The log index of the last run whose ingestion has begun. The engine may have its versions before that is applied.
     pub(crate) last_run: AtomicU64,
+    /// The log index of the last snapshot that was accepted. It is acknowledged before it is installed.
+    pub(crate) last_snapshot: AtomicU64,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     gc_threshold: AtomicU64,
     applied: AtomicU64,
@@ -128,6 +130,7 @@ impl Replica {
             reading_ahead: Arc::default(),
             counting: tokio::sync::Mutex::default(),
             last_run: AtomicU64::new(0),
+            last_snapshot: AtomicU64::new(0),
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             gc_threshold: AtomicU64::new(identity.gc_threshold.0),
             applied: AtomicU64::new(0),
@@ -169,6 +172,11 @@ impl Replica {
 
     pub fn applied(&self) -> u64 {
         self.applied.load(Ordering::Relaxed)
+    }
+
+    /// False while the replica waits for its first snapshot, or installs one.
+    pub fn has_state(&self) -> bool {
+        self.applied() >= self.last_snapshot.load(Ordering::Relaxed).max(1)
     }
 
     pub fn status_mark(&self) -> StatusMark {

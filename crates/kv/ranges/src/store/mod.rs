@@ -234,6 +234,11 @@ impl Store {
         Some(self.shared.replica(range)?.applied())
     }
 
+    /// True if the range has a local replica that neither waits for its first snapshot nor installs one.
+    pub fn has_state(&self, range: RangeId) -> bool {
+        self.shared.replica(range).is_some_and(|replica| replica.has_state())
+    }
+
     /// A cheap fingerprint of each replica's status, which changes whenever the status does.
     pub fn marks(&self) -> Vec<(RangeId, StatusMark)> {
         let entries = self.shared.statuses.entries(|range| self.shared.replica(range));

@@ -14,7 +14,8 @@ use crate::status::missing;
 /// replicas that it has yet to receive, nor how far behind one is that needs a snapshot.
 pub(super) struct Arrival {
     is_complete: bool,
-    /// The ranges in which this node's voter was behind at every check. A burst of writes does not add any.
+    /// The ranges in which this node's voter has been behind at every check, since the first one or since it had no state. A burst
+    /// of writes does not add any.
     behind: Option<BTreeSet<RangeId>>,
 }
 
@@ -66,11 +67,18 @@ impl Node {
         }
         let mut now_behind: BTreeSet<RangeId> =
             lagging.into_iter().filter(|(_, node)| *node == self.id()).map(|(range, _)| range).collect();
+        // A leader counts a snapshot as soon as it is accepted, so the store is asked after the leader. This also finds the
+        // ranges that were split off since the first check.
+        let own = state.ranges.iter().filter(|range| voters(range).any(|voter| voter == self.id()));
+        let without_state: Vec<RangeId> =
+            own.map(|range| range.descriptor.id).filter(|range| !self.0.store.has_state(*range)).collect();
+        now_behind.extend(&without_state);
         for (damaged, _, _) in self.0.store.defects() {
             now_behind.remove(&damaged);
         }
         let mut arrival = self.0.arrival.lock();
         let behind = arrival.behind.get_or_insert_with(|| now_behind.clone());
+        behind.extend(without_state);
         behind.retain(|range| now_behind.contains(range));
         if !behind.is_empty() {
             return Err(format!("this node has not caught up yet in {}", name_ranges(behind)));
