@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use env::sync::Mutex;
 use env::{Env, Mono};
+use keyspace::cluster_version::V8;
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
 use placement::{Peers, Placement};
@@ -196,6 +197,7 @@ impl Heartbeat {
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
                 reported.replicas.told(leader.leader(), marks);
+                reported.may_have_died |= nodes.len() > 1 && self.may_have_missed_death();
                 let was_silent =
                     self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2);
                 self.contact.note_response(env.now());
@@ -214,8 +216,11 @@ impl Heartbeat {
                         reported.sessions_over.insert(node, before);
                     }
                 }
+                if reported.may_have_died {
+                    reported.may_have_died = !self.end_all_sessions().await;
+                }
                 let sent = *sent.lock();
-                if self.txn.lease().renew(sent) || was_silent {
+                if !reported.may_have_died && (self.txn.lease().renew(sent) || was_silent) {
                     self.contact.restored.notify_one();
                 }
                 self.learn(&nodes).await;
@@ -248,6 +253,22 @@ impl Heartbeat {
                 tracing::debug!(%error, "waits could not be reported");
             }
         }
+    }
+
+    /// True if the lease has lapsed while a node of an older release may have led the system range. Such a leader persists no
+    /// death, so its successors cannot report it. The lapse before the first renewal does not count.
+    fn may_have_missed_death(&self) -> bool {
+        let lease = self.txn.lease();
+        self.contact.version() < V8 && lease.lapses() > 0 && lease.has_lapsed()
+    }
+
+    /// Acts as if this node had just been declared dead. Returns false if it gets no timestamp for that.
+    async fn end_all_sessions(&self) -> bool {
+        let fresh = self.env.timeout(self.env.knobs().rpc_timeout, self.placement.timestamps().fresh()).await;
+        let Some(Ok(fresh)) = fresh else { return false };
+        tracing::warn!("this node may have been declared dead: its sessions lose their locks");
+        self.sql.end_lost_sessions(fresh.first);
+        true
     }
 
     /// Reports the locality before the heartbeat that attracts replicas. It is repeated, because the response has the
@@ -389,6 +410,8 @@ struct Reported {
     disk: ToldDisk,
     replicas: ToldReplicas,
     waits: bool,
+    /// True until the sessions have been ended after a death that may not be reported. The lease is not renewed meanwhile.
+    may_have_died: bool,
     sessions_over: BTreeMap<NodeId, Timestamp>,
 }
 
