@@ -168,6 +168,21 @@ fn commands_that_forbid_a_transaction_block_need_no_sync_behind_them() {
 }
 
 #[test]
+fn transaction_modes_apply_to_the_rest_of_a_pipeline() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("create table t (a int primary key); set client_min_messages = error");
+    let mut pipeline = |first, second| wire.exchange(&[portal(first), execute(), portal(second), execute(), sync()]);
+    let (insert, set_level) = ("insert into t values (1)", "set transaction isolation level repeatable read");
+    for read_only in ["set transaction read only", "set local transaction_read_only = on"] {
+        assert_eq!(pipeline(read_only, insert), "1 2 C:SET 1 2 E:25006 Z:I");
+    }
+    assert_eq!(pipeline(set_level, "show transaction_isolation"), "1 2 C:SET 1 2 D:repeatable read C:SHOW Z:I");
+    assert_eq!(pipeline(insert, set_level), "1 2 C:INSERT 0 1 1 2 E:25001 Z:I");
+    assert_eq!(pipeline(insert, "select count(*) from t"), "1 2 C:INSERT 0 1 1 2 D:1 C:SELECT 1 Z:I");
+}
+
+#[test]
 fn a_malformed_message_fails_its_transaction_and_not_the_session() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -54,7 +54,8 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<Option<&
         }
         Utility::SetTransaction { modes, system_time } => {
             let at = timestamp_of(cx, modes, system_time.as_ref()).await?;
-            set_transaction(cx, modes)?;
+            transaction::warn_outside_block(cx, "SET TRANSACTION");
+            transaction::set_modes(session, modes)?;
             history::read_at(cx, at)?;
             "SET"
         }
@@ -114,14 +115,6 @@ fn require_explicit(cx: &StatementContext, what: &str) -> SqlResult<()> {
 fn find_savepoint(cx: &StatementContext, what: &str, name: &str) -> SqlResult<usize> {
     require_explicit(cx, what)?;
     cx.session().block(|block| block.find_savepoint(name)).unwrap_or_else(|| Err(transaction::outside_block(what)))
-}
-
-pub fn set_transaction(cx: &StatementContext, modes: &[TransactionMode]) -> SqlResult<()> {
-    if !transaction::warn_outside_block(cx, "SET TRANSACTION") {
-        return Ok(());
-    }
-    transaction::ensure_block(cx.session());
-    cx.session().block(|block| block.set_modes(modes)).unwrap_or(Ok(()))
 }
 
 /// SET SESSION CHARACTERISTICS changes the defaults of later transactions.

@@ -9,7 +9,6 @@ use syntax::ast::{SetVariable, TransactionMode};
 use types::Datum;
 
 use super::fields::text_field;
-use super::transaction_control;
 use crate::services::Modes;
 use crate::settings::{self, Definition, Value};
 use crate::statement::{Execution, StatementContext, transaction};
@@ -39,7 +38,7 @@ pub fn assigned_text(cx: &StatementContext, catalog: &Catalog, variable: &SetVar
 
 fn set_text(cx: &StatementContext, catalog: &Catalog, name: &str, text: &str, local: bool) -> SqlResult<()> {
     if let Some(mode) = as_transaction_mode(name, text)? {
-        return transaction_control::set_transaction(cx, &[mode]);
+        return transaction::set_modes(cx.session(), &[mode]);
     }
     cx.state().settings(|settings| settings.set(catalog, name, text, local))
 }

@@ -1,6 +1,7 @@
 //! Begins and rolls back the session's transaction block and its savepoints.
 
 use sqlstate::{Notice, SqlError, SqlResult};
+use syntax::ast::TransactionMode;
 
 use super::block::{Block, SessionMark};
 use super::execution::without_restart;
@@ -25,6 +26,12 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     let block = state.block.insert(Block::new(explicit, modes, settings, catalog, began_at));
     block.timer =
         timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
+}
+
+/// SET TRANSACTION. It applies to an implicit block too, because that of a pipeline lasts until Sync.
+pub fn set_modes(session: &SessionContext, modes: &[TransactionMode]) -> SqlResult<()> {
+    ensure_block(session);
+    session.block(|block| block.set_modes(modes)).unwrap_or(Ok(()))
 }
 
 /// Follows a change of `transaction_timeout` within a block. As in PostgreSQL, a running timer is stopped but never moved.
@@ -199,9 +206,11 @@ pub fn require_block(cx: &StatementContext, what: &str) -> SqlResult<()> {
     if is_in_block(cx) { Ok(()) } else { Err(outside_block(what)) }
 }
 
-/// Warns of such a statement, and returns whether there is a block.
-pub fn warn_outside_block(cx: &StatementContext, what: &str) -> bool {
-    require_block(cx, what).map_err(|error| cx.notice(Notice { severity: "WARNING", error })).is_ok()
+/// Warns of such a statement.
+pub fn warn_outside_block(cx: &StatementContext, what: &str) {
+    if let Err(error) = require_block(cx, what) {
+        cx.notice(Notice { severity: "WARNING", error });
+    }
 }
 
 pub fn outside_block(what: &str) -> SqlError {
