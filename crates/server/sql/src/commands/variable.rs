@@ -5,12 +5,12 @@ use std::sync::Arc;
 use catalog::Catalog;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{SetVariable, TransactionMode};
+use syntax::ast::SetVariable;
 use types::Datum;
 
 use super::fields::text_field;
 use crate::services::Modes;
-use crate::settings::{self, Definition, Value};
+use crate::settings::{self, Definition};
 use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
@@ -37,7 +37,7 @@ pub fn assigned_text(cx: &StatementContext, catalog: &Catalog, variable: &SetVar
 }
 
 fn set_text(cx: &StatementContext, catalog: &Catalog, name: &str, text: &str, local: bool) -> SqlResult<()> {
-    if let Some(mode) = as_transaction_mode(name, text)? {
+    if let Some(mode) = Modes::assigned_by(name, text)? {
         return transaction::set_modes(cx.session(), &[mode]);
     }
     cx.state().settings(|settings| settings.set(catalog, name, text, local))
@@ -46,18 +46,6 @@ fn set_text(cx: &StatementContext, catalog: &Catalog, name: &str, text: &str, lo
 /// Most settings need no privilege, and are changed without a request to the oracle.
 async fn catalog_for(cx: &StatementContext, name: &str) -> SqlResult<Arc<Catalog>> {
     if settings::needs_catalog(name) { cx.latest_catalog().await } else { Ok(Arc::default()) }
-}
-
-/// `SET transaction_isolation` and its relatives mean SET TRANSACTION.
-fn as_transaction_mode(name: &str, text: &str) -> SqlResult<Option<TransactionMode>> {
-    let Some(definition) = settings::find(name).map(|id| id.definition()) else { return Ok(None) };
-    let value = || Value::parse(definition, text);
-    Ok(Some(match definition.name {
-        "transaction_isolation" => TransactionMode::Isolation(settings::isolation(&value()?.setting())),
-        "transaction_read_only" => TransactionMode::ReadOnly(value()? == Value::Bool(true)),
-        "transaction_deferrable" => TransactionMode::Deferrable(value()? == Value::Bool(true)),
-        _ => return Ok(None),
-    }))
 }
 
 pub async fn reset(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {

@@ -1,10 +1,11 @@
 //! The modes of a transaction: isolation level, access mode, and AS OF SYSTEM TIME.
 
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::Isolation;
 
-use crate::settings::Active;
+use crate::settings::{self, Active, Value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Modes {
@@ -25,6 +26,18 @@ impl Modes {
             "transaction_deferrable" => Some(flag(self.deferrable)),
             _ => None,
         }
+    }
+
+    /// `SET transaction_isolation` and its relatives mean SET TRANSACTION.
+    pub fn assigned_by(name: &str, text: &str) -> SqlResult<Option<TransactionMode>> {
+        let Some(definition) = settings::find(name).map(|id| id.definition()) else { return Ok(None) };
+        let value = || Value::parse(definition, text);
+        Ok(Some(match definition.name {
+            "transaction_isolation" => TransactionMode::Isolation(settings::isolation(&value()?.setting())),
+            "transaction_read_only" => TransactionMode::ReadOnly(value()? == Value::Bool(true)),
+            "transaction_deferrable" => TransactionMode::Deferrable(value()? == Value::Bool(true)),
+            _ => return Ok(None),
+        }))
     }
 
     pub fn of(defaults: &Active) -> Modes {

@@ -360,8 +360,8 @@ impl Block {
         Some((session, undo))
     }
 
-    /// A READ ONLY that was set after a savepoint ends with that savepoint. AS OF SYSTEM TIME does not.
-    fn restore_read_only(&mut self, before: bool) {
+    /// A READ ONLY that was set after a savepoint, or by a routine's SET clause, ends with it. AS OF SYSTEM TIME does not.
+    pub(super) fn restore_read_only(&mut self, before: bool) {
         self.modes.read_only = before || self.modes.system_time.is_some();
     }
 }

@@ -6,8 +6,8 @@ use catalog::RoutineDescriptor;
 use sqlstate::SqlResult;
 use types::Oid;
 
-use super::StatementContext;
-use crate::services::SessionState;
+use super::{SessionContext, StatementContext, transaction};
+use crate::services::{Modes, SessionState};
 use crate::settings::{Identity, Overridden};
 
 /// Restores the current role, and the settings that a routine's SET clauses have replaced.
@@ -17,6 +17,8 @@ pub struct SettingsGuard {
     overridden: Vec<Overridden>,
     /// The definer of the enclosing routine, if this guard has replaced it.
     definer: Option<Option<Identity>>,
+    /// Whether the session's block was read-only, if a SET clause has assigned a transaction mode.
+    was_read_only: Option<(Arc<SessionContext>, bool)>,
 }
 
 impl Drop for SettingsGuard {
@@ -27,6 +29,10 @@ impl Drop for SettingsGuard {
         if let Some(outer) = self.definer.take() {
             self.state.settings(|settings| settings.replace_definer(outer));
         }
+        if let Some((session, before)) = self.was_read_only.take() {
+            session.block(|block| block.restore_read_only(before));
+            transaction::publish_modes(&session);
+        }
     }
 }
 
@@ -34,7 +40,12 @@ impl StatementContext {
     /// Applies a routine's SET clauses until the guard is dropped.
     pub fn override_settings(&self, values: &[(String, String)]) -> SqlResult<SettingsGuard> {
         let catalog = self.catalog();
-        let mut guard = SettingsGuard { state: self.session.state.clone(), overridden: Vec::new(), definer: None };
+        let mut guard = SettingsGuard {
+            state: self.session.state.clone(),
+            overridden: Vec::new(),
+            definer: None,
+            was_read_only: None,
+        };
         for (name, text) in values {
             guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
         }
@@ -43,13 +54,23 @@ impl StatementContext {
 
     /// Applies a routine's SECURITY DEFINER and its SET clauses until the guard is dropped.
     pub fn enter_routine(&self, routine: &RoutineDescriptor) -> SqlResult<Option<SettingsGuard>> {
-        if !routine.security_definer {
-            return (!routine.settings.is_empty()).then(|| self.override_settings(&routine.settings)).transpose();
+        if !routine.security_definer && routine.settings.is_empty() {
+            return Ok(None);
         }
         let catalog = self.catalog();
-        let mut guard = self.act_as(catalog.definer_of(routine)?);
+        let mut guard = match routine.security_definer {
+            true => self.act_as(catalog.definer_of(routine)?),
+            false => self.override_settings(&[])?,
+        };
         for (name, text) in &routine.settings {
-            guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
+            if let Some(mode) = Modes::assigned_by(name, text)? {
+                // The transaction has begun, so READ ONLY is the only change that it accepts.
+                let before = self.session.block_is(|block| block.modes.read_only);
+                guard.was_read_only.get_or_insert_with(|| (self.session.clone(), before));
+                transaction::set_modes(&self.session, &[mode])?;
+            } else {
+                guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
+            }
         }
         Ok(Some(guard))
     }
@@ -58,6 +79,11 @@ impl StatementContext {
     pub fn act_as(&self, role: Oid) -> SettingsGuard {
         let name = self.catalog().role_by_oid(role).map(|role| role.name.as_str().into()).unwrap_or_default();
         let outer = self.state().settings(|settings| settings.replace_definer(Some(Identity { oid: role, name })));
-        SettingsGuard { state: self.session.state.clone(), overridden: Vec::new(), definer: Some(outer) }
+        SettingsGuard {
+            state: self.session.state.clone(),
+            overridden: Vec::new(),
+            definer: Some(outer),
+            was_read_only: None,
+        }
     }
 }

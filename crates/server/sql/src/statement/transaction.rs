@@ -31,7 +31,16 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
 /// SET TRANSACTION. It applies to an implicit block too, because that of a pipeline lasts until Sync.
 pub fn set_modes(session: &SessionContext, modes: &[TransactionMode]) -> SqlResult<()> {
     ensure_block(session);
-    session.block(|block| block.set_modes(modes)).unwrap_or(Ok(()))
+    session.block(|block| block.set_modes(modes)).transpose()?;
+    publish_modes(session);
+    Ok(())
+}
+
+/// Lets `current_setting` see a change of the block's modes within the running statement.
+pub(super) fn publish_modes(session: &SessionContext) {
+    if let Some(modes) = session.block(|block| block.modes) {
+        session.state.set_modes(modes);
+    }
 }
 
 /// Follows a change of `transaction_timeout` within a block. As in PostgreSQL, a running timer is stopped but never moved.
@@ -113,12 +122,14 @@ pub async fn savepoint(cx: &StatementContext, name: Option<&str>) -> SqlResult<u
 /// Forgets the savepoint at this position and all later ones.
 pub fn release(session: &SessionContext, position: usize) {
     session.block(|block| block.release(position));
+    publish_modes(session);
     session.portals.release(position);
 }
 
 /// Undoes everything since the savepoint at this position, which stays.
 pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult<()> {
     let Some((mark, undo)) = session.block(|block| block.rollback_to(position)).flatten() else { return Ok(()) };
+    publish_modes(session);
     session.portals.close_after_savepoint(position);
     session.state.take_notifies();
     session.state.settings(|settings| settings.restore(mark.settings));
