@@ -34,6 +34,8 @@ pub struct Block {
     pub modes: Modes,
     /// The transaction has fetched a timestamp, so its isolation level is fixed.
     pub has_begun: bool,
+    /// A procedure's COMMIT or ROLLBACK has begun the transaction, and nothing has used it. It can still be replaced.
+    pub is_unused: bool,
     /// A statement has read at that timestamp. LOCK TABLE does not, so the snapshot can still move after it has waited.
     pub has_queried: bool,
     /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the last timestamp was fetched.
@@ -142,6 +144,7 @@ impl Block {
             failed: false,
             modes,
             has_begun: false,
+            is_unused: false,
             has_queried: false,
             ends_seen: 0,
             schema: LatestSchema::default(),

@@ -7,9 +7,10 @@ use executor::write::TransitionTable;
 use functions::Volatility;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::FetchDirection;
+use syntax::ast::{FetchDirection, Utility};
 use types::{Datum, Row};
 
+use super::block::Block;
 use super::commit;
 use super::cursor::state::CursorOptions;
 use super::execution::Consumer;
@@ -55,13 +56,38 @@ impl StatementContext {
             pace.yield_if_due(self.env(), &self.state().cancel).await?;
         }
         let request = Request::new(prepared, params);
-        let started = if needs_own_retry(self) {
+        let started = if self.mark_used() && sets_modes(prepared) {
+            Box::pin(self.run_before_transaction(request)).await
+        } else if needs_own_retry(self) {
             Box::pin(retry_alone(self, Start(request))).await
         } else {
             runner::start(self, request, Consumer::Routine, None).await
         };
         // An exception handler can read the DETAIL. Only statements that write violate constraints.
         started.map_err(|error| self.session.hide_values(error))
+    }
+
+    /// Returns true if this is the first use of the transaction that a procedure's COMMIT or ROLLBACK has begun.
+    fn mark_used(&self) -> bool {
+        let is_first = |block: &mut Block| std::mem::take(&mut block.is_unused) && !block.has_savepoints();
+        self.may_commit && self.session.block(is_first) == Some(true)
+    }
+
+    /// Runs a statement that sets the block's modes, and replaces the unused transaction by one that has them.
+    async fn run_before_transaction(&self, request: Request<'_>) -> SqlResult<Execution> {
+        if let Some(open) = self.session.block(Block::reopen).flatten() {
+            open.rollback().await;
+        }
+        let started = runner::start(self, request, Consumer::Routine, None).await;
+        self.begin_unused().await?;
+        started
+    }
+
+    /// A procedure always has a transaction, because its expressions need one.
+    async fn begin_unused(&self) -> SqlResult<()> {
+        snapshot::begin_statement(self).await?;
+        self.session.block(|block| block.is_unused = true);
+        Ok(())
     }
 
     /// The statement's plan under the current catalog, without starting it. It fails if the role could not run it.
@@ -73,6 +99,7 @@ impl StatementContext {
 
     /// A context for expressions that read no table. It must be dropped before the transaction ends.
     pub fn evaluator(&self) -> SqlResult<Context> {
+        self.mark_used();
         let open = self.session.open();
         let open = open.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a routine has no transaction"))?;
         Ok(host::executor_context(self, &snapshot::current(self, open), None))
@@ -117,7 +144,7 @@ impl StatementContext {
         };
         ending.set(false);
         transaction::begin(&self.session, false, modes);
-        snapshot::begin_statement(self).await?;
+        self.begin_unused().await?;
         ended
     }
 
@@ -148,6 +175,19 @@ impl StatementContext {
 
     pub fn has_cursor(&self, name: &str) -> bool {
         self.session.portals.contains(name)
+    }
+}
+
+fn sets_modes(prepared: &Prepared) -> bool {
+    match prepared.utility() {
+        Some(Utility::SetTransaction { system_time, .. }) => system_time.is_none(),
+        Some(Utility::Set(variable)) => {
+            matches!(
+                variable.name.as_str(),
+                "transaction_isolation" | "transaction_read_only" | "transaction_deferrable"
+            )
+        }
+        _ => false,
     }
 }
 

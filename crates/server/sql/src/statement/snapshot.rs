@@ -71,7 +71,8 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let lock_timeout = cx.state().active().lock_timeout;
     let (options, is_explicit, mut prefetched, mut beginning, stale) = {
         let state = &mut *cx.session.transaction();
-        let block = state.block.as_ref().expect("a transaction is part of a block");
+        let block = state.block.as_mut().expect("a transaction is part of a block");
+        block.is_unused = false;
         if let Some(open) = block.open() {
             open.txn.set_lock_timeout(lock_timeout);
             return Ok(open.clone());
