@@ -271,10 +271,12 @@ pub fn choose_name(editor: &Editor<'_>, table: &TableDescriptor, columns: &[Colu
 
 /// PostgreSQL's rule: the referenced column's index compares the two types, or the referencing type is implicitly cast.
 fn can_reference(editor: &Editor<'_>, own: SqlType, referenced: SqlType) -> bool {
-    const FAMILIES: [&[SqlType]; 3] = [
+    const FAMILIES: [&[SqlType]; 5] = [
         &[SqlType::INT2, SqlType::INT4, SqlType::INT8],
         &[SqlType::FLOAT4, SqlType::FLOAT8],
         &[SqlType::DATE, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ],
+        &[SqlType::INET, SqlType::CIDR],
+        &[SqlType::NAME, SqlType::VARCHAR],
     ];
     FAMILIES.iter().any(|family| family.contains(&own.base()) && family.contains(&referenced.base()))
         || editor.can_convert(own.oid, referenced.oid, CastContext::Implicit)
