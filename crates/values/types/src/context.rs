@@ -82,6 +82,11 @@ pub trait Environment: Send + Sync {
         &BuiltIn
     }
 
+    /// True only within [`Datum::parse_stored`].
+    fn reads_stored_text(&self) -> bool {
+        false
+    }
+
     /// True only for [`PushedDown`].
     fn is_pushed_down(&self) -> bool {
         false

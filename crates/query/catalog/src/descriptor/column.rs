@@ -1,7 +1,7 @@
 //! Columns of relations and attributes of composite types.
 
 use sqlstate::SqlResult;
-use types::{Datum, EnumValue, EvalContext, Oid, SqlType};
+use types::{Datum, EnumValue, Oid, SqlType};
 
 use super::{ColumnId, StoredExpr};
 
@@ -53,7 +53,7 @@ impl ColumnDescriptor {
     pub fn missing_value(&self) -> SqlResult<Datum> {
         let Some(text) = &self.missing else { return Ok(Datum::Null) };
         let is_enum = self.ty.is_enum();
-        Ok(match Datum::parse(text, if is_enum { SqlType::BYTEA } else { self.ty }, &EvalContext::detached())? {
+        Ok(match Datum::parse_stored(text, if is_enum { SqlType::BYTEA } else { self.ty })? {
             Datum::Bytea(key) if is_enum => Datum::Enum(EnumValue::new(self.ty.oid, &key)),
             value => value,
         })

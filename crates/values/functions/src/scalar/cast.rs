@@ -265,6 +265,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> S
         },
         T::JSONB => Datum::Jsonb(Jsonb::parse(&value.text_form(from, ctx)?)?.into()),
         T::JSON => Datum::text(value.text_form(from, ctx)?),
+        T::XML => Datum::parse(&value.text_form(from, ctx)?, T::XML, ctx)?,
         // oid and the reg* types.
         _ => Datum::Oid(match value {
             Datum::Int8(v) => u32::try_from(v).map_err(|_| out_of_range("OID"))?,

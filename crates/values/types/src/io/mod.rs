@@ -12,6 +12,7 @@ mod number;
 mod record;
 mod reg;
 mod tid;
+mod xml;
 
 use std::fmt::Write;
 
@@ -39,6 +40,19 @@ impl Datum {
     /// that is too long for varchar(n) is an error unless only blanks are cut).
     pub fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         interrupt::process(text.len(), &never_cancelled, || Datum::read_text(text, ty, ctx))
+    }
+
+    /// Reads a value that was stored in its text form. Earlier releases stored XML without checking it.
+    pub fn parse_stored(text: &str, ty: SqlType) -> SqlResult<Datum> {
+        struct StoredText;
+
+        impl crate::Environment for StoredText {
+            fn reads_stored_text(&self) -> bool {
+                true
+            }
+        }
+
+        Datum::parse(text, ty, &EvalContext { environment: &StoredText, ..EvalContext::detached() })
     }
 
     fn read_text(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
@@ -74,6 +88,7 @@ impl Datum {
             SqlType::OID | SqlType::XID | SqlType::CID => Datum::Oid(number::parse_oid(text, ty)?),
             SqlType::VOID => Datum::text(""),
             SqlType::TID => Datum::Int8(tid::parse(text)?),
+            SqlType::XML if !ctx.environment.reads_stored_text() => xml::check(text).map(|()| Datum::text(text))?,
             SqlType::ACLITEM | SqlType::XML => Datum::text(text),
             SqlType::CITEXT => Datum::text(text),
             base if base.is_row() => record::parse(text, ty, ctx)?,
