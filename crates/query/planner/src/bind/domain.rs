@@ -186,15 +186,19 @@ fn of_builtin(
 /// A routine sees the domains to which the binder has converted its arguments, and checks its result against them.
 fn of_routine(catalog: &Catalog, routine: Oid, args: &[Expr], ty: SqlType) -> Option<SqlType> {
     let routine = catalog.routine(routine)?;
-    if is_polymorphic(routine.result) {
-        let actual: Vec<Oid> = args.iter().map(|arg| arg.argument_type().oid).collect();
-        return instantiated(catalog, &actual, &routine.signature(), routine.result, ty);
-    }
-    match ty.record_columns() {
-        Some(columns) => {
-            declared_record(&columns, &routine.outputs().map(|it| Some(SqlType::from(it.ty))).collect::<Vec<_>>())
+    let declaration = |declared: Oid, ty: SqlType| {
+        if !is_polymorphic(declared) {
+            return Some(SqlType::from(declared)).filter(|declared| has_domain(*declared));
         }
-        None => Some(SqlType::from(routine.result)).filter(|result| has_domain(*result)),
+        let actual: Vec<Oid> = args.iter().map(|arg| arg.argument_type().oid).collect();
+        instantiated(catalog, &actual, &routine.signature(), declared, ty)
+    };
+    match ty.record_columns().filter(|_| !is_polymorphic(routine.result)) {
+        Some(columns) => {
+            let outputs = routine.outputs().zip(columns.iter()).map(|(output, (_, ty))| declaration(output.ty, *ty));
+            declared_record(&columns, &outputs.collect::<Vec<_>>())
+        }
+        None => declaration(routine.result, ty),
     }
 }
 

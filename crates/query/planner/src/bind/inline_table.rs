@@ -24,6 +24,8 @@ impl Binder<'_> {
             || routine.strict
             || routine.volatility == Volatility::Volatile
             || !call.args.iter().all(is_repeatable)
+            // Only a call checks the domains that polymorphic outputs take from the arguments.
+            || self.set_declaration(call).is_some()
         {
             return None;
         }

@@ -52,6 +52,12 @@ impl Signature {
         };
         Ok(Signature { parameters, result })
     }
+
+    /// The types of the output parameters with their domains, and without a collation.
+    pub fn outputs(&self, routine: &RoutineDescriptor) -> Vec<SqlType> {
+        let outputs = routine.parameters.iter().zip(&self.parameters).filter(|(parameter, _)| parameter.is_output());
+        outputs.map(|(_, ty)| SqlType::from(ty.oid)).collect()
+    }
 }
 
 /// The record of a routine's output parameters, or plain `record` if it has none.
@@ -71,6 +77,11 @@ pub(super) fn is_polymorphic(ty: Oid) -> bool {
     ty != SqlType::ANY
         && ty.category() == TypeCategory::Pseudo
         && ty.entry().is_some_and(|entry| entry.name.starts_with("any"))
+}
+
+/// Whether the type is a domain or an array of one.
+pub(super) fn has_domain(ty: SqlType) -> bool {
+    ty.element().unwrap_or(ty).is_domain()
 }
 
 pub(super) fn is_procedure(routine: &RoutineDescriptor) -> bool {

@@ -11,7 +11,7 @@ use types::{Datum, Definitions, SqlType};
 
 use super::cache::RoutineCache;
 use super::runtime::simple_expression;
-use super::signature::Signature;
+use super::signature::{Signature, has_domain};
 use super::sql_result::ResultConversion;
 use crate::statement::{Prepared, StatementContext};
 
@@ -27,7 +27,7 @@ struct Call<'a> {
     cx: &'a StatementContext,
     routine: &'a RoutineDescriptor,
     body: &'a Body,
-    result: SqlType,
+    signature: &'a Signature,
     args: &'a [Datum],
 }
 
@@ -40,7 +40,7 @@ pub(super) async fn call(
     let at_startup = |error| in_sql_function(routine, " during startup", error);
     let cache = cx.session_cache::<RoutineCache<Signature, Body>>();
     let body = cache.get(routine, signature.clone(), || prepare(cx, routine, &signature)).map_err(at_startup)?;
-    let call = Call { cx, routine, body: &body, result: signature.result, args: &args };
+    let call = Call { cx, routine, body: &body, signature: &signature, args: &args };
     let returns_void = signature.result == SqlType::VOID;
     for (index, statement) in body.statements.iter().enumerate() {
         let in_statement = |error| in_sql_function(routine, &format!(" statement {}", index + 1), error);
@@ -81,21 +81,22 @@ impl Call<'_> {
 
     /// Runs the last statement: to its end for a set, and otherwise to its first row.
     async fn result_of(&self, statement: &Arc<Prepared>) -> SqlResult<RoutineResult> {
-        // A value that has the result's domain is not checked again. It may be a NULL of an outer join.
-        let is_checked = self.result.element().unwrap_or(self.result).is_domain()
-            && matches!(self.cx.plan(statement)?.declarations[..], [Some(only)] if only.oid == self.result.oid);
-        let source = |ty: SqlType| if is_checked { self.result } else { ty };
+        let checked = self.checked_columns(statement)?;
+        let source = |column: usize, ty: SqlType| checked.get(column).copied().flatten().unwrap_or(ty);
         // A result of plain `record` needs the names of the columns.
-        if self.result != SqlType::RECORD
+        if self.signature.result != SqlType::RECORD
             && let Some(expr) = simple_expression(self.cx, statement)?
         {
-            let conversion = self.conversion(Some(vec![source(expr.ty())]))?;
+            let conversion = self.conversion(Some(vec![source(0, expr.ty())]))?;
             let value = expr.eval(&[], &self.cx.evaluator()?.eval().with_params(self.args))?;
             return Ok(RoutineResult::Value(Some(conversion.apply(self.cx, vec![value]).await?)));
         }
         let mut execution = self.cx.start(statement, self.args).await?;
-        let conversion =
-            self.conversion(execution.fields().map(|fields| fields.iter().map(|field| source(field.ty)).collect()))?;
+        let conversion = self.conversion(
+            execution
+                .fields()
+                .map(|fields| fields.iter().enumerate().map(|(at, field)| source(at, field.ty)).collect()),
+        )?;
         let conversion = conversion.with_fields(execution.fields().unwrap_or_default());
         if !self.routine.returns_set {
             let Some(row) = execution.next(1).await?.into_iter().flatten().next() else {
@@ -113,6 +114,26 @@ impl Call<'_> {
         Ok(RoutineResult::Set(values))
     }
 
+    /// The domain of each result column whose value in the last statement has it already. Such a value is not checked
+    /// again, because it may be a NULL of an outer join.
+    fn checked_columns(&self, statement: &Arc<Prepared>) -> SqlResult<Vec<Option<SqlType>>> {
+        let wanted = match self.routine.outputs().count() {
+            0 | 1 => vec![self.signature.result],
+            _ => self.signature.outputs(self.routine),
+        };
+        if !wanted.iter().copied().any(has_domain) {
+            return Ok(Vec::new());
+        }
+        let plan = self.cx.plan(statement)?;
+        if plan.declarations.len() != wanted.len() {
+            return Ok(Vec::new());
+        }
+        let checked = |(ty, declared): (SqlType, Option<SqlType>)| {
+            (has_domain(ty) && declared.is_some_and(|declared| declared.oid == ty.oid)).then_some(ty)
+        };
+        Ok(wanted.into_iter().zip(plan.declarations.iter().copied()).map(checked).collect())
+    }
+
     fn conversion(&self, columns: Option<Vec<SqlType>>) -> SqlResult<Arc<ResultConversion>> {
         let mut cached = self.body.conversion.lock();
         if let Some((_, conversion)) = cached.as_ref().filter(|cached| Some(&cached.0) == columns.as_ref()) {
@@ -123,11 +144,11 @@ impl Call<'_> {
         let conversion = Arc::new(ResultConversion::new(
             self.routine,
             columns.as_deref(),
-            self.result,
+            self.signature,
             Environment::new(&catalog, &path, ""),
         )?);
         // The definition of a user-defined type can change.
-        let is_stable = self.result.user_id().is_none();
+        let is_stable = self.signature.result.user_id().is_none();
         *cached = columns.filter(|_| is_stable).map(|columns| (columns, conversion.clone()));
         Ok(conversion)
     }

@@ -11,7 +11,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::casts::CastContext;
 use types::{Datum, Definitions, Row, RowType, SqlType};
 
-use super::signature::is_procedure;
+use super::signature::{Signature, has_domain, is_procedure};
 use crate::statement::StatementContext;
 
 pub(super) struct ResultConversion {
@@ -24,14 +24,15 @@ pub(super) struct ResultConversion {
 }
 
 impl ResultConversion {
-    /// Checks that a statement with these columns can produce a result of type `ty`. `columns` is `None` if there is
+    /// Checks that a statement with these columns can produce the result of `signature`. `columns` is `None` if there is
     /// no statement, or if it returns no rows.
     pub fn new(
         routine: &RoutineDescriptor,
         columns: Option<&[SqlType]>,
-        ty: SqlType,
+        signature: &Signature,
         environment: Environment<'_>,
     ) -> SqlResult<ResultConversion> {
+        let ty = signature.result;
         let definitions = environment.catalog.definitions(environment.path);
         let name = |ty: SqlType| definitions.describe_type(ty.oid);
         let mismatch = |detail: &str| {
@@ -60,7 +61,7 @@ impl ResultConversion {
             Some(composite) => RowType::of_composite(composite),
             None => RowType::new(base, fields.iter().map(|(_, ty)| definitions.erase_domain(*ty))),
         });
-        let Some(declared) = declared_columns(routine, base, &definitions) else {
+        let Some(declared) = declared_columns(&signature.outputs(routine), base, &definitions) else {
             return Ok(ResultConversion { casts: Vec::new(), row_type, row_check: None });
         };
         let mut casts = Vec::new();
@@ -108,12 +109,11 @@ impl ResultConversion {
 }
 
 /// The column types of a routine's row type `ty`, with their domains.
-fn declared_columns(routine: &RoutineDescriptor, ty: SqlType, definitions: &dyn Definitions) -> Option<Vec<SqlType>> {
+fn declared_columns(outputs: &[SqlType], ty: SqlType, definitions: &dyn Definitions) -> Option<Vec<SqlType>> {
     if ty.is_composite() {
         return Some(definitions.user_type(ty.oid)?.attributes().iter().map(|attribute| attribute.ty).collect());
     }
-    let mut outputs = routine.outputs().map(|parameter| SqlType::from(parameter.ty));
-    let declared =
-        |(_, base): &(_, SqlType)| outputs.next().filter(|ty| ty.element().unwrap_or(*ty).is_domain()).unwrap_or(*base);
+    let mut outputs = outputs.iter().copied();
+    let declared = |(_, base): &(_, SqlType)| outputs.next().filter(|ty| has_domain(*ty)).unwrap_or(*base);
     Some(ty.record_columns()?.iter().map(declared).collect())
 }

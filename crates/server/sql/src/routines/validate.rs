@@ -71,7 +71,7 @@ pub fn standard_body(
         last = result_columns(&bound);
         statements.push(Arc::new(query));
     }
-    check_result(routine, last, signature.result, Environment::new(catalog, path, ""))?;
+    check_result(routine, last, &signature, Environment::new(catalog, path, ""))?;
     Ok(StandardBody { is_return: text.starts_with(['r', 'R']), statements })
 }
 
@@ -97,7 +97,7 @@ fn check_sql(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) 
             false => None,
         };
     }
-    check_result(routine, last, signature.result, environment)
+    check_result(routine, last, &signature, environment)
 }
 
 fn is_plannable(statement: &Statement) -> bool {
@@ -113,13 +113,13 @@ fn result_columns(bound: &Bound) -> Option<Vec<SqlType>> {
 fn check_result(
     routine: &RoutineDescriptor,
     columns: Option<Vec<SqlType>>,
-    ty: SqlType,
+    signature: &Signature,
     environment: Environment<'_>,
 ) -> SqlResult<()> {
-    if ty == SqlType::VOID {
+    if signature.result == SqlType::VOID {
         return Ok(());
     }
-    let conversion = ResultConversion::new(routine, columns.as_deref(), ty, environment);
+    let conversion = ResultConversion::new(routine, columns.as_deref(), signature, environment);
     conversion.map(drop).map_err(|error| error.in_context(format!("SQL function \"{}\"", routine.name)))
 }
 
