@@ -55,6 +55,7 @@ pub fn unoptimised(mut plan: Plan, planning: &Planning<'_>) -> SqlResult<Plan> {
     let cx = &mut PassContext::new(&plan, planning.slots, Hints::default(), planning.partitions, planning.cancellation);
     rewrites::compute_virtual_columns(&mut plan, cx)?;
     partitions::expand(&mut plan, cx)?;
+    rewrites::share_volatile_subqueries(&mut plan, cx)?;
     logical::lower(&mut plan, cx)?;
     Ok(plan)
 }

@@ -11,10 +11,16 @@ use crate::plan::write::{ConflictAction, OnConflict, Operation};
 use crate::plan::{ApplyKind, Cte, Node, Plan};
 
 pub fn share_invariant_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    Sharing { next_id: usize::MAX, varying: Vec::new(), visible: Vec::new(), ctes: Vec::new() }.outside(plan, cx)
+    Sharing::of(|_| true).outside(plan, cx)
+}
+
+/// Shares only the subqueries whose results would differ if they ran again, which a plan needs even if it is not optimised.
+pub fn share_volatile_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    Sharing::of(|subquery| subquery.nodes().any(Node::is_volatile)).outside(plan, cx)
 }
 
 struct Sharing {
+    is_wanted: fn(&Plan) -> bool,
     /// Counts down from the largest id; the binder counts up.
     next_id: usize,
     /// The slots that get a new value for each outer row.
@@ -25,6 +31,10 @@ struct Sharing {
 }
 
 impl Sharing {
+    fn of(is_wanted: fn(&Plan) -> bool) -> Sharing {
+        Sharing { is_wanted, next_id: usize::MAX, varying: Vec::new(), visible: Vec::new(), ctes: Vec::new() }
+    }
+
     /// Visits a plan that runs once.
     fn outside(&mut self, plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
         if let Node::With { ctes, .. } = &plan.node {
@@ -91,7 +101,7 @@ impl Sharing {
             Node::CteScan { id } => !self.visible.contains(id),
             _ => matches!(node, Node::WorkingTable { .. }),
         };
-        if subquery.nodes().any(may_vary) || refers_to_slots(subquery, &self.varying) {
+        if !(self.is_wanted)(subquery) || subquery.nodes().any(may_vary) || refers_to_slots(subquery, &self.varying) {
             return;
         }
         let id = self.next_id;

@@ -31,7 +31,7 @@ mod window_limits;
 use sqlstate::SqlResult;
 
 pub use self::decorrelate::{Link, uncorrelated_form};
-pub use self::invariant_subqueries::share_invariant_subqueries;
+pub use self::invariant_subqueries::{share_invariant_subqueries, share_volatile_subqueries};
 pub use self::order_filters::order_filters;
 pub use self::prune::{drop_scan_columns, prune};
 pub use self::push_filters::{push_filters, restrict_partitions};
