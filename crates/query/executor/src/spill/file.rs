@@ -6,8 +6,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use env::Reservation;
 use env::sync::Mutex;
+use env::{BudgetScope, Reservation};
 use foldhash::quality::FixedState;
 use sqlstate::{SqlError, SqlResult};
 use txn::ScratchFile;
@@ -66,7 +66,11 @@ impl SpillFile {
     fn write(&self, bytes: &[u8]) -> SqlResult<u64> {
         let inner = &mut *self.0.lock();
         inner.quota.grow(bytes.len()).map_err(|exceeded| {
-            let message = format!("temporary files exceed the node's limit of {} kB", exceeded.limit_bytes >> 10);
+            let kilobytes = exceeded.limit_bytes >> 10;
+            let message = match exceeded.scope {
+                BudgetScope::Own => format!("temporary file size exceeds temp_file_limit ({kilobytes}kB)"),
+                _ => format!("temporary files exceed the node's limit of {kilobytes} kB"),
+            };
             SqlError::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message)
         })?;
         inner.meter.note_written(bytes.len());

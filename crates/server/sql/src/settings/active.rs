@@ -19,6 +19,8 @@ pub(crate) struct Active {
     pub event_triggers: bool,
     /// Bytes that a statement may hold.
     pub statement_memory: usize,
+    /// Bytes that the session's temporary files may have together.
+    pub temp_file_limit: usize,
     pub resource_group: Option<Arc<str>>,
     pub idle_in_transaction: Option<Duration>,
     pub idle_session: Option<Duration>,
@@ -74,6 +76,7 @@ impl Active {
             transaction_timeout: None,
             event_triggers: true,
             statement_memory: usize::MAX,
+            temp_file_limit: usize::MAX,
             resource_group: None,
             idle_in_transaction: None,
             idle_session: None,
@@ -115,6 +118,8 @@ impl Active {
             transaction_timeout: limit(IDS.transaction_timeout),
             event_triggers: flag(IDS.event_triggers),
             statement_memory: (number(IDS.statement_memory) as usize) << 10,
+            temp_file_limit: usize::try_from(number(IDS.temp_file_limit))
+                .map_or(usize::MAX, |kilobytes| kilobytes << 10),
             resource_group: Some(text(IDS.resource_group)).filter(|name| !name.is_empty()),
             idle_in_transaction: limit(IDS.idle_in_transaction),
             idle_session: limit(IDS.idle_session),

@@ -1,10 +1,10 @@
 //! Connects a running plan to its session.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
-use env::BoxFuture;
+use env::{BoxFuture, Budget};
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, RoutineResult, SpillSpace, StoredRows};
@@ -20,6 +20,10 @@ use super::{Planned, RoutineCall, StatementContext};
 use crate::monitor::proto::Progress;
 use crate::server_views::ServerViews;
 use crate::session_functions::{self, Functions};
+
+/// A session's share of the node's temporary files.
+#[derive(Default)]
+struct SpillQuota(OnceLock<Budget>);
 
 struct SessionHost {
     cx: StatementContext,
@@ -311,7 +315,10 @@ impl Host for SessionHost {
 
     fn spill_space(&self) -> Option<SpillSpace> {
         let server = &self.functions.server;
-        Some(SpillSpace { scratch: server.config.txn.scratch()?, quota: server.spill_quota.clone() })
+        let of_session = self.cx.session_cache::<SpillQuota>();
+        let quota = of_session.0.get_or_init(|| server.spill_quota.child(usize::MAX)).clone();
+        quota.set_limit(self.functions.active.temp_file_limit);
+        Some(SpillSpace { scratch: server.config.txn.scratch()?, quota })
     }
 
     fn shuffling(&self) -> Option<Shuffling> {
