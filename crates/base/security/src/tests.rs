@@ -7,6 +7,7 @@ use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use env::Env;
+use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
@@ -183,6 +184,42 @@ fn a_revoked_intermediate_is_not_trusted_and_neither_are_those_below_it() {
     let lists = revocation::RevocationList::read_all(&site.dir).unwrap();
     let trusted = revocation::unrevoked(&lists, vec![issued_by(&below, 3), below, root.clone(), revoked, beside]);
     assert_eq!(Vec::from_iter(trusted.into_iter().map(|it| it.subject)), [root.subject, vec![2]]);
+}
+
+/// Adds an intermediate CA to those that `site` trusts. Returns a node of that CA, which presents only its own certificate.
+fn node_of_intermediate(site: &Site) -> Site {
+    let read = |path: std::path::PathBuf| std::fs::read_to_string(path).unwrap();
+    let root = read(site.dir.ca_certificates());
+    let issuer = Issuer::from_ca_cert_pem(&root, KeyPair::from_pem(&read(site.dir.ca_key())).unwrap()).unwrap();
+    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    let trusted = params.signed_by(&key, &issuer).unwrap().pem() + &root;
+    site.dir.store_ca_certificates(&trusted).unwrap();
+
+    let below = Site::empty();
+    below.dir.store_ca_certificates(&trusted).unwrap();
+    directory::write(&below.dir.ca_key(), &key.serialize_pem(), directory::PRIVATE).unwrap();
+    below.issue(&node(), Validity::days(60));
+    below
+}
+
+#[tokio::test]
+async fn nodes_and_clients_refuse_the_certificates_of_a_revoked_intermediate_that_they_trusted() {
+    let site = Site::with_ca();
+    let below = node_of_intermediate(&site);
+    let (peer, authority) = (below.start().unwrap(), Authority::open(&site.dir).unwrap());
+    let (trusted, lists) = (Verification::Authority(site.dir.ca_certificates()), site.dir.revocation_lists());
+    site.issue(&Subject::Client { role: "ann".to_owned() }, Validity::days(1));
+    // An unrelated certificate is revoked first, and then the intermediate, which is the first of the trusted CAs.
+    for (revoked, is_accepted) in [(site.dir.client_certificate("ann"), true), (site.dir.ca_certificates(), false)] {
+        authority.revoke(&site.dir, &read_certificates(&revoked).unwrap()[0]).unwrap();
+        let running = site.start().unwrap();
+        assert_eq!(peers_connect(&peer, &running).await, is_accepted);
+        assert_eq!(peers_connect(&running, &peer).await, is_accepted);
+        let (client, (near, far)) = (ClientTls::with_revocations(&trusted, Some(&lists), None, b"h2").unwrap(), pipe());
+        let (connected, _accepted) = tokio::join!(client.connect("db1", near), peer.accept_peer(far, None));
+        assert_eq!(connected.is_ok(), is_accepted);
+    }
 }
 
 #[tokio::test]
