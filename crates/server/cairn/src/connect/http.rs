@@ -1,6 +1,7 @@
 //! Fetches a page from a node's HTTP port, with TLS and a login where the node requires them.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use security::{ALPN_HTTP, ClientTls, Stream, certificate_error};
@@ -170,17 +171,35 @@ async fn fetch(
     })
 }
 
-/// Also returns whether a password may be sent. Unlike SCRAM, HTTP reveals it to the server. So the server must be
-/// verified or on this machine, unless the user has chosen `sslmode=require` without channel binding.
+/// Also returns whether a password may be sent.
 async fn open(config: &Config, tls: &ClientTls, address: &str) -> io::Result<(Stream<TcpStream>, bool)> {
     let (socket, mode) = (TcpStream::connect(address).await?, config.tls.mode);
     if mode == SslMode::Disable {
         return Ok((Stream::plain(socket), false));
     }
-    let is_trusted = config.tls.verification != security::Verification::None || socket.peer_addr()?.ip().is_loopback();
+    let is_trusted = may_learn_password(config, socket.peer_addr()?.ip());
     match tls.connect(conninfo::split_host(address).0, socket).await {
-        Ok(stream) => Ok((stream, is_trusted || config.trusts_any_server())),
+        Ok(stream) => Ok((stream, is_trusted)),
         Err(error) if mode == SslMode::Require || certificate_error(&error).is_some() => Err(error),
         Err(_) => Ok((Stream::plain(TcpStream::connect(address).await?), false)),
+    }
+}
+
+/// Unlike SCRAM, HTTPS reveals the password to the server. So the server must be verified or on this machine, unless the user
+/// has chosen `sslmode=require` without channel binding.
+fn may_learn_password(config: &Config, server: IpAddr) -> bool {
+    config.tls.verification != security::Verification::None || server.is_loopback() || config.trusts_any_server()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unverified_server_on_another_machine_learns_the_password_only_by_the_users_choice() {
+        let learns = |url: &str, server: [u8; 4]| may_learn_password(&Config::of_url(url).unwrap(), server.into());
+        let (local, remote) = ([127, 0, 0, 1], [192, 0, 2, 1]);
+        assert!(learns("sslmode=prefer", local) && !learns("sslmode=prefer", remote));
+        assert!(learns("sslmode=require", remote) && !learns("sslmode=require channel_binding=require", remote));
     }
 }
