@@ -4,6 +4,7 @@ use security::Verification;
 use tokio_postgres::config::SslMode;
 
 use crate::connect::{Config, Endpoint};
+use crate::verb::Failure;
 
 pub fn password(config: &Config) -> Option<String> {
     let known = |it: &Endpoint| config.passwords.known(&it.host, Some((it.port, config.database())), config.user());
@@ -39,6 +40,18 @@ pub fn conninfo(config: &Config) -> String {
     all.filter_map(|(name, value)| Some(parameter(name, &value?))).collect()
 }
 
+/// The connection string of the subscription, with the password, unless the nodes would connect less securely with it.
+pub fn conninfo_for_nodes(config: &Config) -> Result<String, Failure> {
+    let tls = &config.tls;
+    if config.endpoints[0].is_unix() || tls.verification != Verification::None || tls.identity.is_some() {
+        return Err(Failure::new("the nodes cannot use the files or the socket that --from names; add --node-url"));
+    }
+    if config.requires_channel_binding() {
+        return Err(Failure::new("the nodes cannot use channel binding; add --node-url, with sslmode=verify-full"));
+    }
+    Ok(conninfo(config) + &password(config).map(|it| parameter("password", &it)).unwrap_or_default())
+}
+
 pub fn parameter(name: &str, value: &str) -> String {
     format!("{name}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"))
 }
@@ -52,5 +65,14 @@ mod tests {
         let has_binding = |url| Config::of_url(url).is_ok_and(|it| conninfo(&it).contains("channel_binding='require'"));
         assert!(has_binding("postgresql://ann@db1/shop?sslmode=require&channel_binding=require"));
         assert!(!has_binding("postgresql://ann@db1/shop?sslmode=require"));
+    }
+
+    #[test]
+    fn the_nodes_need_their_own_url_if_channel_binding_is_required() {
+        let for_nodes = |url| conninfo_for_nodes(&Config::of_url(url).unwrap());
+        assert!(for_nodes("postgresql://ann:sesame@db1/shop?sslmode=require").unwrap().contains("password='sesame'"));
+        let refusal =
+            for_nodes("postgresql://ann:sesame@db1/shop?sslmode=require&channel_binding=require").unwrap_err();
+        assert!(refusal.0.contains("cannot use channel binding; add --node-url"), "{refusal:?}");
     }
 }

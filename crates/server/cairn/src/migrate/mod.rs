@@ -113,7 +113,7 @@ async fn begin<'a>(
     arguments: &Arguments,
 ) -> Result<Option<(Replication<'a>, Record, Inventory)>, Failure> {
     let Schemas { source, target, pg_dump } = *schemas;
-    let connection = arguments.node_url.clone().map_or_else(|| source.conninfo_for_nodes(), Ok)?;
+    let connection = arguments.node_url.clone().map_or_else(|| libpq::conninfo_for_nodes(&source.peer.config), Ok)?;
     let mut report = Report { notes: defaults::locale_notes(&source.peer).await?, ..Report::default() };
     source.inspect(target, &mut report).await?;
     let dump = dump::read(&source.peer, pg_dump).await?;

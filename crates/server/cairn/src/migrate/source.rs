@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use security::Verification;
 use tokio_postgres::error::SqlState;
 
 use super::defaults::ISOLATION;
@@ -11,7 +10,7 @@ use super::large_objects::IS_OWNED;
 use super::peer::{DATABASE, Peer};
 use super::record::SUBSCRIPTION;
 use super::report::Report;
-use super::{libpq, unreadable};
+use super::unreadable;
 use crate::connect::Config;
 use crate::verb::Failure;
 
@@ -84,18 +83,6 @@ impl Source {
 
     pub async fn another_connection(&self) -> Result<Peer, Failure> {
         Peer::connect(&self.peer.config, "the source").await
-    }
-
-    pub fn conninfo_for_nodes(&self) -> Result<String, Failure> {
-        let (config, tls) = (&self.peer.config, &self.peer.config.tls);
-        if config.endpoints[0].is_unix() || tls.verification != Verification::None || tls.identity.is_some() {
-            return Err(Failure::new("the nodes cannot use the files or the socket that --from names; add --node-url"));
-        }
-        if config.requires_channel_binding() {
-            return Err(Failure::new("the nodes cannot use channel binding; add --node-url, with sslmode=verify-full"));
-        }
-        Ok(libpq::conninfo(config)
-            + &libpq::password(config).map(|it| libpq::parameter("password", &it)).unwrap_or_default())
     }
 
     /// Checks what the schema does not show.
