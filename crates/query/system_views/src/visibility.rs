@@ -52,6 +52,10 @@ impl<'a> Viewer<'a> {
             | "routine_table_usage"
             | "view_column_usage"
             | "view_table_usage" => self.owns(table()?),
+            "routine_sequence_usage" => self.owns(self.relation_in(row, "sequence_schema", "sequence_name")?),
+            "check_constraint_routine_usage" | "view_routine_usage" => self.is_owner(&self.routine_in(row)?)?,
+            "routine_routine_usage" => self.is_owner(&routine_named(self.text(row, "routine_name")?)?)?,
+            "column_domain_usage" => self.is_owner(&self.type_in(row, "domain_schema", "domain_name")?)?,
             "schemata" => self.may_use(&Securable::Schema(self.schema_in(row, "schema_name")?))?,
             "routines" | "parameters" => self.may_use(&self.routine_in(row)?)?,
             "domains" | "domain_constraints" => self.may_use(&self.type_in(row, "domain_schema", "domain_name")?)?,
@@ -76,6 +80,11 @@ impl<'a> Viewer<'a> {
                 ("view_definition", self.relation_in(row, "table_schema", "table_name").map(|view| self.owns(view)))
             }
             "routines" => ("routine_definition", self.routine_in(row).and_then(|routine| self.is_owner(&routine))),
+            "parameters" => ("parameter_default", self.routine_in(row).and_then(|routine| self.is_owner(&routine))),
+            "triggers" => {
+                let table = self.relation_in(row, "event_object_schema", "event_object_table");
+                ("action_condition", table.map(|table| self.owns(table)))
+            }
             _ => return,
         };
         if let Some(at) = position(self.relation, column).filter(|_| is_visible != Some(true)) {
@@ -135,8 +144,12 @@ impl<'a> Viewer<'a> {
         self.principal.catalog.type_in(self.schema_in(row, schema)?, self.text(row, name)?).map(Securable::Type)
     }
 
-    /// A specific name ends with the routine's OID.
     fn routine_in(&self, row: &Row) -> Option<Securable> {
-        Some(Securable::Routine(Oid(self.text(row, "specific_name")?.rsplit_once('_')?.1.parse().ok()?)))
+        routine_named(self.text(row, "specific_name")?)
     }
+}
+
+/// A specific name ends with the routine's OID.
+fn routine_named(specific_name: &str) -> Option<Securable> {
+    Some(Securable::Routine(Oid(specific_name.rsplit_once('_')?.1.parse().ok()?)))
 }

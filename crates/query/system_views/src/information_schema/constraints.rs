@@ -2,7 +2,8 @@
 
 use catalog::quote::quote_ident;
 use catalog::{
-    ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
+    AclClass, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Privileges, Table, TableDescriptor,
+    action_keywords,
 };
 use types::Row;
 
@@ -182,10 +183,17 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
             delete_rule: action_keywords(key.on_delete),
         })
     };
-    let tables = cx.own_relations().into_iter();
+    // The rows do not name their table, so they cannot be restricted afterwards like those of other views.
+    let (principal, beyond_reading) =
+        (cx.catalog.principal(cx.database(), cx.user), AclClass::Table.all() - Privileges::SELECT);
+    let tables = cx
+        .own_relations()
+        .into_iter()
+        .filter(|table| principal.has_privileges_of(table.owner) || principal.has_on_any_column(table, beyond_reading));
     tables.flat_map(|table| table.listed_foreign_keys().filter_map(move |key| of(table, key))).collect()
 }
 
+/// A role sees only the checks of the tables and domains that it owns.
 pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |schema: types::Oid, name: &str, clause: String| {
         row! { equal.relation;
@@ -195,8 +203,8 @@ pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             check_clause: clause,
         }
     };
-    let mut rows = Vec::new();
-    for table in cx.own_relations() {
+    let (principal, mut rows) = (cx.catalog.principal(cx.database(), cx.user), Vec::new());
+    for table in cx.own_relations().into_iter().filter(|table| principal.has_privileges_of(table.owner)) {
         for check in table.listed_checks() {
             let clause = cx.deparser().expression(&check.condition, table);
             rows.push(make(table.schema, &check.name, format!("({clause})")));
@@ -206,7 +214,7 @@ pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             rows.push(make(table.schema, &not_null_name(table, column), clause));
         }
     }
-    for (ty, domain) in all_domains(cx) {
+    for (ty, domain) in all_domains(cx).filter(|(ty, _)| principal.has_privileges_of(ty.owner)) {
         let clause =
             |check: &catalog::CheckDescriptor| format!("({})", cx.deparser().value_expression(&check.condition));
         rows.extend(domain.checks.iter().map(|check| make(ty.schema, &check.name, clause(check))));
