@@ -7,7 +7,6 @@ use syntax::ast::{self, ObjectName, ObjectReference, Signature};
 use types::Oid;
 
 use crate::Editor;
-use crate::editor::lookup;
 use crate::options::definition::DefinitionList;
 use crate::routine::signature;
 
@@ -75,7 +74,8 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     let (schema, oid) = (editor.creation_schema(name).await?, editor.oid().await?);
     // PostgreSQL creates a placeholder for a related operator that does not exist yet. These are only planner hints.
     let related = |attribute, left: Option<Oid>, right| -> SqlResult<Option<Oid>> {
-        Ok(list.name(attribute)?.and_then(|it| find(editor, lookup::schema_of(&it), it.name.as_str(), left, right)))
+        let Some(related) = list.name(attribute)? else { return Ok(None) };
+        Ok(find(editor, editor.qualifier(&related)?, related.name.as_str(), left, right))
     };
     let estimator = |attribute| -> SqlResult<Option<Oid>> {
         Ok(list
