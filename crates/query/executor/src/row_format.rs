@@ -59,7 +59,8 @@ impl TableFormat {
         let definitions = catalog.definitions(&path);
         let columns: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
         let indexes = table.indexes.iter().map(|index| IndexFormat::new(table, index, &columns, &definitions));
-        let indexes = indexes.collect::<SqlResult<_>>()?;
+        // A composite type can contain another several times, so its layout can be exponentially larger than its definition.
+        let indexes = interrupt::scope(&interrupt::never_cancelled, || indexes.collect::<SqlResult<Vec<_>>>())?;
         Ok(TableFormat {
             table: table.clone(),
             indexes,

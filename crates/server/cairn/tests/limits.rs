@@ -61,6 +61,55 @@ fn what_grows_without_bound_gets_an_error() {
     }
 }
 
+/// Each level uses the one below it twice. Replacing the levels from the top expands none of them.
+fn doubling(first: impl Fn(u32) -> String, uses: &str, replacement: impl Fn(u32, u32) -> String) -> String {
+    let created = (0..=40).map(first);
+    let replaced = (0..40).rev().map(|below| replacement(below + 1, below));
+    created.chain([uses.to_owned()]).chain(replaced).collect::<Vec<_>>().join("; ")
+}
+
+#[test]
+fn definitions_that_double_at_each_level_do_not_end_the_session() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    let function = |level: u32, default: &str| {
+        format!("CREATE OR REPLACE FUNCTION f{level}(int DEFAULT {default}) RETURNS int IMMUTABLE RETURN 1")
+    };
+    let uses = "CREATE TABLE checked (a int CHECK (a < f40()))";
+    let functions = doubling(
+        |level| function(level, "1"),
+        uses,
+        |level, below| function(level, &format!("f{below}() + f{below}()")),
+    );
+    let views = doubling(
+        |level| format!("CREATE VIEW v{level} AS SELECT 1 AS a"),
+        "CREATE TABLE plain (a int)",
+        |level, below| format!("CREATE OR REPLACE VIEW v{level} AS TABLE v{below} UNION ALL TABLE v{below}"),
+    );
+    let types = doubling(
+        |level| format!("CREATE TYPE t{level} AS (a int)"),
+        "CREATE TABLE wide (a t40)",
+        |level, below| format!("ALTER TYPE t{level} ADD ATTRIBUTE b t{below}, ADD ATTRIBUTE c t{below}"),
+    );
+    for definitions in [functions, views, types] {
+        check(wire, "", &definitions);
+    }
+    // A slow machine reaches the timeout first, and a fast one may reach the memory limit.
+    check(wire, "", "SET statement_timeout = '50ms'");
+    for statement in [
+        "CREATE TABLE other (a int DEFAULT f40())",
+        "CREATE INDEX ON plain ((a + f40()))",
+        "INSERT INTO checked VALUES (1)",
+        "SELECT * FROM plain AS OF SYSTEM TIME f40()",
+        "SELECT * FROM wide",
+    ] {
+        let said = wire.query(statement);
+        assert!(matches!(said.state(), "57014" | "53200") && !said.closed, "{statement}: {:?}", said.errors);
+    }
+    check(wire, "57014", "DO 'DECLARE a int := f40(); BEGIN END'");
+    check(wire, "57014", "BEGIN; LOCK v40");
+}
+
 #[test]
 fn batches_of_large_values_end_early() {
     let (_folder, node) = small_node();

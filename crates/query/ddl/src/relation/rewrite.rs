@@ -204,7 +204,7 @@ pub fn is_null(value: Expr) -> Expr {
 /// True if a row satisfies a condition over [`TableDescriptor::row_columns`].
 pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) -> SqlResult<bool> {
     table.expand_virtual_columns(&mut condition, 0)?;
-    condition.refresh(&editor.definitions());
+    condition.try_refresh(&editor.definitions())?;
     editor.catalog.guard_builtin_calls(table.database, &mut condition);
     let rows = scan(table, table.row_columns()).filter(condition);
     let (fields, one) = (rows.fields.clone(), Expr::Const { value: Datum::Int8(1), ty: SqlType::INT8 });

@@ -56,7 +56,7 @@ impl Nearest {
             Some(stored) => stored.over(|column| columns.iter().position(|own| *own == column))?,
             None => Expr::Column { index: 0, ty: scan.table.key_type(part, None) },
         };
-        indexed.refresh(&ctx.shared.catalog.definitions(&SearchPath::empty(scan.table.database)));
+        indexed.try_refresh(&ctx.shared.catalog.definitions(&SearchPath::empty(scan.table.database)))?;
         let table = ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?;
         let target = (!value.is_null()).then(|| Target::new(&value, metric));
         let args = vec![indexed, Expr::Const { value, ty: term.operand.ty() }];

@@ -172,7 +172,7 @@ impl Analysis<'_> {
         let Ok(mut expr) = stored.over(|column| ids.iter().position(|id| *id == column)) else { return Ok(Vec::new()) };
         let path = SearchPath::empty(table.database);
         let definitions = self.catalog.definitions(&path);
-        expr.refresh(&definitions);
+        expr.try_refresh(&definitions)?;
         let environment = WithDefinitions(&definitions);
         let eval = EvalContext::new(EvalContext::detached().settings, &environment);
         let (mut values, mut bytes, bytes_max) = (Vec::new(), 0, self.memory.available_bytes() / 2);

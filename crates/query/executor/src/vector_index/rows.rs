@@ -38,7 +38,7 @@ impl IndexedRows {
             (ctx.shared.formats.get(table, catalog)?, index.used_columns(), &index.columns[0]);
         let bind = |stored: &StoredExpr| -> SqlResult<Expr> {
             let mut expr = stored.over(|column| columns.iter().position(|own| *own == column))?;
-            expr.refresh(&catalog.definitions(&SearchPath::empty(table.database)));
+            expr.try_refresh(&catalog.definitions(&SearchPath::empty(table.database)))?;
             catalog.guard_builtin_calls(table.database, &mut expr);
             Ok(expr)
         };

@@ -120,8 +120,10 @@ impl WritePlan {
 fn runs_statements(catalog: &Catalog, table: &Table) -> bool {
     let checks = table.listed_checks().filter(|check| !check.not_enforced).map(|check| &check.condition);
     let mut conditions = checks.chain(table.triggers.iter().filter_map(|trigger| trigger.condition.as_ref()));
+    // The result is cached, so an interrupted test must return the value that is always safe.
     table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
-        || conditions.any(|stored| evaluable_in(catalog, table, stored).is_ok_and(|expr| may_run_statements(&expr)))
+        || conditions
+            .any(|stored| evaluable_in(catalog, table, stored).ok().is_none_or(|expr| may_run_statements(&expr)))
 }
 
 /// Whether a stored row may have had another partition key: from a user function, or under an earlier release.
@@ -182,7 +184,7 @@ pub(super) fn evaluable(ctx: &Context, table: &Table, stored: &StoredExpr) -> Sq
 
 fn evaluable_in(catalog: &Catalog, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
     let mut expr = stored.over_row(table)?;
-    expr.refresh(&catalog.definitions(&SearchPath::empty(table.database)));
+    expr.try_refresh(&catalog.definitions(&SearchPath::empty(table.database)))?;
     catalog.guard_builtin_calls(table.database, &mut expr);
     Ok(expr)
 }

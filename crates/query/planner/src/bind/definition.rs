@@ -83,12 +83,14 @@ impl Definition<'_> {
 pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: Environment<'_>) -> SqlResult<Expr> {
     let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
     let scope = binder.definition_scope(kind);
-    let (mut expr, _) = binder.in_level(scope, kind.clause(), |binder| {
-        let expr = binder.expr(written)?;
-        match kind.condition() {
-            Some(keyword) => binder.condition(expr, keyword, written.at),
-            None => Ok(expr),
-        }
+    let (mut expr, _) = binder.run(|binder| {
+        binder.in_level(scope, kind.clause(), |binder| {
+            let expr = binder.expr(written)?;
+            match kind.condition() {
+                Some(keyword) => binder.condition(expr, keyword, written.at),
+                None => Ok(expr),
+            }
+        })
     })?;
     expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
     if !kind.follows_defaults() {
@@ -116,12 +118,12 @@ pub fn coerce_definition(
     environment: Environment<'_>,
 ) -> SqlResult<Option<Expr>> {
     let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
-    binder.try_coerce(expr, to, context, 0).map(Result::ok).map_err(|error| error.at(None))
+    binder.run(|binder| binder.try_coerce(expr, to, context, 0)).map(Result::ok).map_err(|error| error.at(None))
 }
 
 /// The value of a column that INSERT leaves out: its default, else the default of its domain, else NULL.
 pub fn column_default(catalog: &Catalog, path: &SearchPath, column: &ColumnDescriptor) -> SqlResult<Expr> {
-    Binder::new(Environment::new(catalog, path, "")).default_of(column)
+    Binder::new(Environment::new(catalog, path, "")).run(|binder| binder.default_of(column))
 }
 
 /// Binds the SQL text that earlier releases stored in descriptors.
@@ -137,7 +139,9 @@ impl catalog::Converter for TextConverter {
         ty: SqlType,
     ) -> SqlResult<Expr> {
         let environment = Environment::new(catalog, path, text);
-        let expr = bind_definition(&syntax::parse_expression(text)?, Definition::Transform(table), environment)?;
+        let written = syntax::parse_expression(text)?;
+        // All sessions share the result, so the cancellation of one statement must not decide it.
+        let expr = interrupt::uninterrupted(|| bind_definition(&written, Definition::Transform(table), environment))?;
         let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
         binder.coerce(expr, ty, CastContext::Assignment, 0)
     }

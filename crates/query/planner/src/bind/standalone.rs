@@ -50,7 +50,7 @@ pub fn bind_expression(
 pub fn bind_conversion(from: SqlType, to: SqlType, environment: Environment<'_>) -> SqlResult<Expr> {
     let value = Expr::Column { index: 0, ty: environment.catalog.definitions(environment.path).erase_domain(from) };
     let convert = |binder: &mut Binder<'_>| binder.convert_for_variable(value, to, 0);
-    let bound = Binder::new(environment).in_level(Scope::default(), Clause::SelectList, convert);
+    let bound = Binder::new(environment).run(|binder| binder.in_level(Scope::default(), Clause::SelectList, convert));
     bound.map(|(expr, _)| expr).map_err(|error| error.at(None))
 }
 
@@ -58,7 +58,8 @@ pub fn bind_conversion(from: SqlType, to: SqlType, environment: Environment<'_>)
 pub fn bind_alone(catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<(Expr, SqlType)> {
     let written = syntax::parse_expression(text)?;
     let mut binder = Binder::new(Environment::new(catalog, path, text));
-    let bound = binder.in_level(Scope::default(), Clause::SystemTime, |binder| binder.expr(&written));
+    let bound =
+        binder.run(|binder| binder.in_level(Scope::default(), Clause::SystemTime, |binder| binder.expr(&written)));
     let (expr, _) = bound.map_err(|error| error.at(None))?;
     if !binder.params.is_empty() {
         return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, "there is no parameter $1 in AS OF SYSTEM TIME"));

@@ -63,7 +63,9 @@ fn tables_named(
         RelationKind::View { .. } | RelationKind::Partitioned(_) => {
             let statement = Statement::Query(Box::new(copy::select(name, &[], false)));
             let path = cx.search_path(catalog);
-            let bound = bind::bind(&statement, bind::Environment::new(catalog, &path, ""))?;
+            let cancellation = || cx.state().cancel.check();
+            let environment = bind::Environment::new(catalog, &path, "").with_cancellation(&cancellation);
+            let bound = bind::bind(&statement, environment)?;
             // The tables of a view are locked on behalf of the role that reads them.
             for read in bound.privileges.iter().filter(|read| matches!(read.object, Securable::Relation(_))) {
                 let role = read.role.unwrap_or_else(|| cx.state().role().oid);

@@ -38,7 +38,8 @@ impl StatementContext {
     pub async fn guard_procedure<T>(&self, mut body: BoxFuture<'_, SqlResult<T>>) -> SqlResult<T> {
         let ending = self.session_cache::<EndingTransaction>();
         let mut interruption = std::pin::pin!(self.interruption());
-        std::future::poll_fn(|task| match body.as_mut().poll(task) {
+        let cancellation = || if ending.0.load(Ordering::Relaxed) { Ok(()) } else { self.state().cancel.check() };
+        std::future::poll_fn(|task| match interrupt::cancellable(&cancellation, || body.as_mut().poll(task)) {
             Poll::Pending if !ending.0.load(Ordering::Relaxed) => interruption.as_mut().poll(task).map(Err),
             progress => progress,
         })

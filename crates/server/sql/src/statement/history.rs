@@ -13,6 +13,8 @@
 
 use std::time::Duration;
 
+use catalog::Catalog;
+use functions::Expr;
 use keyspace::Timestamp;
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
@@ -70,12 +72,17 @@ pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) ->
         }
         let now = cx.guard(cx.server().config.txn.timestamp()).await?;
         let catalog = cx.guard(cx.server().catalogs.at(now, cx.session.catalog().as_ref())).await?;
-        let (expr, ty) = bind::bind_alone(&catalog, &cx.search_path(&catalog), &clause.text)?;
+        let (expr, ty) = bind_clause(cx, &catalog, clause)?;
         let (active, now_micros) = (cx.state().active(), micros(now.at.unix_ms()));
         let eval = EvalContext::new(&active.eval, &NoEnvironment).with_times(now_micros, now_micros);
         to_timestamp(expr.eval(&[], &eval)?, ty, now.at, &eval).map(Some)
     })
     .await
+}
+
+fn bind_clause(cx: &StatementContext, catalog: &Catalog, clause: &SourceExpr) -> SqlResult<(Expr, SqlType)> {
+    let path = cx.search_path(catalog);
+    interrupt::cancellable(&|| cx.state().cancel.check(), || bind::bind_alone(catalog, &path, &clause.text))
 }
 
 /// The argument of `with_max_staleness`, if the clause is such a call. The function returns the earliest time that it permits.
@@ -85,7 +92,7 @@ fn staleness_bound(cx: &StatementContext, clause: &SourceExpr) -> SqlResult<Opti
         return Ok(None);
     }
     let (catalog, active) = (cx.catalog(), cx.state().active());
-    let (expr, _) = bind::bind_alone(&catalog, &cx.search_path(&catalog), &clause.text)?;
+    let (expr, _) = bind_clause(cx, &catalog, clause)?;
     match expr.eval(&[], &EvalContext::new(&active.eval, &NoEnvironment).with_times(0, 0))? {
         Datum::TimestampTz(earliest @ ..0) => Ok(Some(Duration::from_micros(earliest.unsigned_abs()))),
         _ => Err(SqlError::new(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sqlstate::SqlResult;
 use types::{Definitions, FunctionId, PartTypes};
 
 use super::{ExprDefinitions, Function};
@@ -38,5 +39,13 @@ impl Expr {
             }
             _ => {}
         });
+    }
+
+    /// [`Expr::refresh`] outside the binder. Defaults that call each other can expand beyond any limit, which is then an error.
+    pub fn try_refresh(&mut self, definitions: &dyn ExprDefinitions) -> SqlResult<()> {
+        interrupt::scope(&interrupt::never_cancelled, || {
+            self.refresh(definitions);
+            Ok(())
+        })
     }
 }

@@ -231,7 +231,9 @@ fn new_value(
         _ => Expr::Const { value: Datum::Null, ty: column.ty },
     };
     let (path, declared) = (SearchPath::empty(plan.table.database), column.declared_type());
-    Ok(match catalog.definitions(&path).bound_domain(declared) {
+    let domain =
+        interrupt::scope(&interrupt::never_cancelled, || Ok(catalog.definitions(&path).bound_domain(declared)))?;
+    Ok(match domain {
         Some(domain) => Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() },
         None => value,
     })
