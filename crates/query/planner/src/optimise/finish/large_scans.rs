@@ -1,10 +1,11 @@
 //! Tells the executor which scans are large, and keeps columns that nothing reads any more out of large intermediate results.
 
 use sqlstate::SqlResult;
+use types::SqlType;
 
 use crate::optimise::analysis::range_size::COLUMNAR_ROWS_MIN;
-use crate::optimise::logical::PassContext;
-use crate::plan::{Node, Plan};
+use crate::optimise::logical::{ColumnSet, PassContext};
+use crate::plan::{Apply, ApplyKind, Node, Plan};
 
 pub fn mark_large_scans(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.needed = plan.output_set();
@@ -35,5 +36,27 @@ fn visit(plan: &mut Plan, may_omit: bool, cx: &mut PassContext<'_>) -> SqlResult
     {
         *join.right = join.right.take().forwarding(|id| cx.needed.contains(id));
     }
+    if matches!(plan.node, Node::Join(_) | Node::Sort { .. } | Node::Window { .. }) {
+        for input in plan.node.inputs_mut() {
+            if repeats_unread_value(input, &cx.needed) && !input.has_effects() {
+                *input = input.take().forwarding(|id| cx.needed.contains(id));
+            }
+        }
+    }
     cx.each_input(plan, |input, cx| visit(input, may_omit, cx))
+}
+
+/// Whether the plan expands rows, and copies into each a value that may be large and is not `needed`. An operator that holds
+/// the rows of `unnest(list)` would otherwise hold the whole list once for each element.
+fn repeats_unread_value(plan: &Plan, needed: &ColumnSet) -> bool {
+    let mut source = plan;
+    while let Node::Filter { input, .. } = &source.node {
+        source = input;
+    }
+    matches!(source.node, Node::ProjectSet { .. } | Node::Apply(Apply { kind: ApplyKind::Lateral { .. }, .. }))
+        && plan.outputs().iter().any(|column| !needed.contains(column.id) && may_be_large(column.field.ty))
+}
+
+fn may_be_large(ty: SqlType) -> bool {
+    ty.element().is_some() || ty.is_row() || ty.is_string() || matches!(ty.base(), SqlType::JSON | SqlType::JSONB)
 }

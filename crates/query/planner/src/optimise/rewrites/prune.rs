@@ -10,7 +10,7 @@ use crate::optimise::analysis::sargs::plain_column;
 use crate::optimise::analysis::uniqueness::{determined_by, matches_at_most_one};
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards, retain_marked};
 use crate::plan::expression::{columns, is_volatile};
-use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan, SetExpr};
 
 pub fn prune(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.needed = plan.output_set();
@@ -123,6 +123,7 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
             keep.iter_mut().zip(&*exprs).for_each(|(keep, expr)| *keep = *keep || is_volatile(expr));
             retain_marked(exprs, &keep);
         }
+        Node::ProjectSet { exprs, .. } => keep_set_calls(exprs, &mut keep),
         Node::Aggregate { input, keys, grouping_sets, aggregates, .. } => {
             match grouping_sets {
                 Some(_) => keep[..keys.len()].fill(true),
@@ -150,6 +151,20 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
         _ => return,
     }
     plan.retain_own(&keep);
+}
+
+/// Drops the scalar expressions that are not kept. All calls stay, because they decide the number of rows.
+fn keep_set_calls(exprs: &mut Vec<SetExpr>, keep: &mut [bool]) {
+    let mut position = 0;
+    exprs.retain(|expr| {
+        let is_kept = match expr {
+            SetExpr::Scalar(scalar) => keep[position] || is_volatile(scalar),
+            SetExpr::Set(_) => true,
+        };
+        keep[position..position + expr.width()].fill(is_kept);
+        position += expr.width();
+        is_kept
+    });
 }
 
 /// Adds to the group keys that are kept those that they do not determine. One stays in any case, since an aggregation
