@@ -1,6 +1,7 @@
 //! The unit in which rows pass between operators.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use types::{Datum, Row};
 
@@ -51,7 +52,16 @@ impl Batch {
 
     /// An estimate of the size in memory.
     pub fn bytes(&self) -> usize {
-        self.values.len() * size_of::<Datum>() + self.values.iter().map(Datum::heap_bytes).sum::<usize>()
+        self.bytes_from(0)
+    }
+
+    /// What the rows from `first` on add to the size. An array or document that consecutive rows share counts once.
+    pub fn bytes_from(&self, first: usize) -> usize {
+        let own_bytes = |at: usize| match at.checked_sub(self.width) {
+            Some(above) if is_shared(&self.values[at], &self.values[above]) => size_of::<Datum>(),
+            _ => datum_bytes(&self.values[at]),
+        };
+        (first * self.width..self.values.len()).map(own_bytes).sum()
     }
 
     #[inline]
@@ -286,6 +296,15 @@ pub fn copy_batch(rows: &[Row], position: &mut usize) -> Option<Batch> {
     rows[*position..].iter().take(BATCH_ROWS).for_each(|row| batch.push_parts(&[row]));
     *position += batch.len();
     batch.non_empty()
+}
+
+/// Whether both values are the same array or document in memory. Measuring one takes time in proportion to its size.
+fn is_shared(a: &Datum, b: &Datum) -> bool {
+    match (a, b) {
+        (Datum::Array(a), Datum::Array(b)) => Arc::ptr_eq(a, b),
+        (Datum::Jsonb(a), Datum::Jsonb(b)) => Arc::ptr_eq(a, b),
+        _ => false,
+    }
 }
 
 /// An estimate of a row's size in memory.

@@ -10,7 +10,7 @@ use types::Datum;
 
 use super::{Meter, RunWriter, SpillFile, SpillResources, WorkMemory};
 use crate::batch::BATCH_BYTES;
-use crate::{BATCH_ROWS, Batch, datum_bytes};
+use crate::{BATCH_ROWS, Batch};
 
 /// The budget is asked whenever the rows have grown by this much.
 const CHARGE_BYTES: usize = 8 << 10;
@@ -84,7 +84,8 @@ impl Spool {
     }
 
     pub fn push(&mut self, resources: &dyn SpillResources, row: impl IntoIterator<Item = Datum>) -> SqlResult<()> {
-        self.tail.push(row.into_iter().inspect(|value| self.bytes += datum_bytes(value)));
+        self.tail.push(row);
+        self.bytes += self.tail.bytes_from(self.tail.len() - 1);
         self.charge(resources)
     }
 
