@@ -12,6 +12,7 @@
 //! compares it with its [`uncorrelated_form`].
 
 mod append;
+mod derived_tables;
 mod existence;
 mod pull;
 mod uncorrelated;
@@ -20,6 +21,7 @@ use functions::Expr;
 use sqlstate::SqlResult;
 use types::{Datum, SqlType, operators};
 
+use self::derived_tables::tests_derived_table;
 use self::existence::{keep_existence, keep_values};
 use self::pull::{may_run_once, pull_join_conditions};
 pub use self::uncorrelated::{Link, uncorrelated_form};
@@ -47,6 +49,28 @@ pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     };
     if let Some(rewritten) = rewritten {
         *plan = rewritten;
+    }
+    Ok(())
+}
+
+/// Makes joins of the EXISTS subqueries whose conditions could not be pulled out again once they have been pushed down.
+pub fn join_with_derived_tables(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.each_input(plan, join_with_derived_tables)?;
+    match &mut plan.node {
+        Node::Filter { input, condition } => join_early(input, conditions_of(condition), cx),
+        _ => Ok(()),
+    }
+}
+
+/// Visits the subqueries below a filter. The filter keeps its `terms`, of which each join makes one true.
+fn join_early(plan: &mut Plan, terms: &[Expr], cx: &mut PassContext<'_>) -> SqlResult<()> {
+    let Node::Apply(apply) = &mut plan.node else { return Ok(()) };
+    cx.step(|cx| join_early(&mut apply.outer, terms, cx))?;
+    if matches!(apply.kind, ApplyKind::Exists)
+        && tests_derived_table(apply)
+        && let Some(join) = terms.iter().find_map(|term| semi_join(plan, term, cx))
+    {
+        *plan = join;
     }
     Ok(())
 }

@@ -46,6 +46,7 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("virtual columns", compute_virtual_columns),
     ("simplify", simplify::simplify),
     ("inline ctes", inline_ctes::inline_ctes),
+    ("early semi joins", decorrelate::join_with_derived_tables),
     ("push filters", push_filters),
     ("pull up", pull_up::pull_up),
     ("duplicates", duplicates::remove_needless_distinct),
