@@ -13,12 +13,13 @@ mod sliding;
 use ::functions::SortKey;
 use planner::plan::expression::{ascending, is_volatile};
 use planner::plan::{Node, WindowCall};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::Datum;
 
 use self::frame::Frames;
 use self::functions::{Functions, Progress};
 use self::partition::Partition;
+use crate::deferred_error::is_caused_by_row;
 use crate::expressions::Evaluator;
 use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
@@ -49,8 +50,17 @@ pub fn open(mut input: BoxOperator, plan: &PlanRef, is_ordered: bool, meter: &Me
         };
         let partition = Partition::new(&keys, call.partition_by.len(), width, &meter);
         let progress = Progress::new(&meter);
-        input =
-            Box::new(Window { input: keyed, call, evaluator, width, partition, progress, offsets: None, position: 0 });
+        input = Box::new(Window {
+            input: keyed,
+            call,
+            evaluator,
+            width,
+            partition,
+            progress,
+            offsets: None,
+            position: 0,
+            failure: None,
+        });
     }
     input
 }
@@ -114,11 +124,14 @@ struct Window {
     offsets: Option<(Datum, Datum)>,
     /// The next row to return.
     position: usize,
+    /// The error of the first row without a value. It is raised only if the consumer asks for that row.
+    failure: Option<SqlError>,
 }
 
 impl Window {
     /// Takes more rows of the input, and computes the values that they decide. Returns false at the end.
     async fn advance(&mut self, ctx: &Context) -> SqlResult<bool> {
+        self.failure.clone().map_or(Ok(()), Err)?;
         let offsets = match self.offsets.clone() {
             Some(offsets) => offsets,
             None => frame::offsets(ctx, &self.call).await?,
@@ -137,7 +150,11 @@ impl Window {
         let (call, partition) = (&*self.call, &self.partition);
         let frames = Frames::new(ctx, call, offsets, partition)?;
         let functions = Functions { ctx, evaluator: self.evaluator, call, partition, frames };
-        functions.compute(&mut self.progress).await.map(|()| true)
+        match functions.compute(&mut self.progress).await {
+            Err(error) if !is_caused_by_row(&error) => return Err(error),
+            outcome => self.failure = outcome.err(),
+        }
+        Ok(true)
     }
 
     fn value(&self) -> SqlResult<Datum> {
@@ -154,7 +171,9 @@ impl Operator for Window {
                 if self.position < self.progress.values.len() {
                     output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[self.value()?]]);
                     self.position += 1;
-                } else if !output.is_empty() && self.partition.needs_input() || !self.advance(ctx).await? {
+                } else if !output.is_empty() && (self.partition.needs_input() || self.failure.is_some())
+                    || !self.advance(ctx).await?
+                {
                     break;
                 }
             }

@@ -32,7 +32,7 @@ pub fn passing_args(row: &[Datum]) -> Option<&[Datum]> {
 /// What has been computed for the first rows of a partition.
 pub struct Progress {
     pub values: Spool,
-    /// For an aggregate: the arguments of each row that has been read, and the state after the last value.
+    /// For an aggregate: the arguments of the rows up to the end of the last frame, and the state after the last value.
     args: Spool,
     state: Option<FrameState>,
     buckets: Option<Buckets>,
@@ -86,7 +86,6 @@ impl Functions<'_> {
 
     async fn aggregate(&self, aggregate: &Aggregate, progress: &mut Progress) -> SqlResult<()> {
         let Progress { values, args, state, .. } = progress;
-        self.aggregate_args(aggregate, args).await?;
         let state = match state {
             Some(state) => state,
             none => none.insert(self.first_state(aggregate)?),
@@ -94,6 +93,7 @@ impl Functions<'_> {
         for row in values.len()..self.partition.len() {
             self.ctx.step().await?;
             let Some(frame) = self.frames.frame(self.ctx, row)? else { break };
+            self.aggregate_args(aggregate, args, frame.end).await?;
             let value = match state {
                 FrameState::Sliding(sliding) => sliding.value(self.ctx, args, frame).await?,
                 FrameState::Accumulated(known) => self.accumulate(aggregate, args, known, row, frame).await?,
@@ -163,9 +163,9 @@ impl Functions<'_> {
         Ok(true)
     }
 
-    /// For each row: whether it passes FILTER, and then the arguments.
-    async fn aggregate_args(&self, aggregate: &Aggregate, all: &mut Spool) -> SqlResult<()> {
-        for row in all.len()..self.partition.len() {
+    /// For each row before `end`: whether it passes FILTER, and then the arguments.
+    async fn aggregate_args(&self, aggregate: &Aggregate, all: &mut Spool, end: usize) -> SqlResult<()> {
+        for row in all.len()..end {
             self.ctx.step().await?;
             let row = self.partition.row(row)?;
             let (passes, args) = match &aggregate.filter {
