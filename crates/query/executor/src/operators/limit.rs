@@ -98,9 +98,9 @@ impl Operator for Limit {
             let remaining = match &mut self.remaining {
                 Some(remaining) => remaining,
                 none => {
+                    let mut to_skip = offset_count(ctx, &self.offset).await?;
                     let to_return = limit_count(ctx, &self.limit).await?;
                     self.is_done = to_return == 0;
-                    let mut to_skip = offset_count(ctx, &self.offset).await?;
                     self.input_demand.set(to_return.min(self.demand.rows()).saturating_add(to_skip));
                     if to_skip > 0
                         && !self.is_done
