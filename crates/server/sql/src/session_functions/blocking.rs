@@ -17,13 +17,23 @@ use crate::services::{Effect, Signal, peers};
 type Call<'a> = BoxFuture<'a, SqlResult<Datum>>;
 
 /// Starts the call if the function is one of these and has no NULL argument. All are strict, except those that
-/// import statistics.
-pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, args: &'a [Datum]) -> Option<Call<'a>> {
+/// import statistics. `is_read_only` reports the transaction's current mode, which may change while a cursor is open.
+pub fn call<'a>(
+    session: &'a Functions,
+    ctx: &'a Context,
+    function: FunctionId,
+    args: &'a [Datum],
+    is_read_only: impl Fn() -> bool,
+) -> Option<Call<'a>> {
     if let Some(call) = super::statistics_import::call(session, ctx, function, args) {
         return Some(call);
     }
     let source = functions::by_id(function).filter(|_| !args.iter().any(Datum::is_null))?.source;
     Some(match source {
+        "nextval_oid" | "setval_oid" | "setval3_oid" if session.block.read_only || is_read_only() => {
+            let what = if source == "nextval_oid" { "nextval()" } else { "setval()" };
+            Box::pin(std::future::ready(Err(read_only_error(what))))
+        }
         "nextval_oid" => Box::pin(nextval(session, ctx, function, args)),
         "setval_oid" | "setval3_oid" => Box::pin(setval(session, ctx, args)),
         "pg_sequence_last_value" => Box::pin(last_value(session, args)),
@@ -53,7 +63,6 @@ const SLEEP_FOR: &str = "sql3935";
 const SLEEP_UNTIL: &str = "sql3936";
 
 async fn nextval(session: &Functions, ctx: &Context, function: FunctionId, args: &[Datum]) -> SqlResult<Datum> {
-    session.require_read_write("nextval()")?;
     if function != catalog::StoredExpr::IDENTITY_NEXTVAL {
         session.authorize_nextval(Oid(oid(&args[0])))?;
     }
@@ -62,7 +71,6 @@ async fn nextval(session: &Functions, ctx: &Context, function: FunctionId, args:
 }
 
 async fn setval(session: &Functions, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
-    session.require_read_write("setval()")?;
     let state = SequenceState { last_value: integer(&args[1]), is_called: flag(args.get(2).as_ref(), true) };
     session.state.note_effect(Effect::Irreversible);
     session.setval(ctx, Oid(oid(&args[0])), state).await?;
@@ -167,10 +175,4 @@ fn records(rows: Vec<types::Row>) -> Datum {
 
 fn void() -> Datum {
     Datum::text("")
-}
-
-impl Functions {
-    fn require_read_write(&self, what: &str) -> SqlResult<()> {
-        if self.block.read_only { Err(read_only_error(what)) } else { Ok(()) }
-    }
 }
