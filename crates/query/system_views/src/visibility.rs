@@ -2,7 +2,7 @@
 
 use catalog::builtin::{INFORMATION_SCHEMA, roles};
 use catalog::virtual_relations::VirtualRelation;
-use catalog::{AclClass, Principal, Privileges, Securable, Table};
+use catalog::{AclClass, ColumnId, Principal, Privileges, Securable, Table};
 use types::{Datum, Oid, Row};
 
 use crate::VirtualContext;
@@ -34,11 +34,13 @@ impl<'a> Viewer<'a> {
         let (principal, all) = (&self.principal, AclClass::Table.all());
         let table = || self.relation_in(row, "table_schema", "table_name");
         let uses = |table: &Table, privileges| self.owns(table) || principal.has_on_any_column(table, privileges);
+        let uses_column = |table: &Table, column: ColumnId| {
+            self.owns(table) || principal.has_on_columns(table, &[column], AclClass::Column.all())
+        };
         Some(match self.relation.table.name.as_str() {
             "tables" | "views" => uses(table()?, all),
             "columns" | "key_column_usage" => {
-                let column = table()?.column_named(self.text(row, "column_name")?)?.id;
-                self.owns(table()?) || principal.has_on_columns(table()?, &[column], AclClass::Column.all())
+                uses_column(table()?, table()?.column_named(self.text(row, "column_name")?)?.id)
             }
             "table_constraints" => uses(table()?, all - Privileges::SELECT),
             "triggers" | "triggered_update_columns" => {
@@ -56,6 +58,16 @@ impl<'a> Viewer<'a> {
             "check_constraint_routine_usage" | "view_routine_usage" => self.is_owner(&self.routine_in(row)?)?,
             "routine_routine_usage" => self.is_owner(&routine_named(self.text(row, "routine_name")?)?)?,
             "column_domain_usage" => self.is_owner(&self.type_in(row, "domain_schema", "domain_name")?)?,
+            "column_udt_usage" | "domain_udt_usage" => {
+                let (schema, name) = (self.schema_in(row, "udt_schema")?, self.text(row, "udt_name")?);
+                let ty = principal.catalog.any_type_in(principal.database, schema, name);
+                ty.and_then(|ty| self.is_owner(&Securable::Type(ty))) == Some(true)
+            }
+            "element_types" => {
+                let table = self.relation_in(row, "object_schema", "object_name")?;
+                let attnum = self.text(row, "collection_type_identifier")?;
+                uses_column(table, table.visible_columns().find(|column| column.attnum.to_string() == attnum)?.id)
+            }
             "schemata" => self.may_use(&Securable::Schema(self.schema_in(row, "schema_name")?))?,
             "routines" | "parameters" => self.may_use(&self.routine_in(row)?)?,
             "domains" | "domain_constraints" => self.may_use(&self.type_in(row, "domain_schema", "domain_name")?)?,

@@ -5,6 +5,7 @@
 mod columns;
 mod constraints;
 mod data_type;
+mod data_type_privileges;
 mod roles;
 mod routines;
 mod shared;
@@ -18,7 +19,7 @@ use types::Row;
 use super::row::Equal;
 use crate::VirtualContext;
 
-/// These list foreign data, transforms and privileges, which Cairn does not have.
+/// These list foreign data and transforms, which Cairn does not have.
 const EMPTY: &[&str] = &[
     "_pg_foreign_data_wrappers",
     "_pg_foreign_servers",
@@ -26,7 +27,6 @@ const EMPTY: &[&str] = &[
     "_pg_foreign_tables",
     "_pg_user_mappings",
     "column_options",
-    "data_type_privileges",
     "foreign_data_wrapper_options",
     "foreign_data_wrappers",
     "foreign_server_options",
@@ -55,6 +55,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "column_udt_usage" => columns::column_types(cx, equal),
         "column_column_usage" => columns::generated_from(cx, equal),
         "domain_udt_usage" => user_types::domain_types(cx, equal),
+        "data_type_privileges" => data_type_privileges::rows(cx, equal)?,
         "element_types" => columns::element_types(cx, equal),
         "table_constraints" => constraints::table_constraints(cx, equal),
         "key_column_usage" => constraints::key_columns(cx, equal),
