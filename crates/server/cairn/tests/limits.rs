@@ -75,7 +75,7 @@ fn definitions_that_double_at_each_level_do_not_end_the_session() {
     let function = |level: u32, default: &str| {
         format!("CREATE OR REPLACE FUNCTION f{level}(int DEFAULT {default}) RETURNS int IMMUTABLE RETURN 1")
     };
-    let uses = "CREATE TABLE checked (a int CHECK (a < f40()))";
+    let uses = "CREATE TABLE checked (a int CHECK (a < f40())); CREATE DOMAIN small int CHECK (VALUE < f40())";
     let functions = doubling(
         |level| function(level, "1"),
         uses,
@@ -107,6 +107,7 @@ fn definitions_that_double_at_each_level_do_not_end_the_session() {
         assert!(matches!(said.state(), "57014" | "53200") && !said.closed, "{statement}: {:?}", said.errors);
     }
     check(wire, "57014", "DO 'DECLARE a int := f40(); BEGIN END'");
+    check(wire, "57014", "DO 'DECLARE a small; BEGIN END'");
     check(wire, "57014", "BEGIN; LOCK v40");
 }
 

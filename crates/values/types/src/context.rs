@@ -213,7 +213,12 @@ impl EvalContext<'_> {
 
     /// `value`, unless `ty` is a domain or an array of one whose constraints it violates.
     pub fn check_domain(&self, value: Datum, ty: SqlType) -> SqlResult<Datum> {
-        if let Some(domain) = self.definitions_for(ty).domain(ty) {
+        if !ty.element().unwrap_or(ty).is_domain() {
+            return Ok(value);
+        }
+        // The default arguments in the checks can expand beyond any limit, which is then an error.
+        let domain = interrupt::scope(&interrupt::never_cancelled, || Ok(self.definitions_for(ty).domain(ty)))?;
+        if let Some(domain) = domain {
             domain.check(&value, !ty.is_domain(), self)?;
         }
         Ok(value)

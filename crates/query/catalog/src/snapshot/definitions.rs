@@ -116,23 +116,20 @@ impl CatalogDefinitions<'_> {
             own.sort_by(|a, b| a.name.cmp(&b.name));
             checks.extend(own);
         }
-        let mut base = self.catalog.base_type(ty.oid.into());
+        let base = self.catalog.base_type(ty.oid.into());
         // The base may be an array of another domain. The condition for its elements is true unless it fails.
         if let Some(domain) = self.bound_domain(base) {
-            base = domain.base.array().unwrap_or(base);
+            let base = domain.base.array().unwrap_or(base);
             let (name, arg) = (domain.name.clone(), Box::new(Expr::Column { index: 0, ty: base }));
             let checked = Box::new(Expr::CheckDomain { arg: arg.clone(), domain, each_element: true });
             let condition =
                 Expr::Or(vec![Expr::IsNull { arg: checked, negated: true }, Expr::IsNull { arg, negated: false }]);
             checks.insert(0, DomainCheck { name, condition });
         }
-        if let Some(collation) = chain.iter().find_map(|domain| domain.collation) {
-            base = base.with_collation(Collation::from_oid(collation));
-        }
         Domain {
             oid: ty.oid,
             name: self.describe_type(ty.oid),
-            base,
+            base: self.erase_domain(ty.oid.into()),
             not_null: chain.iter().any(|domain| domain.not_null),
             checks,
         }
@@ -281,6 +278,20 @@ impl Definitions for CatalogDefinitions<'_> {
                 )
             }
         })
+    }
+
+    /// Does not build the domain, because expanding the default arguments in its checks can take any amount of memory.
+    fn erase_domain(&self, ty: SqlType) -> SqlType {
+        let scalar = ty.element().unwrap_or(ty);
+        if !scalar.is_domain() || self.catalog.domain_chain(scalar.oid).next().is_none() {
+            return ty;
+        }
+        // The base may be an array of another domain.
+        let mut base = self.erase_domain(self.catalog.base_type(scalar));
+        if let Some(collation) = self.catalog.domain_chain(scalar.oid).find_map(|(_, domain)| domain.collation) {
+            base = base.with_collation(Collation::from_oid(collation));
+        }
+        if ty.is_domain() { base } else { base.array().unwrap_or(ty) }
     }
 
     fn text_search(&self, oid: Oid) -> Option<Arc<types::text_search::Definition>> {

@@ -6,7 +6,7 @@ use catalog::{Catalog, SearchPath};
 use functions::in_place::Variable;
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
-use types::{Collation, CompositeLayout, Datum, Definitions, PartTypes, SqlType};
+use types::{Collation, CompositeLayout, Datum, PartTypes, SqlType};
 
 use super::convert::Evaluator;
 use super::program::Layout;
@@ -168,10 +168,8 @@ impl Frame {
 
 /// False if the domain of a column of a `record` has been dropped.
 fn has_all_domains(record: SqlType, catalog: &Catalog) -> bool {
-    let path = SearchPath::default();
-    let exists =
-        |ty: SqlType| !ty.element().unwrap_or(ty).is_domain() || catalog.definitions(&path).domain(ty).is_some();
-    record.record_columns().unwrap_or_default().iter().all(|(_, ty)| exists(*ty))
+    let exists = |scalar: SqlType| !scalar.is_domain() || catalog.domain_chain(scalar.oid).next().is_some();
+    record.record_columns().unwrap_or_default().iter().all(|(_, ty)| exists(ty.element().unwrap_or(*ty)))
 }
 
 /// Converts the composite values in `value` as if they had been stored under `then`, and were read under `now`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::CatalogDefinitions;
-use types::{Definitions, Oid, UserType};
+use types::{Definitions, Oid, SqlType, UserType};
 
 use super::Functions;
 
@@ -16,6 +16,10 @@ impl Functions {
 impl Definitions for Functions {
     fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {
         self.scoped().user_type(oid)
+    }
+
+    fn erase_domain(&self, ty: SqlType) -> SqlType {
+        if ty.element().unwrap_or(ty).is_domain() { self.scoped().erase_domain(ty) } else { ty }
     }
 
     fn text_search(&self, oid: Oid) -> Option<Arc<types::text_search::Definition>> {
