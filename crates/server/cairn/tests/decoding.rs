@@ -353,6 +353,7 @@ fn a_publication_sends_the_writes_that_precede_the_removal_of_their_table() {
         ("TABLE t", "ALTER PUBLICATION p DROP TABLE t"),
         ("TABLE root WITH (publish_via_partition_root)", "ALTER TABLE root DETACH PARTITION t"),
         ("TABLE t", "DROP PUBLICATION p; CREATE PUBLICATION p"),
+        ("TABLE t", "ALTER PUBLICATION p RENAME TO old; CREATE PUBLICATION p; DROP PUBLICATION old"),
         ("TABLES IN SCHEMA public", "ALTER TABLE root SET SCHEMA s; ALTER TABLE t SET SCHEMA s"),
     ] {
         let write = "INSERT INTO t VALUES (1)";

@@ -55,13 +55,14 @@ impl Editor<'_> {
         oids.into_iter().filter_map(|oid| before.table(oid)).filter(|it| it.database == self.database()).collect()
     }
 
+    /// A consumer names its publications, so renaming one takes its tables out of the stream.
     fn leaves_publication(&self, table: &Table) -> bool {
-        let includes = |catalog: &Catalog, publication: Oid| {
-            let both = catalog.publication_by_oid(publication).zip(catalog.table(table.oid));
+        let includes = |catalog: &Catalog, name: &str| {
+            let both = catalog.publication(table.database, name).zip(catalog.table(table.oid));
             both.is_some_and(|(publication, table)| catalog.published(publication, table).is_some())
         };
         let publications = self.cx.catalog.publications(table.database);
-        publications.iter().any(|it| includes(self.cx.catalog, it.oid) && !includes(&self.catalog, it.oid))
+        publications.iter().any(|it| includes(self.cx.catalog, &it.name) && !includes(&self.catalog, &it.name))
     }
 
     /// True if the table ends for the consumers that need no publication, and they cannot tell its last definition.
