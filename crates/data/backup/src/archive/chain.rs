@@ -1,5 +1,6 @@
 //! The backups of an archive, and the chain of them that a restore reads.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use external::Store;
@@ -167,10 +168,10 @@ impl Backups {
             let at = [manifest.at, manifest.since].into_iter().find(is_shown_as).unwrap_or(as_of.0);
             (manifest.since..=manifest.at).contains(&at).then(|| RestorePoint { backup: name.to_owned(), at })
         };
-        // A copy of the owner may have made backups of the same time.
-        let owner = self.complete().next_back().map(|(_, latest)| latest.cluster);
-        let of_owner = self.complete().filter(|(_, manifest)| Some(manifest.cluster) == owner);
-        if let Some(point) = of_owner.chain(self.complete()).find_map(point) {
+        // An original and its copy may cover the same time. The later owner counts, also after it has been replaced.
+        let latest: BTreeMap<u64, u64> = self.complete().map(|(_, it)| (it.cluster, it.at)).collect();
+        let points = self.complete().filter_map(|link| Some((latest[&link.1.cluster], point(link)?)));
+        if let Some((_, point)) = points.min_by_key(|(owned_until, _)| Reverse(*owned_until)) {
             return Ok(point);
         }
         self.all.values().try_for_each(|backup| match backup {

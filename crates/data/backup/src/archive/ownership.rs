@@ -6,7 +6,7 @@
 //!
 //! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
 //! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
-//! A restore prefers the owner's backups, and warns if it reads one that may be a copy's.
+//! A restore prefers the backups of the latest owner, and warns if it reads one that may be a copy's.
 
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};

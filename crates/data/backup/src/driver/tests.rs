@@ -208,4 +208,6 @@ async fn an_original_that_gets_its_archive_back_covers_the_time_of_its_copy() {
     assert_eq!(site.verified().await, ["full", "full", "incremental"]);
     let of_original = site.archive.restore_point(None).await.unwrap();
     assert_eq!(site.archive.restore_point(Some(Timestamp(of_copy.at))).await.unwrap().backup, of_original.backup);
+    site.back_up(3, BackupOptions { take_over: true, ..BackupOptions::default() }).await;
+    assert_eq!(site.archive.restore_point(Some(Timestamp(of_copy.at))).await.unwrap().backup, of_original.backup);
 }
