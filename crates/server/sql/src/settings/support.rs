@@ -25,8 +25,6 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
         | "session_preload_libraries"
         | "standard_conforming_strings"
         | "timezone_abbreviations"
-        | "track_activities"
-        | "track_counts"
         | "transform_null_equals"
         | "xmloption"
         | "zero_damaged_pages" => text == definition.boot,
