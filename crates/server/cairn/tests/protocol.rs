@@ -205,6 +205,19 @@ fn sync_closes_the_portals_of_its_transaction() {
 }
 
 #[test]
+fn a_statement_is_stale_once_a_column_of_its_result_has_another_name() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("create table t (a int primary key, b int); insert into t values (1, 2)");
+    for (text, change) in [("select * from t", "drop b, add c int"), ("select * from t where a = 1", "rename c to d")] {
+        assert_eq!(wire.exchange(&[parse(text, &[]), sync()]), "1 Z:I");
+        assert!(Wire::session(&node.sql).query(&format!("alter table t {change}")).errors.is_empty());
+        wire.send(&[bind(&[], &[], &[]), execute(), sync()].concat());
+        assert_eq!(wire.until_ready().state(), "0A000", "{change}");
+    }
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -54,8 +54,8 @@ impl<'a> Request<'a> {
         let Some(described) = self.described.filter(|described| !std::ptr::eq(*described, planned)) else {
             return Ok(());
         };
-        let types = |planned: &Planned| Some(planned.fields()?.iter().map(|field| field.ty).collect::<Vec<_>>());
-        if types(described) != types(planned) {
+        let (told, actual) = (described.fields().unwrap_or_default(), planned.fields().unwrap_or_default());
+        if !told.iter().map(|field| (&field.name, field.ty)).eq(actual.iter().map(|field| (&field.name, field.ty))) {
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
         }
         Ok(())
