@@ -218,6 +218,17 @@ fn a_statement_is_stale_once_a_column_of_its_result_has_another_name() {
 }
 
 #[test]
+fn the_unnamed_statement_lasts_until_the_next_parse_of_it() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    let run = [bind(&[], &[], &[]), execute(), sync()];
+    assert_eq!(wire.exchange(&[portal("deallocate all"), execute(), sync()]), "1 2 C:DEALLOCATE ALL Z:I");
+    assert_eq!(wire.exchange(&run), "2 C:DEALLOCATE ALL Z:I");
+    assert_eq!(wire.exchange(&[parse("select 1", &[]), parse("selec", &[]), sync()]), "1 E:42601 Z:I");
+    assert_eq!(wire.exchange(&run), "E:26000 Z:I");
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

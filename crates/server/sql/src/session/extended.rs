@@ -38,6 +38,10 @@ impl Session {
 
     async fn prepare(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
         self.context.state.begin_message();
+        // If this Parse fails, a later Bind must not run the previous statement in its place.
+        if name.is_empty() {
+            self.context.statements.remove(name);
+        }
         let prepared = self.context.server.statements.prepare(text, param_types, &self.context.state.fast_paths)?;
         self.check_block(&prepared)?;
         self.context.statements.check_unused(name)?;

@@ -70,8 +70,9 @@ impl NamedStatements {
         self.0.lock().remove(name);
     }
 
+    /// Removes all but the unnamed statement, which SQL cannot refer to.
     pub fn clear(&self) {
-        self.0.lock().clear();
+        self.0.lock().retain(|name, _| name.is_empty());
     }
 
     pub(super) fn mark(&self) -> BTreeMap<String, NamedStatement> {
