@@ -229,6 +229,17 @@ fn the_unnamed_statement_lasts_until_the_next_parse_of_it() {
 }
 
 #[test]
+fn a_commit_that_fails_at_sync_restores_the_client_encoding() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("create table t (a int unique deferrable initially deferred)");
+    let (set, insert) = (portal("set client_encoding = latin1"), portal("insert into t values (1), (1)"));
+    wire.send(&[set, execute(), insert, execute(), message(b'H', &[]), sync()].concat());
+    assert_eq!(wire.until_ready().state(), "23505");
+    assert_eq!(wire.query("select length('é')").first.as_deref(), Some("1"));
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -240,7 +240,12 @@ impl Session {
                 self.context.state.totals(|totals| totals.count_transaction(committed.is_ok()));
                 self.context.state.set_phase(Phase::Idle, None, self.context.server.now_micros());
                 self.admission.release(&self.context);
-                committed.map_err(|error| self.failed(error, "COMMIT"))?;
+                if let Err(error) = committed {
+                    let error = self.failed(error, "COMMIT");
+                    // The rollback has restored settings, such as the encoding in which the next message is read.
+                    self.report(out)?;
+                    return Err(error);
+                }
             }
         }
         self.admission.release(&self.context);
