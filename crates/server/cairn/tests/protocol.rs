@@ -240,6 +240,14 @@ fn a_commit_that_fails_at_sync_restores_the_client_encoding() {
 }
 
 #[test]
+fn the_notices_of_a_failed_execute_precede_its_error() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    let failing = portal("do $$ begin raise notice 'first'; raise 'second'; end $$");
+    assert_eq!(wire.exchange(&[failing, execute(), sync()]), "1 2 N E:P0001 Z:I");
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -123,6 +123,10 @@ impl Session {
             let result =
                 self.execute_portal(portal, if max_rows == 0 { usize::MAX } else { max_rows as usize }, out).await;
             self.forget_lookahead();
+            if result.is_err() {
+                // Clients attribute a notice that follows the error to the next statement.
+                self.context.state.take_notices().iter().try_for_each(|notice| out.notice(notice))?;
+            }
             result.map_err(|error| self.failed(error, &self.context.state.query()))
         })
     }
