@@ -248,6 +248,15 @@ fn the_notices_of_a_failed_execute_precede_its_error() {
 }
 
 #[test]
+fn a_binary_cursor_sends_binary_rows_unless_bind_chooses_the_format() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("begin; declare c binary cursor for select 1094861636 from generate_series(1, 2)");
+    assert_eq!(wire.exchange(&[query("fetch c; select 1")]), "T D:ABCD C:FETCH 1 T D:1 C:SELECT 1 Z:T");
+    assert_eq!(wire.exchange(&[portal("fetch c"), execute(), sync()]), "1 2 D:1094861636 C:FETCH 1 Z:T");
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -31,7 +31,7 @@ pub(crate) struct SocketOutput<S> {
     value: Vec<u8>,
     /// The number of writes so far.
     writes: u64,
-    /// Of the portal that runs; all text for simple queries.
+    /// Of the portal that runs; for a simple query all text, or all binary from a BINARY cursor.
     pub formats: Formats,
     /// The one value of the result is sent as a FunctionCallResponse, without a command tag.
     pub is_function_call: bool,
@@ -130,6 +130,10 @@ pub(crate) fn client_gone(_: WireError) -> SqlError {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
+    fn set_binary(&mut self, is_binary: bool) {
+        self.formats = if is_binary { Formats(vec![1]) } else { Formats::default() };
+    }
+
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()> {
         backend::row_description(&mut self.buffer, fields.to_vec(), &self.formats);
         Ok(())

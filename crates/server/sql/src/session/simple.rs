@@ -70,7 +70,14 @@ impl Session {
             self.check_block(request.prepared)?;
             check_parameters(request.prepared)?;
         }
+        out.set_binary(self.fetches_binary(request.prepared));
         self.run(request, ResultWriter::new(out, true), placement).await.map(drop)
+    }
+
+    /// True for a FETCH from a BINARY cursor. In the extended protocol, Bind chooses the formats instead.
+    fn fetches_binary(&self, prepared: &Prepared) -> bool {
+        let Some(Utility::Fetch(fetch)) = prepared.utility() else { return false };
+        self.context.portals.with(fetch.cursor.as_str(), |portal| portal.is_binary()).unwrap_or(false)
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Mark {
 /// Implemented by `pgfront` over the socket. Output is buffered until it is large or flushed. A slow client blocks the
 /// statement, and a lost client fails it.
 pub trait Output: Send {
+    /// Chooses the format of the rows of a Query message's next statement. An output without a binary format ignores it.
+    fn set_binary(&mut self, _is_binary: bool) {}
     /// RowDescription: sent for simple queries, and where Describe asked for it.
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()>;
     /// DataRow messages, in the formats with which the portal was bound. `ctx` has the time zone, styles and names.

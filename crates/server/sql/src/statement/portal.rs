@@ -56,6 +56,10 @@ impl Portal {
         self.cursor.as_ref().map(|cursor| &cursor.fields[..]).or_else(|| self.described.as_ref()?.fields())
     }
 
+    pub fn is_binary(&self) -> bool {
+        self.cursor.as_ref().is_some_and(|cursor| cursor.options.binary)
+    }
+
     pub(super) fn is_holdable(&self) -> bool {
         self.cursor.as_ref().is_some_and(|cursor| cursor.options.hold)
     }
