@@ -257,6 +257,14 @@ fn a_binary_cursor_sends_binary_rows_unless_bind_chooses_the_format() {
 }
 
 #[test]
+fn a_refcursor_can_be_bound_in_the_binary_format() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    let bound = [parse("select $1::refcursor", &[]), bind(&[1], &[Some(&b"c"[..])], &[1]), execute(), sync()];
+    assert_eq!(wire.exchange(&bound), "1 2 D:c C:SELECT 1 Z:I");
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -159,6 +159,7 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<
 
 fn is_text(ty: SqlType) -> bool {
     matches!(ty, SqlType::JSON | SqlType::XML | SqlType::UNKNOWN | SqlType::CSTRING | SqlType::ACLITEM)
+        || super::is_text_like(ty)
 }
 
 fn read_time(input: &mut Input<'_>) -> SqlResult<i64> {
