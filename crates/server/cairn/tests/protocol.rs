@@ -265,6 +265,15 @@ fn a_refcursor_can_be_bound_in_the_binary_format() {
 }
 
 #[test]
+fn a_startup_parameter_overrides_the_same_setting_in_options() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::connect(&node.sql);
+    wire.send(&startup(b"user\0root\0database\0cairn\0search_path\0a\0options\0-c search_path=b\0\0"));
+    assert!(wire.until_ready().errors.is_empty());
+    assert_eq!(wire.query("show search_path").first.as_deref(), Some("a"));
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

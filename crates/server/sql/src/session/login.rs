@@ -133,14 +133,16 @@ impl Server {
             ("statement_memory", &statement_kb),
             ("unix_socket_directories", &socket),
         ];
-        let mut client = Vec::new();
+        let (mut client, mut named) = (Vec::new(), Vec::new());
         for (name, value) in &startup.settings {
             if name == "options" {
                 client.extend(parse_options(value)?);
             } else if !name.starts_with("_pq_.") {
-                client.push((name.clone(), value.clone()));
+                named.push((name.clone(), value.clone()));
             }
         }
+        // A parameter of its own overrides `options`, wherever it stands in the message.
+        client.extend(named);
         Settings::at_login(catalog, role, database, &fixed, &client, cluster)
     }
 }
