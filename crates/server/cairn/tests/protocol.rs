@@ -274,6 +274,14 @@ fn a_startup_parameter_overrides_the_same_setting_in_options() {
 }
 
 #[test]
+fn execute_refuses_a_utility_statement_that_parse_has_prepared() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    assert_eq!(wire.exchange(&[message(b'P', b"s\0show work_mem\0\0\0"), sync()]), "1 Z:I");
+    assert_eq!(wire.query("execute s").state(), "0A000");
+}
+
+#[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -50,6 +50,10 @@ pub async fn execute(cx: &StatementContext, name: &str, args: &[Expr], command: 
 /// The statement that EXECUTE names, if it takes as many arguments as were given.
 pub fn find(cx: &StatementContext, name: &str, args: &[Expr]) -> SqlResult<NamedStatement> {
     let statement = cx.session().statements.get(name)?;
+    // Only a Parse message can prepare such a statement.
+    if !statement.prepared.is_planned() {
+        return Err(SqlError::not_supported("EXECUTE of a prepared utility statement"));
+    }
     let expected = statement.param_types().len();
     if args.len() != expected {
         let message = format!("wrong number of parameters for prepared statement \"{name}\"");
