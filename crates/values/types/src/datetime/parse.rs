@@ -326,11 +326,7 @@ impl<'a> Reader<'a> {
             let (digits, zone) = text.split_at(text.find('-').ok_or(Fault::Format)?);
             self.offset = Some(numeric_zone(zone)?);
             self.mark(part::ZONE)?;
-            let seen = self.seen;
-            self.seen |= part::DATE;
-            let result = self.run_together(digits);
-            self.seen = seen | self.seen & part::TIME;
-            return Ok(result?);
+            return Ok(self.run_together_time(digits)?);
         }
         self.zone = Some(TimeZone::find(text).ok_or_else(|| {
             Trouble::Error(SqlError::new(
@@ -381,30 +377,12 @@ impl<'a> Reader<'a> {
                 }
                 return Ok(());
             }
-            Some(Prefix::Time) => {
-                let seen = self.seen;
-                self.seen |= part::DATE;
-                let result = self.run_together(text);
-                self.seen = seen | self.seen & part::TIME;
-                return Ok(result?);
-            }
+            Some(Prefix::Time) => return Ok(self.run_together_time(text)?),
+            // In a time, a number is never a part of a date. It would be dropped, as the 5 of `10:00:00,5`.
+            None if self.time_only => return Ok(self.run_together_time(text)?),
             None => {}
         }
-        let point = text.find('.');
-        if self.time_only && point.is_none() && matches!(text.len(), 4 | 6) && !self.has(part::TIME) {
-            self.seen |= part::DATE;
-            let result = self.run_together(text);
-            self.seen &= !part::DATE;
-            return Ok(result?);
-        }
-        match point {
-            Some(_) if self.time_only && !self.has(part::TIME) => {
-                let seen = self.seen;
-                self.seen |= part::DATE;
-                let result = self.run_together(text);
-                self.seen = seen | self.seen & part::TIME;
-                Ok(result?)
-            }
+        match text.find('.') {
             Some(_) if self.seen & part::DATE == 0 => Ok(self.date(text)?),
             Some(at) if at > 2 => Ok(self.run_together(text)?),
             None if text.len() >= 6 && (self.seen & part::DATE == 0 || !self.has(part::TIME)) => {
@@ -420,11 +398,7 @@ impl<'a> Reader<'a> {
         let value: i32 = text[..digits].parse().map_err(|_| Fault::Range)?;
         if digits < text.len() {
             if digits > 2 {
-                let seen = self.seen;
-                self.seen |= part::DATE;
-                let result = self.run_together(text);
-                self.seen = seen | self.seen & part::TIME;
-                return result;
+                return self.run_together_time(text);
             }
             self.civil.micros = fraction(&text[digits..])?;
         }
@@ -500,6 +474,15 @@ impl<'a> Reader<'a> {
         self.civil.minute = number(2, 4)?;
         self.mark(part::TIME)?;
         self.check_time()
+    }
+
+    /// Reads `hhmmss` or `hhmm`, also where the date is still missing.
+    fn run_together_time(&mut self, text: &str) -> Result<(), Fault> {
+        let seen = self.seen;
+        self.seen |= part::DATE;
+        let result = self.run_together(text);
+        self.seen = seen | self.seen & part::TIME;
+        result
     }
 
     fn time_field(&mut self, text: &str) -> Result<(), Fault> {
