@@ -68,7 +68,7 @@ impl Context {
 
 /// Builds an array. Elements that are arrays give it one more dimension.
 pub fn array_of(element: types::SqlType, elements: Vec<Datum>) -> SqlResult<Datum> {
-    if let Some(inner) = element.element() {
+    if let Some(inner) = element.nested_element() {
         return functions::nest_arrays(inner.base(), elements)?.within_limits();
     }
     let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };

@@ -257,7 +257,7 @@ impl Binder<'_> {
             };
             bound.push((expr, written.at));
         }
-        let inner_arrays = bound.iter().any(|(expr, _)| expr.ty().element().is_some());
+        let inner_arrays = bound.iter().any(|(expr, _)| expr.ty().nested_element().is_some());
         let (elements, ty) = match element {
             Some(element) => {
                 let wanted = if inner_arrays { element.array().unwrap_or(element) } else { element };
@@ -271,8 +271,11 @@ impl Binder<'_> {
             }
             None => self.unify(bound, "ARRAY")?,
         };
-        let ty =
-            if ty.element().is_some() && (inner_arrays || element.is_none()) { ty } else { self.array_type(ty, at)? };
+        let ty = if ty.nested_element().is_some() && (inner_arrays || element.is_none()) {
+            ty
+        } else {
+            self.array_type(ty, at)?
+        };
         Ok(Expr::Array { elements, ty })
     }
 

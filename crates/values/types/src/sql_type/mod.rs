@@ -127,6 +127,12 @@ impl SqlType {
         Some(SqlType { oid, ..self })
     }
 
+    /// The element type, if an array of values of this type has one more dimension. An int2vector or oidvector has
+    /// an array type of its own, of which it is a single element.
+    pub fn nested_element(self) -> Option<SqlType> {
+        self.element().filter(|_| !self.entry().is_some_and(|entry| entry.is_vector()))
+    }
+
     #[inline]
     pub fn category(self) -> TypeCategory {
         match self.user_id() {
