@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 use sqlstate::{SqlError, SqlResult};
 use types::datetime::arithmetic::{timestamp_plus_interval, timestamptz_plus_interval};
 use types::datetime::{TimeZone, is_finite_timestamp};
-use types::json::{Jsonb, NodeKind, parse};
+use types::json::{Jsonb, NodeKind, parse, parse_structure};
 use types::table::{Rows as TableRows, StaticMap};
 use types::{ArrayValue, Datum, FunctionId, Interval, Numeric, Row};
 
@@ -226,7 +226,7 @@ fn text_to_table(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
 }
 
 fn json_elements(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
-    let node = parse(text(args, 0)?)?;
+    let node = parse_structure(text(args, 0)?)?;
     let elements = scalar::elements_of(&node, "json_array_elements")?;
     Ok(column(elements.iter().map(|node| Datum::text(node.text)).collect()))
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
-use types::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, text_of, value_at};
+use types::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, parse_structure, text_of, value_at};
 use types::{ArrayValue, Datum};
 
 use crate::native::{Call, Table, scalar};
@@ -52,8 +52,8 @@ const TEXT_STEPS: Table = &[
         Some(steps) => Ok(part_text(node_at(&parse(json)?, &steps))),
         None => Ok(None),
     }),
-    scalar!("json_typeof", |json: &str| parse(json)?.type_name()),
-    scalar!("json_array_length", |json: &str| match parse(json)?.kind {
+    scalar!("json_typeof", |json: &str| parse_structure(json)?.type_name()),
+    scalar!("json_array_length", |json: &str| match parse_structure(json)?.kind {
         NodeKind::Array(elements) => Ok(elements.len() as i32),
         NodeKind::Object(_) =>
             Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),

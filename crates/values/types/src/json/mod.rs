@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub use extent::Extent;
 pub use members::{Member, Members, Pair};
 pub(crate) use parse::check;
-pub use parse::{Node, NodeKind, parse};
+pub use parse::{Node, NodeKind, parse, parse_structure};
 pub use path::{node_at, text_of, value_at};
 pub(crate) use subscript::{assign, subscript};
 pub use write::{escape_into, write_pretty};

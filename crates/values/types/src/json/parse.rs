@@ -52,7 +52,12 @@ pub fn parse(text: &str) -> SqlResult<Node<'_>> {
 /// Validates the input of type json, which leaves escapes unresolved: `"\ud800"` is accepted, although it is not valid
 /// Unicode.
 pub(crate) fn check(text: &str) -> SqlResult<()> {
-    Parser { text, at: 0, keep_escapes: true }.document().map(drop)
+    parse_structure(text).map(drop)
+}
+
+/// As [`parse`], for a caller that reads no string or key. Unicode escapes stay unresolved, so `\u0000` is no error.
+pub fn parse_structure(text: &str) -> SqlResult<Node<'_>> {
+    Parser { text, at: 0, keep_escapes: true }.document()
 }
 
 struct Parser<'a> {
