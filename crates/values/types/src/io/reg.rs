@@ -102,6 +102,8 @@ pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'
     let (base, session) = (ty.base(), ctx.environment);
     let name = match oid {
         _ if !base.is_reg() => None,
+        // `-` is the name of an operator.
+        0 if matches!(base, SqlType::REGOPER | SqlType::REGOPERATOR) => None,
         0 => Some("-".to_owned()),
         _ if session.is_pushed_down() => {
             return Err(SqlError::not_supported(format!("output of type {base} without the catalog")));
