@@ -96,7 +96,7 @@ impl Statements {
         let one = first.len_utf8();
         match &mut self.inside {
             Inside::Code => return self.step_code(),
-            Inside::LineComment if first == '\n' => self.inside = Inside::Code,
+            Inside::LineComment if matches!(first, '\n' | '\r') => self.inside = Inside::Code,
             Inside::Comment(depth) if rest.starts_with("*/") => {
                 *depth -= 1;
                 if *depth == 0 {
@@ -233,6 +233,7 @@ mod tests {
             assert_eq!(cut(text), [text]);
         }
         assert_eq!(cut("select 1; select 2;\nselect 3"), ["select 1;", "select 2;", "select 3…"]);
+        assert_eq!(cut("-- one\rselect 1;\r-- two\r"), ["-- one\rselect 1;"]);
         assert_eq!(cut("select 1; /* open\nselect 2;"), ["select 1;", "/* open\nselect 2;…"]);
         assert_eq!(cut("select 1;; -- done\n /* ; */ ;"), ["select 1;"]);
         for open in ["select 1", "select ';", "select 1 -- ;", "select /* ;", "select $a$ ; $a$", "select (1;"] {
