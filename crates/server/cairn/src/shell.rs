@@ -200,7 +200,7 @@ impl Shell {
             self.prepare_for_line(input)?;
             let sign = if statements.is_empty() { '=' } else { '-' };
             let line = match input.line(&format!("{}{sign}{}> ", self.config.database(), self.mark))? {
-                Line::Text(line) => String::from_utf8(line)?,
+                Line::Text(line) => input::decode(&line)?,
                 Line::Cancelled => {
                     statements = Statements::default();
                     continue;

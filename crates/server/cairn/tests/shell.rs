@@ -333,3 +333,10 @@ fn commands_redirect_results_show_definitions_and_can_be_restricted() {
     terminal.type_in("help\r");
     terminal.wait_for("show this help");
 }
+
+#[test]
+fn a_script_in_another_encoding_is_refused_at_its_line() {
+    let operator = Operator::new();
+    operator.fails_with(r"printf 'select 1;\n-- caf\xe9\n' | cairn sql", "UTF-8 text in the line that begins \"-- caf");
+    operator.fails_with(r"printf 'e\0n\0d\0;\0' | cairn sql", "the script is not UTF-8 text");
+}

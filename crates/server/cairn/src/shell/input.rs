@@ -116,6 +116,20 @@ impl Input {
     }
 }
 
+/// A line of a script as text. A statement cannot contain NUL, which is also the sign of UTF-16 without a byte order mark.
+pub fn decode(line: &[u8]) -> Result<String, Failure> {
+    match std::str::from_utf8(line) {
+        Ok(text) if !text.contains('\0') => Ok(text.to_owned()),
+        _ => {
+            let start: String = String::from_utf8_lossy(line).trim().chars().take(60).collect();
+            Err(Failure::new(format!(
+                "the script is not UTF-8 text in the line that begins {start:?}; the remaining statements were not run. \
+                 Save it as UTF-8, or run it with psql"
+            )))
+        }
+    }
+}
+
 fn read_line(mut reader: impl BufRead) -> Result<Line, Failure> {
     let mut line = Vec::new();
     reader.read_until(b'\n', &mut line)?;
