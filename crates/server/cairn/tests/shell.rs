@@ -314,6 +314,9 @@ fn commands_redirect_results_show_definitions_and_can_be_restricted() {
     let redirected =
         r"cairn sql -At -c '\o out' -c 'select 1' -c 'copy (select 2) to stdout' -c '\o' -c 'select 3' -c '\! cat out'";
     assert_eq!(operator.shell(redirected).as_deref(), Ok("3\n1\n2\n"));
+    let in_home =
+        r#"mkdir home; HOME=$PWD/home cairn sql -Atq -c "\copy (select 'select 4') to ~/a" -c '\o ~/b' -c '\i ~/a'"#;
+    assert_eq!(operator.shell(&format!("{in_home}; cat home/b")).as_deref(), Ok("4\n"));
     operator.fails_with(r"cairn sql -c '\o /dev/full' -c 'select 1'", "could not be written");
     operator.prints(
         r"cairn sql -c 'create function f(int) returns int return 1' -c '\sf f' -c '\sf f(int)'",

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::path::Path;
 use std::process::Command;
 
 use clap::ValueEnum;
@@ -12,7 +11,7 @@ use postgres_protocol::password::scram_sha_256;
 use super::completion::{NAMES, Names};
 use super::copy::FileCopy;
 use super::describe::LISTINGS;
-use super::input::Input;
+use super::input::{Input, path_of};
 use super::output::Format;
 use super::statements::Statements;
 use super::watch::Schedule;
@@ -176,7 +175,7 @@ impl Shell {
         let file = match &self.variables.words(argument)[..] {
             [] => None,
             [path] if !path.starts_with('|') => {
-                Some(File::create(path).map_err(|error| format!("cannot write {path}: {error}"))?)
+                Some(File::create(path_of(path)).map_err(|error| format!("cannot write {path}: {error}"))?)
             }
             _ => return Err("\\o takes one file".to_owned()),
         };
@@ -237,7 +236,7 @@ impl Shell {
     fn edit(&mut self, argument: &str, buffer: &mut Statements) -> Result<(), Failure> {
         let text = match &self.variables.words(argument)[..] {
             [] => editor::edit_text(&self.current_statement(buffer, &mut Input::empty()).unwrap_or_default())?,
-            [path] => editor::edit_file(Path::new(path))?,
+            [path] => editor::edit_file(&path_of(path))?,
             _ => return Err(Failure::new("\\e takes one file")),
         };
         *buffer = Statements::default();
@@ -276,7 +275,7 @@ impl Shell {
             self.abort_reason = Some("files are included too deeply");
             return self.check_script();
         }
-        let mut script = Input::file(Path::new(path))?;
+        let mut script = Input::file(&path_of(path))?;
         self.nesting += 1;
         let outcome = self.read(&mut script);
         // As in psql, \q ends only the file that it is in.

@@ -7,7 +7,7 @@ use bytes::{BufMut, BytesMut};
 use postgres_protocol::message::frontend::{self, CopyData};
 use tokio::signal::unix::Signal;
 
-use super::input::{Input, Line};
+use super::input::{Input, Line, path_of};
 use super::session::Session;
 use crate::verb::Failure;
 
@@ -131,7 +131,7 @@ impl FileCopy {
         if !self.is_input || self.is_standard() {
             return Ok(None);
         }
-        let file = File::open(&self.path).map_err(|error| format!("{}: {error}", self.path))?;
+        let file = File::open(path_of(&self.path)).map_err(|error| format!("{}: {error}", self.path))?;
         Ok(Some(Input::Reader(Box::new(BufReader::new(file)))))
     }
 
@@ -140,7 +140,7 @@ impl FileCopy {
         if self.is_input || self.is_standard() {
             return Ok(None);
         }
-        let file = File::create(&self.path).map_err(|error| format!("{}: {error}", self.path))?;
+        let file = File::create(path_of(&self.path)).map_err(|error| format!("{}: {error}", self.path))?;
         Ok(Some(BufWriter::new(file)))
     }
 

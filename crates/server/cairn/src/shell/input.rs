@@ -116,6 +116,14 @@ impl Input {
     }
 }
 
+/// The file that a command names. As in psql, a leading `~/` is the home directory.
+pub fn path_of(name: &str) -> PathBuf {
+    match (name.strip_prefix("~/"), std::env::var_os("HOME")) {
+        (Some(rest), Some(home)) => PathBuf::from(home).join(rest.trim_start_matches('/')),
+        _ => PathBuf::from(name),
+    }
+}
+
 /// A line of a script as text. A statement cannot contain NUL, which is also the sign of UTF-16 without a byte order mark.
 pub fn decode(line: &[u8]) -> Result<String, Failure> {
     match std::str::from_utf8(line) {
