@@ -20,6 +20,7 @@ fn a_row_that_the_table_refuses_is_named_and_nothing_is_loaded() {
     operator.prints(setup, "CREATE TABLE");
     operator.fails_with("cairn import t.csv", "line 4, column code: value too long");
     operator.prints("cairn export - --query 'SELECT count(*) FROM t'", "count\n0\n");
+    operator.fails_with("cairn import t.csv --table nowhere.t --skip-bad-rows bad.csv", "does not exist");
     operator.prints("cairn import t.csv --skip-bad-rows bad.csv; cat bad.csv", "imported 3 rows");
     operator.prints("cat bad.csv", "5,,\"duplicate key value");
 }
