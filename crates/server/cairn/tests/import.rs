@@ -124,3 +124,15 @@ END";
     operator.prints(more, "1|40000|80000|t|1/2025-02-17\n2|0|0|f|\n");
     operator.fails_with("cairn sql -c 'INSERT INTO t (paid) VALUES (false)'", "check constraint");
 }
+
+#[test]
+fn a_session_that_ends_during_the_commit_leaves_the_outcome_open() {
+    let script = "cairn sql <<'END'
+CREATE TABLE t (n int);
+CREATE FUNCTION leave() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN PERFORM pg_terminate_backend(pg_backend_pid()); PERFORM pg_sleep(60); RETURN NULL; END';
+CREATE CONSTRAINT TRIGGER leave AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION leave();
+END
+printf 'n\\n1\\n' | cairn import - --table t";
+    Operator::new().fails_with(script, "may or may not have been committed");
+}

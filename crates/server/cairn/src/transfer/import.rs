@@ -224,12 +224,21 @@ async fn begin<'a>(client: &'a Client, arguments: &'a Arguments, source: &'a Sou
 /// Advances the sequences of the tables that existed, prints the notes, and returns the number of rows.
 async fn commit(client: &Client, loader: Loader<'_>, notes: &[String], existing: &[Table]) -> Result<u64, Failure> {
     let (loaded, skipped) = loader.finish()?;
-    execute(client, "COMMIT").await?;
+    client.batch_execute("COMMIT").await.map_err(|error| commit_failure(&error))?;
     notes.iter().chain(&skipped).for_each(|note| eprintln!("note: {note}"));
     for table in existing {
         sequences::advance(client, table).await.iter().for_each(|note| eprintln!("note: {note}"));
     }
     Ok(loaded)
+}
+
+/// A session that ends during its commit may have committed, and a second import would then double the rows.
+fn commit_failure(error: &tokio_postgres::Error) -> Failure {
+    let Failure(why) = connect::describe(error);
+    if error.as_db_error().is_some_and(|error| error.severity() == "ERROR") {
+        return Failure(why);
+    }
+    Failure(format!("{why}. The rows may or may not have been committed: check before you repeat the import"))
 }
 
 async fn execute(client: &Client, statement: &str) -> Result<(), Failure> {
