@@ -162,6 +162,22 @@ fn readiness(node: &process::Node) -> String {
 }
 
 #[test]
+fn a_mistake_in_the_configuration_file_is_named() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let file = folder.path().join("cairn.toml");
+    let path = file.to_str().expect("a plain path");
+    // With this address the node cannot start, even if it overlooks the mistake.
+    let arguments = ["start", "--in-memory", "--sql-addr", "127.0.0.1:none", "--config", path];
+    for (text, message) in [
+        ("no-jobs = true\ncache = 128", "cairn.toml, line 2: invalid type"),
+        ("authentication-timeout = 0", "--authentication-timeout must be at least 1"),
+    ] {
+        std::fs::write(&file, text).expect("the file can be written");
+        fails_with(&arguments, 1, message);
+    }
+}
+
+#[test]
 fn sighup_reloads_the_configuration_file() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let file = folder.path().join("cairn.toml");

@@ -231,7 +231,12 @@ impl File {
         let Some(path) = &arguments.config else { return Ok(File::default()) };
         let text = std::fs::read_to_string(path)
             .map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;
-        toml::from_str(&text).map_err(|error| Failure::new(format!("{}: {}", path.display(), error.message())))
+        // The library's own report quotes the line, which may hold a token.
+        toml::from_str(&text).map_err(|error: toml::de::Error| {
+            let before = error.span().and_then(|span| text.get(..span.start));
+            let line = before.map(|before| format!(", line {}", before.split('\n').count())).unwrap_or_default();
+            Failure::new(format!("{}{line}: {}", path.display(), error.message()))
+        })
     }
 }
 
@@ -284,6 +289,9 @@ impl Settings {
         };
         if !(1..=MAX_CONNECTIONS_LIMIT).contains(&listeners.max_connections) {
             return Err(Failure::new(format!("--max-connections must be between 1 and {MAX_CONNECTIONS_LIMIT}")));
+        }
+        if listeners.authentication_timeout.is_zero() {
+            return Err(Failure::new("--authentication-timeout must be at least 1"));
         }
         let formation = Formation::from_flags(join, arguments.expect.or(file.expect)).map_err(Failure::new)?;
         let defaults = NodeConfig::default();
