@@ -392,6 +392,7 @@ fn nodes_and_ranges_can_be_listed_and_moved() {
     eventually_prints(&["node", "ls", url], " 2 ");
 
     fails_with(&["node", "decommission", "3", "--timeout", "2", url], 1, "start one more");
+    fails_with(&["node", "undrain", "3", url], 1, "n3 is being decommissioned");
     stdout_of(&["node", "recommission", "3", url]);
     let log = stdout_of(&["sql", url, "-c", "select action, reason from cairn.placement_log where range_id = 2"]);
     assert!(log.contains("split at") && log.contains("an operator moves it") && log.contains("promote"), "{log}");
@@ -406,6 +407,7 @@ fn decommission_waits_for_ranges_that_lack_voters() {
     let url = first.url.as_str();
     let _second = join("2");
     stdout_of(&["node", "decommission", "2", "--timeout", "30", url]);
+    assert!(stdout_of(&["node", "undrain", "2", url]).contains("n2 is decommissioned, and stays so"));
 
     // Three nodes are to stay, and as one of them is dead the first goes on voting alone.
     drop(join("3"));

@@ -50,17 +50,15 @@ impl ClusterSight {
                 self.set_mode(NodeId(node), NodeMode::Decommissioning).await?;
                 Ok(format!("{} is being decommissioned: its replicas are moving to other nodes", NodeId(node)))
             }
-            Operation::UndrainNode { node } | Operation::RecommissionNode { node } => {
-                self.set_mode(NodeId(node), NodeMode::Active).await?;
-                Ok(format!("{} accepts sessions and replicas again", NodeId(node)))
-            }
+            Operation::UndrainNode { node } => self.undrain(NodeId(node)).await,
+            Operation::RecommissionNode { node } => self.activate(NodeId(node)).await,
         }
     }
 
     async fn drain(&self, node: NodeId, force: bool) -> SqlResult<String> {
         let refusal = |why: String| SqlError::new("55000", why).with_hint(UNSAFE_DRAIN);
         // A drain would replace that mode, and the node would count as a member again.
-        if self.node_modes().await?.iter().any(|it| (it.node, it.mode) == (node, NodeMode::Decommissioning)) {
+        if self.is_decommissioning(node).await? {
             return self.require_empty(node).await.map(|()| format!("{node} is decommissioned, and needs no drain"));
         }
         self.others_must_serve(node).await?;
@@ -77,6 +75,27 @@ impl ClusterSight {
             return Err(refusal(why));
         }
         Ok(format!("{node} is being drained until its process ends"))
+    }
+
+    /// A script that drains and undrains each node in turn must not bring back one that was removed.
+    async fn undrain(&self, node: NodeId) -> SqlResult<String> {
+        if self.is_decommissioning(node).await? {
+            return self.require_empty(node).await.map(|()| format!("{node} is decommissioned, and stays so"));
+        }
+        self.activate(node).await
+    }
+
+    async fn activate(&self, node: NodeId) -> SqlResult<String> {
+        self.set_mode(node, NodeMode::Active).await?;
+        // A node whose address another one has taken is decommissioned, whatever its own mode is.
+        if self.is_decommissioning(node).await? {
+            return Err(SqlError::new("55000", format!("{node} has been replaced by another node at its address")));
+        }
+        Ok(format!("{node} accepts sessions and replicas again"))
+    }
+
+    async fn is_decommissioning(&self, node: NodeId) -> SqlResult<bool> {
+        Ok(self.node_modes().await?.iter().any(|it| (it.node, it.mode) == (node, NodeMode::Decommissioning)))
     }
 
     async fn require_empty(&self, node: NodeId) -> SqlResult<()> {
