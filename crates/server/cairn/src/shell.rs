@@ -46,7 +46,7 @@ pub struct Arguments {
     #[command(flatten)]
     target: Target,
     /// Run this and exit; may be given several times
-    #[arg(short = 'c', long = "command", value_name = "SQL")]
+    #[arg(short = 'c', long = "command", value_name = "SQL", allow_hyphen_values = true)]
     commands: Vec<String>,
     /// Run the statements of this file and exit; may be given several times
     #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with = "commands")]

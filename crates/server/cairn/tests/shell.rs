@@ -90,7 +90,7 @@ fn notices_are_printed() {
 fn the_first_reachable_host_is_used() {
     let (_folder, node) = node();
     let url = format!("postgresql://root@127.0.0.1:1,{}/cairn", node.sql);
-    assert_eq!(shell(&url, &["-c", "select 7 as x"], "").0, " x\n---\n 7\n(1 row)\n");
+    assert_eq!(shell(&url, &["-c", "-- Not a flag\nselect 7 as x"], "").0, " x\n---\n 7\n(1 row)\n");
     let (host, port) = node.sql.split_once(':').expect("host:port");
     let output = process::command()
         .args(["sql", "-c", "select 7 as x"])

@@ -30,7 +30,7 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME")]
     table: Option<String>,
     /// A SELECT statement
-    #[arg(long, value_name = "SQL")]
+    #[arg(long, value_name = "SQL", allow_hyphen_values = true)]
     query: Option<String>,
     /// The file's format [default: by its extension, and csv for -]
     #[arg(long, value_enum)]
