@@ -10,7 +10,7 @@ use types::{Datum, Row};
 
 use super::Runtime;
 use super::flow::Flow;
-use super::interpreter::{Interpreter, LoopCursor};
+use super::interpreter::Interpreter;
 use super::query::ReadyStatement;
 use super::row_shape::RowShape;
 use super::value::Value;
@@ -124,41 +124,19 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let previous = self.frame.get(cursor);
         let (statement, scroll) = self.bound_statement(cursor, arguments).await?;
         let name = self.open_statement(cursor, statement, scroll).await?;
-        self.loop_cursors.push(LoopCursor::Open(name));
-        let flow = self.iterate_over_cursor(the_loop, record).await;
-        let closed = match self.loop_cursors.pop() {
-            Some(LoopCursor::Open(name)) => self.runtime.close_cursor(&name),
-            _ => Ok(()),
-        };
+        let _pinned = self.runtime.pin_cursor(&name);
+        let flow = self.iterate_over_cursor(the_loop, record, &name).await;
+        let closed = self.runtime.close_cursor(&name);
         self.frame.set(cursor, previous);
         flow.and_then(|flow| closed.map(|()| flow))
     }
 
-    pub(super) async fn materialize_loop_cursors(&mut self) -> SqlResult<()> {
-        for cursor in &mut self.loop_cursors {
-            if let LoopCursor::Open(name) = cursor {
-                let (shape, rows) = self.runtime.fetch_cursor(name, FetchDirection::Forward(i64::MAX)).await?;
-                self.runtime.close_cursor(name)?;
-                *cursor = LoopCursor::Materialized(shape, rows.into_iter());
-            }
-        }
-        Ok(())
-    }
-
     /// Fetches one row at a time, because the body may use the cursor's position.
-    async fn iterate_over_cursor(&mut self, the_loop: &'a Loop, record: VariableId) -> SqlResult<Flow> {
+    async fn iterate_over_cursor(&mut self, the_loop: &'a Loop, record: VariableId, name: &str) -> SqlResult<Flow> {
         let mut has_iterated = false;
         loop {
-            let (shape, row) = match self.loop_cursors.last_mut().expect("the loop has added its cursor") {
-                LoopCursor::Materialized(shape, rows) => (shape.clone(), rows.next()),
-                LoopCursor::Open(name) => {
-                    let name = name.clone();
-                    self.fetch_rows(&name, FetchDirection::Forward(1))
-                        .await
-                        .map(|(shape, mut rows)| (shape, rows.pop()))?
-                }
-            };
-            let Some(row) = row else { return Ok(self.end_loop(Break(Flow::Next), has_iterated)) };
+            let (shape, mut rows) = self.fetch_rows(name, FetchDirection::Forward(1)).await?;
+            let Some(row) = rows.pop() else { return Ok(self.end_loop(Break(Flow::Next), has_iterated)) };
             has_iterated = true;
             self.frame.set(record, shape.value(row)?);
             self.frame.declare_fields(record, shape.declaration);

@@ -21,7 +21,6 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     ) -> SqlResult<Flow> {
         self.position = Position::during(line, "during statement block entry");
         let subtransaction = self.runtime.begin_subtransaction().await?;
-        let enclosing_loops = self.loop_queries.len();
         let error = match self.statements(body).await {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
@@ -30,7 +29,6 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let Some(handler) = exceptions.handlers.iter().find(|handler| catches(&handler.conditions)) else {
             return Err(error);
         };
-        self.loop_queries.truncate(enclosing_loops);
         self.invalidate();
         self.runtime.roll_back_subtransaction(subtransaction).await?;
         self.frame.follow(self.runtime.catalog());

@@ -6,7 +6,7 @@ use functions::Expr;
 use functions::in_place::Update;
 use sqlstate::SqlError;
 use syntax::plpgsql::ast::FragmentId;
-use types::{Datum, Row, SqlType};
+use types::{Datum, SqlType};
 
 use super::call_stack::{Position, SqlText};
 use super::convert::Evaluator;
@@ -14,7 +14,6 @@ use super::frame::Frame;
 use super::integer::IntegerExpression;
 use super::program::Program;
 use super::result_spec::ResultSpec;
-use super::row_shape::RowShape;
 use super::runtime::Runtime;
 use super::source::Source;
 use crate::{PlanRef, ReturnedRows};
@@ -33,10 +32,6 @@ pub(super) struct Interpreter<'a, R: Runtime> {
     pub position: Position,
     /// Counts the iterations of all loops.
     pub iterations: u32,
-    /// The queries of the enclosing FOR loops, innermost last.
-    pub loop_queries: Vec<RunningQuery<R>>,
-    /// The cursors of the enclosing FOR loops, innermost last.
-    pub loop_cursors: Vec<LoopCursor>,
     /// The error whose handler is running.
     pub handled_error: Option<HandledError>,
     /// `ROW_COUNT`
@@ -103,13 +98,6 @@ impl Origin {
     pub fn fragment(&self) -> Option<FragmentId> {
         if let Origin::Fragment(id) = self { Some(*id) } else { None }
     }
-}
-
-/// The source of the rows of a loop over a cursor.
-pub(super) enum LoopCursor {
-    Open(Arc<str>),
-    /// The cursor was read to its end and closed, because the transaction may end.
-    Materialized(RowShape, std::vec::IntoIter<Row>),
 }
 
 /// An error that a handler has caught.

@@ -69,8 +69,6 @@ pub async fn run<R: Runtime>(
         params: Vec::new(),
         position: Position::ENTRY,
         iterations: 0,
-        loop_queries: Vec::new(),
-        loop_cursors: Vec::new(),
         handled_error: None,
         row_count: 0,
         returned: None,

@@ -64,9 +64,6 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             types.push(ty.with_collation(Collation::DEFAULT));
         }
         let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
-        if parsed.iter().any(|parsed| can_commit(&parsed.statement)) {
-            self.materialize_loop_queries().await?;
-        }
         let ready = |parsed: syntax::ParsedStatement| {
             check_dynamic(&parsed.statement)?;
             let statement = self.runtime.prepare(text.clone(), parsed.statement, Parameters::Numbered(types.clone()));
@@ -208,7 +205,6 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) async fn call(&mut self, id: FragmentId) -> SqlResult<()> {
         let statement = self.static_statement(id)?;
         let targets = self.output_targets(id)?;
-        self.materialize_loop_queries().await?;
         let mut query = self.start(statement).await?;
         let row = self.fetch_up_to(&mut query, 1).await?.pop();
         self.assign_columns(&targets, &query.rows.columns().unwrap_or_default(), row.unwrap_or_default()).await
@@ -233,18 +229,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     }
 
     pub(super) async fn end_transaction(&mut self, commit: bool, chain: bool) -> SqlResult<()> {
-        self.materialize_loop_queries().await?;
+        self.invalidate();
         self.runtime.end_transaction(commit, chain).await?;
         self.frame.follow(self.runtime.catalog());
         Ok(())
-    }
-
-    async fn materialize_loop_queries(&mut self) -> SqlResult<()> {
-        self.invalidate();
-        for query in &mut self.loop_queries {
-            query.rows.materialize().await?;
-        }
-        self.materialize_loop_cursors().await
     }
 
     pub(super) async fn query_loop(
@@ -261,24 +249,19 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             && let Some(rows) = self.next_rows(&mut query, if has_iterated { PREFETCH.1 } else { PREFETCH.0 }).await?
         {
             has_iterated = true;
-            // If the body fails, the handler that catches the error removes the query.
-            self.loop_queries.push(query);
+            let (suspended, origin) = (self.runtime.suspend(query.rows), query.origin);
             let mut rows = rows.into_iter();
             while let (Continue(()), Some(row)) = (&outcome, rows.next()) {
                 self.assign_row(targets, &shape, Some(row)).await?;
                 outcome = self.iterate(the_loop).await?;
             }
-            query = self.loop_queries.pop().expect("inner loops remove their own queries");
+            query = RunningQuery { rows: self.runtime.resume(suspended)?, origin };
         }
         if !has_iterated {
             self.assign_row(targets, &shape, None).await?;
         }
         Ok(self.end_loop(outcome, has_iterated))
     }
-}
-
-fn can_commit(statement: &ast::Statement) -> bool {
-    matches!(statement, ast::Statement::Utility(utility) if matches!(**utility, ast::Utility::Call(_) | ast::Utility::Do { .. }))
 }
 
 fn check_dynamic(statement: &ast::Statement) -> SqlResult<()> {

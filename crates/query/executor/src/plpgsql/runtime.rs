@@ -25,6 +25,9 @@ pub trait Runtime: Send + Sync {
     /// A prepared statement. It plans itself again when the catalog changes.
     type Statement: Clone + Send + Sync;
     type Rows: Rows;
+    type SuspendedRows: Send;
+    /// Dropping it closes the cursor.
+    type PinnedCursor: Send;
     /// Dropping it keeps its changes.
     type Subtransaction: Send;
 
@@ -62,6 +65,15 @@ pub trait Runtime: Send + Sync {
     /// Starts a statement.
     fn start<'a>(&'a self, statement: &'a Self::Statement, params: &'a [Datum])
     -> BoxFuture<'a, SqlResult<Self::Rows>>;
+
+    /// Sets the query of a FOR loop aside while the loop's body runs. If the body ends the transaction, even in a procedure
+    /// that it calls, the remaining rows are computed first.
+    fn suspend(&self, rows: Self::Rows) -> Self::SuspendedRows;
+
+    fn resume(&self, suspended: Self::SuspendedRows) -> SqlResult<Self::Rows>;
+
+    /// Makes the cursor of a FOR loop outlive a COMMIT or ROLLBACK in the loop's body.
+    fn pin_cursor(&self, name: &str) -> Self::PinnedCursor;
 
     /// Opens a cursor of the session. Without a name it makes one up. Returns the name.
     fn open_cursor<'a>(
@@ -109,7 +121,4 @@ pub trait Rows: Send {
 
     /// The number of rows returned or changed so far.
     fn count(&self) -> u64;
-
-    /// Computes the remaining rows, so that they outlive the transaction.
-    fn materialize(&mut self) -> BoxFuture<'_, SqlResult<()>>;
 }

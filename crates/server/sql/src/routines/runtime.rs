@@ -16,7 +16,7 @@ use types::{Collation, Datum, FunctionId, Row, SqlType};
 
 use super::cache::find;
 use super::signature;
-use crate::statement::{Execution, Prepared, StatementContext, Subtransaction};
+use crate::statement::{Execution, PinnedCursor, Prepared, StatementContext, Subtransaction, SuspendedQuery};
 
 pub(super) struct StatementRuntime {
     cx: StatementContext,
@@ -55,6 +55,8 @@ impl StatementRuntime {
 impl Runtime for StatementRuntime {
     type Statement = Arc<Prepared>;
     type Rows = StatementRows;
+    type SuspendedRows = SuspendedQuery;
+    type PinnedCursor = PinnedCursor;
     type Subtransaction = Subtransaction;
 
     fn evaluator(&self) -> SqlResult<Context> {
@@ -128,6 +130,18 @@ impl Runtime for StatementRuntime {
         params: &'a [Datum],
     ) -> BoxFuture<'a, SqlResult<StatementRows>> {
         Box::pin(async move { self.cx.start(statement, params).await.map(StatementRows) })
+    }
+
+    fn suspend(&self, rows: StatementRows) -> SuspendedQuery {
+        SuspendedQuery::new(&self.cx, rows.0)
+    }
+
+    fn resume(&self, suspended: SuspendedQuery) -> SqlResult<StatementRows> {
+        suspended.resume().map(StatementRows)
+    }
+
+    fn pin_cursor(&self, name: &str) -> PinnedCursor {
+        PinnedCursor::new(&self.cx, name)
     }
 
     fn open_cursor<'a>(
@@ -252,10 +266,6 @@ impl Rows for StatementRows {
 
     fn count(&self) -> u64 {
         self.0.row_count()
-    }
-
-    fn materialize(&mut self) -> BoxFuture<'_, SqlResult<()>> {
-        Box::pin(self.0.materialize())
     }
 }
 

@@ -18,7 +18,7 @@ use super::guard::EndingTransaction;
 use super::retry::{Attempt, needs_own_retry, retry_alone};
 use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
 use super::{cursor, runner};
-use super::{host, latest_schema, planning, snapshot, transaction};
+use super::{host, latest_schema, loops, planning, snapshot, transaction};
 use crate::services::Effect;
 
 const DEPTH_MAX: u16 = 1000;
@@ -114,7 +114,7 @@ impl StatementContext {
         Ok(Subtransaction { session: self.session.clone(), depth })
     }
 
-    /// COMMIT in a procedure. Executions that the caller keeps must be materialized first.
+    /// COMMIT in a procedure. The only executions that outlive it are those of [`loops`].
     pub async fn commit(&self, chain: bool) -> SqlResult<()> {
         self.end_transaction(true, chain).await
     }
@@ -132,6 +132,7 @@ impl StatementContext {
             let verb = if commits { "commit" } else { "roll back" };
             return Err(invalid(&format!("cannot {verb} while a subtransaction is active")));
         }
+        loops::hold(self).await?;
         let modes = self.session.block(|block| block.modes).filter(|_| chain);
         self.state().note_effect(Effect::Irreversible);
         let ending = self.session_cache::<EndingTransaction>();

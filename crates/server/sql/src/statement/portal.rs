@@ -28,6 +28,8 @@ pub struct Portal {
     pub(super) rows_sent: u64,
     /// The number of savepoints that enclose it. `None` for a cursor that has outlived its transaction.
     depth: Option<usize>,
+    /// True for the cursor of a running FOR loop.
+    pub(super) is_pinned: bool,
     /// Portals are numbered in the order of their creation.
     pub(super) serial: u64,
     /// Its part of the session's memory, if it has a name.
@@ -67,6 +69,11 @@ impl Portal {
     /// True for a cursor that has outlived its transaction.
     pub(super) fn is_held(&self) -> bool {
         self.depth.is_none()
+    }
+
+    /// Detaches the portal from its transaction, so that a rollback leaves it open. It must have been read to its end.
+    pub(super) fn hold(&mut self) {
+        self.depth = None;
     }
 
     pub fn may_write(&self) -> bool {
@@ -155,6 +162,7 @@ impl Portals {
             cursor: None,
             rows_sent: 0,
             depth: Some(depth),
+            is_pinned: false,
             serial: table.created,
             _charge,
         };
@@ -189,6 +197,10 @@ impl Portals {
         self.0.lock().by_name.iter().filter(|(_, it)| it.cursor.is_some()).map(|(name, _)| name.clone()).collect()
     }
 
+    pub(super) fn pinned_names(&self) -> Vec<String> {
+        self.0.lock().by_name.iter().filter(|(_, it)| it.is_pinned).map(|(name, _)| name.clone()).collect()
+    }
+
     /// Reopens the portals that were closed, and moves cursors back to where they were.
     pub(super) fn undo(&self, changes: PortalChanges) {
         let PortalChanges { mut moved, closed } = changes;
@@ -216,7 +228,7 @@ impl Portals {
     }
 
     pub(super) fn close_before_commit(&self) {
-        self.retain(|portal| portal.is_holdable() && !portal.is_running());
+        self.retain(|portal| (portal.is_holdable() || portal.is_pinned) && !portal.is_running());
     }
 
     pub(super) fn keep_after_commit(&self) {
