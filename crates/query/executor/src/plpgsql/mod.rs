@@ -45,7 +45,7 @@ pub use self::extra_checks::check_shadowing;
 pub use self::program::Program;
 pub use self::result_spec::{ResultKind, ResultSpec};
 pub use self::row_shape::RowShape;
-pub use self::runtime::{Parameters, Rows, Runtime};
+pub use self::runtime::{OutputSlot, Parameters, Rows, Runtime};
 pub use self::stack::GrowStack;
 
 /// Runs a function. `arguments` has the declared type and the value of each variable of its header.

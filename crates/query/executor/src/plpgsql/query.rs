@@ -12,7 +12,7 @@ use super::call_stack::SqlText;
 use super::flow::Flow;
 use super::interpreter::{Interpreter, Origin, RunningQuery};
 use super::program::StatementClass;
-use super::{Parameters, RowShape, Rows, Runtime};
+use super::{OutputSlot, Parameters, RowShape, Rows, Runtime};
 use crate::BATCH_ROWS;
 
 /// How many rows a FOR loop fetches at first and later. These are PostgreSQL's numbers: a loop that exits early sees
@@ -218,12 +218,12 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let slots = self.runtime.output_slots(&fragment.sql, call, &*prepared.variables);
         let slots = slots
             .map_err(|error| if error.0.position.is_some() { SqlText::of(fragment).attribute(error) } else { error })?;
-        let target = |slot: usize| match &function.variables[fragment.variables[slot]] {
+        let target = |OutputSlot { slot, field }: OutputSlot| match &function.variables[fragment.variables[slot]] {
             variable if variable.is_constant => Err(SqlError::new(
                 sqlstate::ERROR_IN_ASSIGNMENT,
                 format!("variable \"{}\" is declared CONSTANT", variable.name),
             )),
-            _ => Ok(Target { variable: fragment.variables[slot], field: None }),
+            _ => Ok(Target { variable: fragment.variables[slot], field }),
         };
         slots.into_iter().map(target).collect()
     }

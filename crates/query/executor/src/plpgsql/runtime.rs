@@ -20,6 +20,13 @@ pub enum Parameters {
     Numbered(Vec<SqlType>),
 }
 
+/// A variable, or a field of one, that receives an output of a procedure.
+pub struct OutputSlot {
+    /// The parameter slot of the variable.
+    pub slot: usize,
+    pub field: Option<String>,
+}
+
 /// Runs SQL on behalf of one call of a routine.
 pub trait Runtime: Send + Sync {
     /// A prepared statement. It plans itself again when the catalog changes.
@@ -59,8 +66,8 @@ pub trait Runtime: Send + Sync {
     /// The first of the [`Rows::declarations`] of a statement, without starting it.
     fn declaration(&self, statement: &Self::Statement) -> SqlResult<Option<SqlType>>;
 
-    /// For each output parameter of a CALL, the parameter slot of the variable that is its argument.
-    fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>>;
+    /// The argument of each output parameter of a CALL.
+    fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<OutputSlot>>;
 
     /// Starts a statement.
     fn start<'a>(&'a self, statement: &'a Self::Statement, params: &'a [Datum])

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use catalog::Catalog;
 use env::{BoxFuture, FastPath};
-use executor::plpgsql::{CallStack, Parameters, RowShape, Rows, Runtime};
+use executor::plpgsql::{CallStack, OutputSlot, Parameters, RowShape, Rows, Runtime};
 use executor::{Context, PlanRef};
 use functions::Expr;
 use planner::bind::{self, Environment, NamedRelation, Variables};
@@ -105,7 +105,7 @@ impl Runtime for StatementRuntime {
         Ok(self.cx.plan(statement)?.declarations.first().copied().flatten())
     }
 
-    fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>> {
+    fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<OutputSlot>> {
         let bound = self.with_environment(source, |environment| {
             bind::bind_procedure_call(call, environment.with_variables(variables))
         })?;
@@ -113,7 +113,8 @@ impl Runtime for StatementRuntime {
         let outputs =
             routine.parameters.iter().zip(&bound.args).enumerate().filter(|(_, (parameter, _))| parameter.is_output());
         let slot = |(index, (parameter, argument)): (usize, (&catalog::Parameter, &Expr))| {
-            variable_slot(argument).ok_or_else(|| {
+            let whole = variable_slot(argument).map(|slot| OutputSlot { slot, field: None });
+            whole.or_else(|| field_slot(&call.args[bound.positions[index]?], variables)).ok_or_else(|| {
                 let name = parameter.name.as_ref().map_or((index + 1).to_string(), |name| format!("\"{name}\""));
                 let message = format!(
                     "procedure parameter {name} is an output parameter but corresponding argument is not writable"
@@ -221,6 +222,16 @@ fn variable_slot(argument: &Expr) -> Option<usize> {
         Expr::Cast { arg, explicit: false, .. } | Expr::CheckDomain { arg, .. } => variable_slot(arg),
         _ => None,
     }
+}
+
+/// The field that an argument such as `NEW.total` names.
+fn field_slot(argument: &ast::Expr, variables: &dyn Variables) -> Option<OutputSlot> {
+    let ast::ExprKind::Column(names) = &argument.kind else { return None };
+    let parts: Vec<&str> = names.iter().map(Name::as_str).collect();
+    // The binder has already reported a name that cannot be resolved.
+    let (variable, used) = variables.named(&parts).ok()??;
+    let [field] = &names[used..] else { return None };
+    Some(OutputSlot { slot: variable.slot, field: Some(field.text.clone()) })
 }
 
 /// The parameters of `EXECUTE … USING`. Unlike a client's parameters, they keep the columns of a record.
