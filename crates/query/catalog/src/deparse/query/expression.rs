@@ -334,6 +334,7 @@ impl QueryWriter<'_> {
                 let text = self.column_text(column, names.len() > 1);
                 self.push(text);
             }
+            (_, [name]) if let Some(number) = self.hidden_argument(name) => self.push(format!("${number}")),
             // A whole row, or an argument of a function.
             (_, [_]) => {
                 let range = self.range_name(names);
@@ -353,6 +354,13 @@ impl QueryWriter<'_> {
             }
             (_, []) => {}
         }
+    }
+
+    /// The number of the argument with this name, if a column could take its place.
+    fn hidden_argument(&self, written: &Name) -> Option<usize> {
+        let routine = self.deparser.catalog.routine(self.deparser.body_of?)?;
+        let position = routine.inputs().position(|it| it.name.as_ref() == Some(&written.text))?;
+        self.naming.may_hide_argument(&written.text).then_some(position + 1)
     }
 
     /// The first part of a dotted name in a routine's body. Unless it is an argument, it is the routine's name of that time.

@@ -162,6 +162,15 @@ impl Naming {
         invented
     }
 
+    /// True if a changed column has this name, and may belong to a target, whose columns no list can rename. The name of a
+    /// FROM item means its whole row, and not an argument.
+    pub fn may_hide_argument(&self, name: &str) -> bool {
+        self.is_decided
+            && !self.targets.is_empty()
+            && self.changed_columns.contains(name)
+            && self.ranges.iter().all(|range| range.0 != name)
+    }
+
     /// The printed name of a FROM item.
     pub fn range(&self, name: &str, relation: Option<Oid>) -> String {
         self.printed.get(&(name.to_owned(), relation)).map_or(name, String::as_str).to_owned()
