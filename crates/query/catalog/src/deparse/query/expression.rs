@@ -393,7 +393,15 @@ impl QueryWriter<'_> {
             .as_ref()
             .filter(|_| !may_be_hidden && !is_implied)
             .map(|range| quote_ident(&self.naming.range(range, column.relation)) + ".");
-        qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
+        qualifier.unwrap_or_default() + &quote_ident(&self.column_name(column))
+    }
+
+    /// The printed name of a column, without a qualifier or quotes.
+    pub(super) fn column_name(&self, column: &ColumnUse) -> String {
+        let mut items = self.ranges.iter().skip(usize::from(self.has_implicit_range));
+        let is_in_from =
+            items.any(|(name, relation)| Some(name) == column.qualifier.as_ref() && *relation == column.relation);
+        self.naming.column(column.relation, &column.name, is_in_from)
     }
 
     /// The current name of the function that `value.name` calls.

@@ -153,7 +153,7 @@ impl<'a> QueryWriter<'a> {
             self.naming.is_cte(&table.name).then(|| self.deparser.catalog.qualified_name(table.schema, &table.name));
         self.push(qualified.unwrap_or_else(|| self.deparser.relation_name(table)));
         let range = self.naming.range(written, Some(table.oid));
-        if self.naming.uses_aliases && !self.naming.targets.contains(&table.oid) && columns_differ(table, bound) {
+        if self.naming.uses_aliases && columns_differ(table, bound) {
             let mut columns = ColumnList::new(&range);
             self.restore_columns(&mut columns, table, bound, aliases);
             self.push(columns.alias());

@@ -28,7 +28,7 @@ struct QueryWriter<'a> {
     deparser: Deparser<'a>,
     stored: &'a StoredQuery,
     naming: Naming,
-    /// The FROM items of the enclosing SELECTs, the innermost last.
+    /// The FROM items of the enclosing statements, the innermost last. The target of a write is not among them.
     ranges: Vec<Range>,
     /// The FROM items are part of a join whose columns count by position, so they must not show any new ones.
     hides_added_columns: bool,

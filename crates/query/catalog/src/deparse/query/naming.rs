@@ -181,10 +181,10 @@ impl Naming {
         self.printed.get(&(StoredQuery::join_qualifier(at), None)).cloned()
     }
 
-    /// The printed name of a column of a relation.
-    pub fn column(&self, relation: Option<Oid>, name: &str) -> String {
+    /// The printed name of a column of a relation. `is_in_from` tells a FROM item from a target that is the same relation.
+    pub fn column(&self, relation: Option<Oid>, name: &str, is_in_from: bool) -> String {
         let renamed = relation.and_then(|relation| self.renamed_columns.get(&(relation, name.to_owned())));
-        let is_target = relation.is_some_and(|relation| self.targets.contains(&relation));
+        let is_target = !is_in_from && relation.is_some_and(|relation| self.targets.contains(&relation));
         renamed.filter(|_| self.is_decided && !self.uses_aliases || is_target).map_or(name, String::as_str).to_owned()
     }
 }

@@ -239,7 +239,7 @@ impl QueryWriter<'_> {
         Output {
             text: self.column_text(column, was_qualified),
             name: alias.or_else(|| Some(column.name.clone())),
-            column: Some(self.naming.column(column.relation, &column.name)),
+            column: Some(self.column_name(column)),
             needs_position: false,
         }
     }

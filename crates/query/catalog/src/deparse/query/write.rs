@@ -10,6 +10,7 @@ use crate::quote::quote_ident;
 
 impl QueryWriter<'_> {
     pub(super) fn statement(&mut self, statement: &PreparableStatement) {
+        let outer = self.ranges.len();
         match statement {
             PreparableStatement::Query(query) => drop(self.query(query, &[])),
             PreparableStatement::Insert(insert) => {
@@ -18,6 +19,7 @@ impl QueryWriter<'_> {
             }
             PreparableStatement::Update(update) => {
                 self.with(update.with.as_ref());
+                self.enter_all(&update.from);
                 self.indented(LEVEL, |writer| {
                     writer.target(
                         if update.only { " UPDATE ONLY " } else { " UPDATE " },
@@ -32,6 +34,7 @@ impl QueryWriter<'_> {
             }
             PreparableStatement::Delete(delete) => {
                 self.with(delete.with.as_ref());
+                self.enter_all(&delete.using);
                 self.indented(LEVEL, |writer| {
                     writer.target(
                         if delete.only { " DELETE FROM ONLY " } else { " DELETE FROM " },
@@ -45,9 +48,11 @@ impl QueryWriter<'_> {
             }
             PreparableStatement::Merge(merge) => {
                 self.with(merge.with.as_ref());
+                self.enter_all(std::slice::from_ref(&merge.source));
                 self.indented(LEVEL, |writer| writer.merge(merge));
             }
         }
+        self.ranges.truncate(outer);
     }
 
     fn merge(&mut self, merge: &Merge) {
