@@ -141,7 +141,22 @@ impl Binder<'_> {
         }
         self.record_function(&found.function, at);
         self.record_argument_casts(call, &found, &args);
+        self.convert_stored_rows(call, &found, &mut args)?;
         self.plain_call(found, call.variadic, args, at)
+    }
+
+    /// Converts the row constructors among the arguments of a stored query's call. Each is converted at its own position,
+    /// because the query keeps the attributes of only one composite type for a position.
+    fn convert_stored_rows(&mut self, call: &ast::Call, found: &FunctionMatch, args: &mut [Expr]) -> SqlResult<()> {
+        for (source, wanted) in found.args.iter().zip(&found.arg_types) {
+            let ArgSource::Given(position) = *source else { continue };
+            let Some((written, arg)) = call.args.get(position).zip(args.get_mut(position)) else { continue };
+            let wanted = SqlType::from(*wanted);
+            if matches!(written.kind, ast::ExprKind::Row(_)) && self.tracked_composite(wanted).is_some() {
+                *arg = self.argument(arg.clone(), wanted, written.at)?;
+            }
+        }
+        Ok(())
     }
 
     fn plain_call(

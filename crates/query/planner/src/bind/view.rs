@@ -181,7 +181,7 @@ impl<'a> Binder<'a> {
     }
 
     /// The catalog relation behind a composite type, if a stored query is being recorded or expanded.
-    fn tracked_composite(&self, ty: SqlType) -> Option<&'a Table> {
+    pub(super) fn tracked_composite(&self, ty: SqlType) -> Option<&'a Table> {
         let is_tracked = self.recorder.is_some() || self.expansion.stored.is_some();
         self.catalog().relation_of_type(ty.oid).filter(|table| is_tracked && ObjectId::of_relation(table.oid).is_some())
     }

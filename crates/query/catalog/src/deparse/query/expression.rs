@@ -284,7 +284,7 @@ impl QueryWriter<'_> {
             ExprKind::NullIf(args) => self.list("NULLIF(", [&args.0, &args.1], ")"),
             ExprKind::Greatest(args) => self.list("GREATEST(", args, ")"),
             ExprKind::Least(args) => self.list("LEAST(", args, ")"),
-            ExprKind::Row(fields) => self.list("ROW(", fields, ")"),
+            ExprKind::Row(fields) => self.row(fields, expr.at),
             ExprKind::Array(elements) => self.list("ARRAY[", elements, "]"),
             ExprKind::Grouping(args) => self.list("GROUPING(", args, ")"),
             ExprKind::Default => self.push("DEFAULT"),
@@ -447,25 +447,30 @@ impl QueryWriter<'_> {
         self.line(0, "END");
     }
 
+    /// A row constructor. If it was converted at `at`, it gets a field for each attribute that its type has now.
+    fn row(&mut self, fields: &[Expr], at: At) {
+        if let Some(Referent::Relation(then)) = self.referent(StoredQuery::row_position(at))
+            && then.columns.len() == fields.len()
+            && let Some(now) = self.deparser.catalog.table(then.oid)
+        {
+            self.push("ROW(");
+            self.separated(now.visible_columns(), ", ", |writer, column| {
+                match then.columns.iter().position(|(id, _)| *id == column.id) {
+                    Some(position) => writer.expr(&fields[position]),
+                    None => writer.push("NULL"),
+                }
+            });
+            self.push(")");
+        } else {
+            self.list("ROW(", fields, ")");
+        }
+    }
+
     fn cast(&mut self, arg: &Expr, ty: &TypeName, at: At) {
         match &arg.kind {
-            // The type may have lost or gained attributes.
-            ExprKind::Row(fields)
-                if let Some(Referent::Relation(then)) = self.referent(StoredQuery::row_position(at))
-                    && then.columns.len() == fields.len()
-                    && let Some(now) = self.deparser.catalog.table(then.oid) =>
-            {
-                self.push("ROW(");
-                self.separated(now.visible_columns(), ", ", |writer, column| {
-                    match then.columns.iter().position(|(id, _)| *id == column.id) {
-                        Some(position) => writer.expr(&fields[position]),
-                        None => writer.push("NULL"),
-                    }
-                });
-                self.push(")");
-            }
+            ExprKind::Row(fields) => self.row(fields, at),
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
-            ExprKind::Array(_) | ExprKind::Row(_) | ExprKind::Star(_) => self.expr(arg),
+            ExprKind::Array(_) | ExprKind::Star(_) => self.expr(arg),
             ExprKind::Number(digits)
                 if digits.contains('.') && ty.names.last().is_some_and(|name| name.text == "numeric") =>
             {
