@@ -7,6 +7,7 @@ use syntax::ast::{self, ObjectName, ObjectReference, Signature};
 use types::Oid;
 
 use crate::Editor;
+use crate::editor::lookup::schema_of;
 use crate::options::definition::DefinitionList;
 use crate::routine::signature;
 
@@ -82,8 +83,10 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
             .text(attribute)?
             .and_then(|name| editor.definitions().functions(None, &name).first().map(|it| Oid(it.id().0))))
     };
-    let is_own_commutator =
-        left == Some(right) && list.text("commutator")?.is_some_and(|symbol| symbol == name.name.text);
+    let is_own_schema = |written: &str| schema_of(name) == Some(written) || editor.schema_name(schema) == written;
+    let is_own_name =
+        |other: ObjectName| other.name.text == name.name.text && schema_of(&other).is_none_or(is_own_schema);
+    let is_own_commutator = left == Some(right) && list.name("commutator")?.is_some_and(is_own_name);
     let operator = OperatorDescriptor {
         oid,
         database: editor.database(),
