@@ -22,6 +22,6 @@ fn a_benchmark_reports_the_rates_of_both_servers_and_their_ratio() {
 }
 
 #[test]
-fn fewer_than_three_rounds_are_refused() {
-    expect(&mut testbed("measure --rounds 2 queue"), 2, "2 is not in 3..");
+fn a_measurement_without_rounds_is_refused() {
+    expect(&mut testbed("measure --rounds 0 queue"), 2, "0 is not in 1..");
 }

@@ -14,22 +14,23 @@ const fn group(name: &'static str, arguments: &'static str) -> Group {
     Group { name, arguments, variable: None, omitted_row: None }
 }
 
-/// Every round has new servers, so a benchmark needs no rounds of its own.
+/// Every round has new servers, so a benchmark needs no rounds of its own. A round takes minutes, so that one commit can be measured
+/// as a whole. Longer runs and comparisons with older releases are tests.
 pub const GROUPS: &[Group] = &[
-    Group { omitted_row: Some("load"), ..group("pgbench", "bench --rounds 1 --seconds 15 pgbench") },
-    group("sysbench", "bench --rounds 1 --seconds 15 sysbench"),
-    group("orm", "bench --rounds 1 --seconds 15 orm"),
-    group("queue", "bench --rounds 1 --seconds 15 queue"),
-    group("tpcc", "bench --rounds 1 --seconds 30 tpcc"),
-    group("pgbench-3", "bench --nodes 3 --rounds 1 --seconds 15 pgbench"),
-    group("orm-3", "bench --nodes 3 --rounds 1 --seconds 15 orm"),
-    group("queue-3", "bench --nodes 3 --rounds 1 --seconds 15 queue"),
+    Group { omitted_row: Some("load"), ..group("pgbench", "bench --rounds 1 --seconds 8 pgbench") },
+    group("sysbench", "bench --rounds 1 --seconds 8 sysbench"),
+    group("orm", "bench --rounds 1 --seconds 8 orm"),
+    group("queue", "bench --rounds 1 --seconds 8 queue"),
+    group("tpcc", "bench --rounds 1 --seconds 20 tpcc"),
+    group("pgbench-3", "bench --nodes 3 --rounds 1 --seconds 8 pgbench"),
+    group("orm-3", "bench --nodes 3 --rounds 1 --seconds 8 orm"),
+    group("queue-3", "bench --nodes 3 --rounds 1 --seconds 8 queue"),
     Group { omitted_row: Some("load"), ..group("scan", "bench scan") },
     group("tpch", "bench tpch"),
     group("bulk", "bench bulk"),
     group("bulk-scattered", "bench bulk-scattered"),
     group("backup", "bench backup"),
-    group("growth-transactions", "bench --rounds 1 --seconds 15 --cache 6GiB growth-transactions"),
+    group("growth-transactions", "bench --rounds 1 --seconds 8 --cache 6GiB growth-transactions"),
     group("growth-queries", "bench --cache 6GiB growth-queries"),
     group("rewrite", "rewrite"),
     group("branch", "branch --seconds 5"),
@@ -38,19 +39,19 @@ pub const GROUPS: &[Group] = &[
     group("priorities", "groups --seconds 8"),
     group("priorities-own-session", "groups --seconds 8 --own-session"),
     group("regions", "regions"),
-    group("contention", "contention --rounds 1"),
+    group("contention", "contention --rounds 1 --seconds 8"),
     group("rounds", "rounds"),
-    group("pgbench-checked", "pgbench"),
+    group("pgbench-checked", "pgbench --seconds 8 --scale 2"),
     group("ddl", "ddl"),
     group("hotkey", "hotkey --seconds 20"),
     group("read-committed", "read-committed --scale 2"),
     group("spill", "bench --cache 64MiB spill"),
     group("distribution", "bench --nodes 3 --cache 256MiB distribution"),
     group("large-copy", "bench --nodes 3 --cache 256MiB large-copy"),
-    group("outage", "outage"),
-    group("outage-gone", "outage --gone 20 --tries 12 --kinds kill-oracle"),
+    group("outage", "outage --tries 7"),
+    group("outage-gone", "outage --gone 20 --tries 7 --kinds kill-oracle"),
     group("soak-leaders", "soak"),
-    group("soak-all", "soak --mode all --rounds 200 --rate 100"),
+    group("soak-all", "soak --mode all --rounds 40 --rate 100"),
     group("soak-power", "soak --mode power --rounds 20 --rate 100"),
     group("soak-shop", "soak --mode shop --rounds 4"),
     group("syncs", "syncs --rounds 30 --stride 3"),
@@ -60,7 +61,13 @@ pub const GROUPS: &[Group] = &[
         "nemesis-packets",
         "nemesis --together 7 --seconds 300 --clients 2 --pause-ms 200 --faults delay loss kill move split",
     ),
-    group("upgrade", "upgrade"),
+    Group {
+        variable: Some(("CAIRN_CACHE", "24MiB")),
+        ..group(
+            "nemesis-small-cache",
+            "nemesis --together 3 --seconds 300 --clients 2 --pause-ms 200 --workloads append bank set",
+        )
+    },
     group("tls", "tls"),
     group("rolling", "rolling"),
     group("grow", "grow"),
@@ -68,15 +75,6 @@ pub const GROUPS: &[Group] = &[
     group("idle", "idle"),
     group("connections", "connections"),
     group("ranges", "ranges"),
-    // These take an hour a round, so they come last.
-    group("nemesis-hour", "nemesis --together 7 --seconds 3600 --clients 2 --pause-ms 200"),
-    Group {
-        variable: Some(("CAIRN_CACHE", "24MiB")),
-        ..group(
-            "nemesis-small-cache",
-            "nemesis --together 3 --seconds 3600 --clients 2 --pause-ms 200 --workloads append bank set",
-        )
-    },
 ];
 
 impl Group {

@@ -18,9 +18,6 @@ use crate::report::commit_of;
 use crate::scenarios::Options;
 use crate::system::{build_cache, job, wait};
 
-/// With fewer, the median does not hide an outlier.
-const ROUNDS_MIN: i64 = 3;
-
 /// Relative to the directory of the docs.
 const PAGES: [&str; 2] = ["operations/performance.md", "internals/measurements.md"];
 
@@ -31,11 +28,11 @@ const PAGES: [&str; 2] = ["operations/performance.md", "internals/measurements.m
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    /// By default all, which takes many hours
+    /// By default all, which takes about two hours a round
     #[arg(value_name = "GROUP", value_parser = PossibleValuesParser::new(GROUPS.iter().map(|group| group.name)))]
     groups: Vec<String>,
-    /// Runs of each group, at least 3
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(ROUNDS_MIN..=1000))]
+    /// Runs of each group. With fewer than 3, the median does not hide an outlier
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
     /// How the binary of --binary was built, as the docs are to say it [default: unknown]
     #[arg(long, value_name = "TEXT")]
