@@ -118,7 +118,8 @@ pub enum TransactionMode {
     Deferrable(bool),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The weakest level is first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum IsolationLevel {
     ReadUncommitted,
     ReadCommitted,

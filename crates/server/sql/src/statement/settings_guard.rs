@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use catalog::RoutineDescriptor;
 use sqlstate::SqlResult;
+use syntax::ast::TransactionMode;
 use types::Oid;
 
 use super::{SessionContext, StatementContext, transaction};
@@ -64,6 +65,12 @@ impl StatementContext {
         };
         for (name, text) in &routine.settings {
             if let Some(mode) = Modes::assigned_by(name, text)? {
+                // A routine that names PostgreSQL's default level must also run under the stronger default here.
+                if let TransactionMode::Isolation(level) = mode
+                    && self.session.block_is(|block| block.modes.isolation >= level)
+                {
+                    continue;
+                }
                 // The transaction has begun, so READ ONLY is the only change that it accepts.
                 let before = self.session.block_is(|block| block.modes.read_only);
                 guard.was_read_only.get_or_insert_with(|| (self.session.clone(), before));
