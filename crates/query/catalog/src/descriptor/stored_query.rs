@@ -37,6 +37,8 @@ pub struct Choices {
     pub casts: Vec<CastDescriptor>,
     /// The constraints that ON CONFLICT names.
     pub constraints: Vec<(At, Oid)>,
+    /// The composite types to which rows are converted. Several conversions can share a position, as those of nested rows do.
+    pub row_types: Vec<RelationReference>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -105,7 +107,7 @@ impl StoredQuery {
     }
 
     /// The position, which no token has, under which the composite type that a row at `at` was converted to is a
-    /// [`Referent::Relation`].
+    /// [`Referent::Relation`]. It is needed only to print the query.
     pub fn row_position(at: At) -> At {
         at | 1 << 29
     }
@@ -146,6 +148,15 @@ impl StoredQuery {
     /// The constraint that is named at a position.
     pub fn constraint(&self, at: At) -> Option<Oid> {
         self.choices.as_ref()?.constraints.iter().find(|named| named.0 == at).map(|named| named.1)
+    }
+
+    /// The attributes that a composite type had when the query was bound. They are the same wherever the query uses the type.
+    pub fn row_type(&self, relation: Oid) -> Option<&RelationReference> {
+        let named = self.references.iter().filter_map(|reference| match &reference.target {
+            Referent::Relation(bound) => Some(bound),
+            _ => None,
+        });
+        self.choices.iter().flat_map(|choices| &choices.row_types).chain(named).find(|bound| bound.oid == relation)
     }
 
     /// What the token at a position was bound to.

@@ -293,7 +293,7 @@ impl Value for StoredExpr {
     }
 }
 
-record!(Choices { 1 operators, 2 casts, 3 constraints });
+record!(Choices { 1 operators, 2 casts, 3 constraints, 4 row_types });
 record!(Reference { 1 at, 2 target });
 record!(ColumnUse { 1 qualifier, 2 name, 3 relation });
 record!(RelationReference { 1 oid, 2 columns });

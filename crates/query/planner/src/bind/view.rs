@@ -221,25 +221,26 @@ impl<'a> Binder<'a> {
     pub(super) fn field_sources(&mut self, width: usize, to: SqlType, at: ast::At) -> Vec<Option<usize>> {
         let mut sources: Vec<Option<usize>> = (0..width).map(Some).collect();
         let Some(table) = self.tracked_composite(to) else { return sources };
-        let key = StoredQuery::row_position(at);
-        self.record_relation(table, key);
-        match self.referent(key) {
-            Some(Referent::Relation(stored)) if stored.oid == table.oid && stored.columns.len() == width => {
-                let source = |column: &ColumnDescriptor| stored.columns.iter().position(|(id, _)| *id == column.id);
+        self.record_relation(table, StoredQuery::row_position(at));
+        if let Some(recorder) = &mut self.recorder
+            && recorder.choices.row_types.iter().all(|known| known.oid != table.oid)
+        {
+            recorder.choices.row_types.push(reference_to(table));
+        }
+        let Some(stored) = &self.expansion.stored else { return sources };
+        match stored.row_type(table.oid) {
+            Some(then) if then.columns.len() == width => {
+                let source = |column: &ColumnDescriptor| then.columns.iter().position(|(id, _)| *id == column.id);
                 sources = table.visible_columns().map(source).collect();
             }
-            // Nothing is recorded for a row within a row, nor by earlier releases.
-            _ if self.expansion.stored.is_some() => sources.resize(width.max(table.visible_columns().count()), None),
-            _ => {}
+            // Earlier releases did not record the attributes.
+            _ => sources.resize(width.max(table.visible_columns().count()), None),
         }
         sources
     }
 
     pub(super) fn record_relation(&mut self, table: &TableDescriptor, at: ast::At) {
-        self.record(at, ObjectId::of_relation(table.oid), || {
-            let columns = table.visible_columns().map(|column| (column.id, column.name.clone())).collect();
-            Referent::Relation(RelationReference { oid: table.oid, columns })
-        });
+        self.record(at, ObjectId::of_relation(table.oid), || Referent::Relation(reference_to(table)));
     }
 
     /// Records a reference to a column of level `depth`.
@@ -291,6 +292,11 @@ impl<'a> Binder<'a> {
             relation: relation.and_then(|relation| relation.table),
         }
     }
+}
+
+fn reference_to(table: &TableDescriptor) -> RelationReference {
+    let columns = table.visible_columns().map(|column| (column.id, column.name.clone())).collect();
+    RelationReference { oid: table.oid, columns }
 }
 
 fn unqualified(column: &Column) -> ColumnUse {

@@ -447,25 +447,6 @@ impl QueryWriter<'_> {
         self.line(0, "END");
     }
 
-    /// A row constructor. If it was converted at `at`, it gets a field for each attribute that its type has now.
-    fn row(&mut self, fields: &[Expr], at: At) {
-        if let Some(Referent::Relation(then)) = self.referent(StoredQuery::row_position(at))
-            && then.columns.len() == fields.len()
-            && let Some(now) = self.deparser.catalog.table(then.oid)
-        {
-            self.push("ROW(");
-            self.separated(now.visible_columns(), ", ", |writer, column| {
-                match then.columns.iter().position(|(id, _)| *id == column.id) {
-                    Some(position) => writer.expr(&fields[position]),
-                    None => writer.push("NULL"),
-                }
-            });
-            self.push(")");
-        } else {
-            self.list("ROW(", fields, ")");
-        }
-    }
-
     fn cast(&mut self, arg: &Expr, ty: &TypeName, at: At) {
         match &arg.kind {
             ExprKind::Row(fields) => self.row(fields, at),

@@ -131,10 +131,10 @@ impl<'a> QueryWriter<'a> {
         Some((self.deparser.catalog.table(bound.oid)?, bound))
     }
 
-    /// The composite type of the value that is expanded at `at`, if its attributes have changed since.
-    pub(super) fn changed_expansion(&self, at: syntax::ast::At) -> Option<(&'a Table, &'a RelationReference)> {
+    /// The composite type of the value that is expanded at `at`.
+    pub(super) fn expansion(&self, at: syntax::ast::At) -> Option<(&'a Table, &'a RelationReference)> {
         let Referent::Relation(bound) = self.referent(StoredQuery::expansion_position(at))? else { return None };
-        Some((self.deparser.catalog.table(bound.oid).filter(|table| columns_differ(table, bound))?, bound))
+        Some((self.deparser.catalog.table(bound.oid)?, bound))
     }
 
     fn relation(&mut self, name: &ObjectName, alias: Option<&Alias>) -> Option<ColumnList> {

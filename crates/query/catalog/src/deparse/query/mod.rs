@@ -8,6 +8,7 @@ mod from;
 mod json;
 mod naming;
 mod policy;
+mod rows;
 mod select;
 mod write;
 

@@ -7,7 +7,7 @@ use syntax::ast::{
     Target, column_name,
 };
 
-use super::naming::NameCounts;
+use super::naming::{NameCounts, columns_differ};
 use super::{LEVEL, QueryWriter, dotted, name_list};
 use crate::descriptor::{ColumnUse, Referent, StoredQuery};
 use crate::quote::quote_ident;
@@ -174,12 +174,14 @@ impl QueryWriter<'_> {
 
     /// The fields that `(row).*` or `argument.*` stood for, if the row's type has changed since.
     pub(super) fn former_fields(&mut self, star: &ast::Expr) -> Option<Vec<Output>> {
-        let row = match &star.kind {
-            ExprKind::FieldStar(row) => &**row,
-            ExprKind::Star(_) => star,
-            _ => return None,
-        };
-        let (table, bound) = self.changed_expansion(row.at)?;
+        let (table, bound) = self.expansion(expanded_row(star)?.at)?;
+        if columns_differ(table, bound) { self.expanded_fields(star) } else { None }
+    }
+
+    /// The fields that `(row).*` or `argument.*` stood for.
+    pub(super) fn expanded_fields(&mut self, star: &ast::Expr) -> Option<Vec<Output>> {
+        let row = expanded_row(star)?;
+        let (table, bound) = self.expansion(row.at)?;
         let row = match &row.kind {
             ExprKind::Star(names) => dotted(names),
             _ => self.captured(|writer| writer.expr(row)),
@@ -358,6 +360,15 @@ impl QueryWriter<'_> {
             self.push_if(locking.wait == LockWait::NoWait, " NOWAIT");
             self.push_if(locking.wait == LockWait::SkipLocked, " SKIP LOCKED");
         }
+    }
+}
+
+/// The expression at whose position the expansion of a star is recorded.
+fn expanded_row(star: &ast::Expr) -> Option<&ast::Expr> {
+    match &star.kind {
+        ExprKind::FieldStar(row) => Some(&**row),
+        ExprKind::Star(_) => Some(star),
+        _ => None,
     }
 }
 

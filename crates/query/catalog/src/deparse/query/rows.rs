@@ -1,0 +1,63 @@
+//! Rows as values in a stored query.
+
+use syntax::ast::{At, Expr, ExprKind};
+use types::Oid;
+
+use super::QueryWriter;
+use crate::descriptor::{Referent, StoredQuery};
+
+/// One field of a row constructor.
+enum Field<'e> {
+    Written(&'e Expr),
+    /// One of the values that a star stands for, as printed.
+    Expanded(String),
+}
+
+impl QueryWriter<'_> {
+    /// A row constructor. If it was converted at `at`, it gets a field for each attribute that its type has now.
+    pub(super) fn row(&mut self, entries: &[Expr], at: At) {
+        let relation = match self.referent(StoredQuery::row_position(at)) {
+            Some(Referent::Relation(then)) => Some(then.oid),
+            _ => None,
+        };
+        self.row_of_type(entries, relation);
+    }
+
+    fn row_of_type(&mut self, entries: &[Expr], relation: Option<Oid>) {
+        let (stored, catalog) = (self.stored, self.deparser.catalog);
+        let Some((then, now)) = relation.and_then(|oid| stored.row_type(oid).zip(catalog.table(oid))) else {
+            return self.list("ROW(", entries, ")");
+        };
+        let Some(fields) = self.row_fields(entries).filter(|fields| fields.len() == then.columns.len()) else {
+            return self.list("ROW(", entries, ")");
+        };
+        self.push("ROW(");
+        self.separated(now.visible_columns(), ", ", |writer, column| {
+            match then.columns.iter().position(|(id, _)| *id == column.id).map(|position| &fields[position]) {
+                Some(Field::Written(Expr { kind: ExprKind::Row(inner), .. })) => {
+                    let relation = catalog.relation_of_type(column.ty.oid).map(|table| table.oid);
+                    stacker::maybe_grow(64 << 10, 1 << 20, || writer.row_of_type(inner, relation));
+                }
+                Some(Field::Written(value)) => writer.expr(value),
+                Some(Field::Expanded(text)) => writer.push(text),
+                None => writer.push("NULL"),
+            }
+        });
+        self.push(")");
+    }
+
+    /// The entries with their stars expanded; `None` if the values of a star were not recorded.
+    fn row_fields<'e>(&mut self, entries: &'e [Expr]) -> Option<Vec<Field<'e>>> {
+        let mut fields = Vec::with_capacity(entries.len());
+        for entry in entries {
+            if !matches!(entry.kind, ExprKind::Star(_) | ExprKind::FieldStar(_)) {
+                fields.push(Field::Written(entry));
+            } else if let Some(Referent::Star(columns)) = self.referent(entry.at) {
+                fields.extend(columns.iter().map(|column| Field::Expanded(self.column_text(column, true))));
+            } else {
+                fields.extend(self.expanded_fields(entry)?.into_iter().map(|field| Field::Expanded(field.text)));
+            }
+        }
+        Some(fields)
+    }
+}
