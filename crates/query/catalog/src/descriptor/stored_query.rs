@@ -92,6 +92,11 @@ pub struct RelationReference {
 }
 
 impl StoredQuery {
+    /// The text of a policy's condition does not name its table, so the table is recorded at this position.
+    pub const POLICY_TABLE_POSITION: At = At::MAX;
+    /// The position of a [`Referent::Column`] whose qualifier is the name that this table had.
+    pub const POLICY_TABLE_NAME_POSITION: At = At::MAX / 2;
+
     pub fn new(text: String, mut references: Vec<Reference>, mut depends_on: Vec<ObjectId>) -> StoredQuery {
         references.sort_by_key(|reference| reference.at);
         references.dedup_by_key(|reference| reference.at);

@@ -19,19 +19,14 @@ use super::{Binder, Environment, literal};
 use crate::plan::write::{CheckedRow, PolicyCheck, RowQuery};
 use crate::plan::{Node, Plan};
 
-/// The text of a condition does not name its table. The table's columns and its name at that time are recorded at these
-/// positions, which no token has.
-const TABLE_AT: ast::At = ast::At::MAX;
-const TABLE_NAME_AT: ast::At = ast::At::MAX / 2;
-
 /// Binds a USING or WITH CHECK condition, whose text is `environment.source`, and records its bindings.
 pub fn bind_policy(table: &Table, environment: Environment<'_>) -> SqlResult<StoredQuery> {
     let written = syntax::parse_expression(environment.source)?;
     let mut binder = Binder::recording(environment);
     binder.run(|binder| {
-        binder.record_relation(table, TABLE_AT);
+        binder.record_relation(table, StoredQuery::POLICY_TABLE_POSITION);
         let name = ColumnUse { qualifier: Some(table.name.clone()), name: String::new(), relation: Some(table.oid) };
-        binder.record(TABLE_NAME_AT, None, || Referent::Column(name));
+        binder.record(StoredQuery::POLICY_TABLE_NAME_POSITION, None, || Referent::Column(name));
         let rows = binder.rows_of(table, 0)?;
         binder.policy_condition(table, &rows, &written, &mut Vec::new())
     })?;
@@ -186,11 +181,11 @@ impl<'a> Binder<'a> {
         written: &ast::Expr,
         subqueries: &mut Vec<PendingSubquery>,
     ) -> SqlResult<Expr> {
-        let name = match self.referent(TABLE_NAME_AT) {
+        let name = match self.referent(StoredQuery::POLICY_TABLE_NAME_POSITION) {
             Some(Referent::Column(ColumnUse { qualifier: Some(name), .. })) => name,
             _ => &table.name,
         };
-        let name = ast::ObjectName::unqualified(ast::Name::new(name, TABLE_AT));
+        let name = ast::ObjectName::unqualified(ast::Name::new(name, StoredQuery::POLICY_TABLE_POSITION));
         let scope = Scope::of(self.relation_names(table, rows, &name, None)?);
         let (condition, level) = self.in_level(scope, Clause::Policy, |binder| {
             binder.level().pending.subqueries = std::mem::take(subqueries);

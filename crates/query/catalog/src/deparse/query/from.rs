@@ -133,7 +133,12 @@ impl<'a> QueryWriter<'a> {
 
     /// The composite type of the value that is expanded at `at`.
     pub(super) fn expansion(&self, at: syntax::ast::At) -> Option<(&'a Table, &'a RelationReference)> {
-        let Referent::Relation(bound) = self.referent(StoredQuery::expansion_position(at))? else { return None };
+        let position = StoredQuery::expansion_position(at);
+        // A star at the start of a policy is a whole row. The relation at its position is the policy's table.
+        if position == StoredQuery::POLICY_TABLE_POSITION {
+            return None;
+        }
+        let Referent::Relation(bound) = self.referent(position)? else { return None };
         Some((self.deparser.catalog.table(bound.oid)?, bound))
     }
 

@@ -1,16 +1,15 @@
 //! The conditions of policies, as `pg_get_expr` prints them.
 
-use syntax::ast::At;
-
 use crate::deparse::Deparser;
 use crate::descriptor::{Referent, StoredQuery, TableDescriptor};
 
 impl Deparser<'_> {
     pub fn policy_condition(self, stored: &StoredQuery, table: &TableDescriptor) -> String {
-        // The binder records the table, and its name at that time, at positions that no token has.
-        let (Ok(condition), Some(Referent::Relation(bound)), Some(Referent::Column(named))) =
-            (syntax::parse_expression(&stored.text), stored.referent(At::MAX), stored.referent(At::MAX / 2))
-        else {
+        let (Ok(condition), Some(Referent::Relation(bound)), Some(Referent::Column(named))) = (
+            syntax::parse_expression(&stored.text),
+            stored.referent(StoredQuery::POLICY_TABLE_POSITION),
+            stored.referent(StoredQuery::POLICY_TABLE_NAME_POSITION),
+        ) else {
             return stored.text.clone();
         };
         let range = named.qualifier.as_ref().unwrap_or(&table.name);
