@@ -337,12 +337,12 @@ impl QueryWriter<'_> {
             (_, [name]) if let Some(number) = self.hidden_argument(name) => self.push(format!("${number}")),
             // A whole row, or an argument of a function.
             (_, [_]) => {
-                let range = self.range_name(names);
-                self.push(range);
+                let row = self.whole_row(names);
+                self.push(row);
             }
             (_, [row @ .., name]) if let Some(function) = self.called_as_field(name) => {
-                let range = self.range_name(row);
-                self.push(format!("{function}({range})"));
+                let row = self.whole_row(row);
+                self.push(format!("{function}({row})"));
             }
             // A field of a function's argument.
             (_, [first, others @ .., field]) => {

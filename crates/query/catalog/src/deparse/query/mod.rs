@@ -31,6 +31,8 @@ struct QueryWriter<'a> {
     naming: Naming,
     /// The FROM items of the enclosing statements, the innermost last. The target of a write is not among them.
     ranges: Vec<Range>,
+    /// The target of the enclosing write, where it is in scope.
+    written: Option<Range>,
     /// The FROM items are part of a join whose columns count by position, so they must not show any new ones.
     hides_added_columns: bool,
     /// The sort and group keys as they were printed. An output column with such a name would take the key's place.
@@ -77,6 +79,7 @@ impl Deparser<'_> {
             stored,
             naming: Naming::new(&stored.text),
             ranges: Vec::new(),
+            written: None,
             hides_added_columns: false,
             keys: BTreeSet::new(),
             has_implicit_range: false,

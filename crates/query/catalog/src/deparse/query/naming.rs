@@ -162,13 +162,21 @@ impl Naming {
         invented
     }
 
-    /// True if a changed column has this name, and may belong to a target, whose columns no list can rename. The name of a
-    /// FROM item means its whole row, and not an argument.
+    /// True if a column may hide an argument. The name of a FROM item means its whole row, and not an argument.
     pub fn may_hide_argument(&self, name: &str) -> bool {
-        self.is_decided
-            && !self.targets.is_empty()
-            && self.changed_columns.contains(name)
-            && self.ranges.iter().all(|range| range.0 != name)
+        self.may_hide(name) && self.ranges.iter().all(|range| range.0 != name)
+    }
+
+    /// True if a column may hide the bare name of this FROM item. The table of a policy cannot keep its old name, and any
+    /// column may have its new one.
+    pub fn may_hide_row(&self, range: &Range) -> bool {
+        self.may_hide(&range.0)
+            || range.1.is_some_and(|oid| self.targets.contains(&oid)) && self.printed.contains_key(range)
+    }
+
+    /// True if a changed column has this name, and may belong to a target, whose columns no list can rename.
+    fn may_hide(&self, name: &str) -> bool {
+        self.is_decided && !self.targets.is_empty() && self.changed_columns.contains(name)
     }
 
     /// The printed name of a FROM item.

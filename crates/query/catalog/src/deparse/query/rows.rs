@@ -1,9 +1,10 @@
 //! Rows as values in a stored query.
 
-use syntax::ast::{At, Expr, ExprKind};
+use syntax::ast::{At, Expr, ExprKind, Name};
 use types::Oid;
 
 use super::QueryWriter;
+use super::naming::Range;
 use crate::descriptor::{Referent, StoredQuery};
 
 /// One field of a row constructor.
@@ -14,6 +15,28 @@ enum Field<'e> {
 }
 
 impl QueryWriter<'_> {
+    /// The whole row of a FROM item or target, or else an argument of a function.
+    pub(super) fn whole_row(&mut self, names: &[Name]) -> String {
+        let printed = self.range_name(names);
+        let range = names.last().and_then(|name| self.range_in_scope(&name.text));
+        let Some((_, relation)) = range.filter(|range| self.naming.may_hide_row(range)) else { return printed };
+        // No column can hide `t.*`, but a list would expand it unless it is part of an expression.
+        match relation.and_then(|oid| self.deparser.catalog.table(oid)?.row_type()) {
+            Some(ty) => format!("{printed}.*::{}", self.deparser.bare_type_name(ty)),
+            None => format!("COALESCE({printed}.*)"),
+        }
+    }
+
+    /// The innermost FROM item with this name, or a row of the target.
+    fn range_in_scope(&self, name: &str) -> Option<Range> {
+        let of_target = || {
+            let (target, relation) = self.written.as_ref()?;
+            let is_row = target == name || matches!(name, "excluded" | "old" | "new");
+            is_row.then(|| (name.to_owned(), *relation))
+        };
+        self.ranges.iter().rev().find(|range| range.0 == name).cloned().or_else(of_target)
+    }
+
     /// A row constructor. If it was converted at `at`, it gets a field for each attribute that its type has now.
     pub(super) fn row(&mut self, entries: &[Expr], at: At) {
         let relation = match self.referent(StoredQuery::row_position(at)) {

@@ -10,7 +10,7 @@ use crate::quote::quote_ident;
 
 impl QueryWriter<'_> {
     pub(super) fn statement(&mut self, statement: &PreparableStatement) {
-        let outer = self.ranges.len();
+        let (outer, outer_target) = (self.ranges.len(), self.written.clone());
         match statement {
             PreparableStatement::Query(query) => drop(self.query(query, &[])),
             PreparableStatement::Insert(insert) => {
@@ -53,6 +53,7 @@ impl QueryWriter<'_> {
             }
         }
         self.ranges.truncate(outer);
+        self.written = outer_target;
     }
 
     fn merge(&mut self, merge: &Merge) {
@@ -106,6 +107,7 @@ impl QueryWriter<'_> {
         self.naming.targets.insert(found.oid);
         let written = &alias.unwrap_or(&table.name).text;
         self.naming.add_relation(found, bound, written, alias.is_some());
+        self.written = Some((written.clone(), Some(found.oid)));
         self.push(self.deparser.relation_name(found));
         let range = self.naming.range(written, Some(found.oid));
         self.push_if(alias.is_some() || range != found.name, &format!(" AS {}", quote_ident(&range)));
@@ -117,7 +119,9 @@ impl QueryWriter<'_> {
         match &insert.source {
             Some(source) => {
                 self.clause(1, "");
+                let target = self.written.take();
                 self.query(source, &[]);
+                self.written = target;
             }
             None => self.push(" DEFAULT VALUES"),
         }
