@@ -1,6 +1,7 @@
 //! Converts between bound expressions and views, and the SQL text in which earlier releases store them.
 //!
-//! Text is bound in memory when a descriptor is loaded. The bound form is stored when the descriptor is next written.
+//! Text is bound in memory when a descriptor is loaded. The bound form is stored when the descriptor is next written. The same
+//! goes for the bindings that a view of an earlier release lacks to be printed.
 
 use std::sync::Arc;
 
@@ -25,19 +26,22 @@ pub trait Converter: Send + Sync {
     ) -> SqlResult<Expr>;
 
     fn query(&self, catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<StoredQuery>;
+
+    /// Binds a stored query by its own bindings, and returns what this release records for it.
+    fn record_again(&self, catalog: &Catalog, path: &SearchPath, query: &Arc<StoredQuery>) -> SqlResult<StoredQuery>;
 }
 
-fn has_text(table: &TableDescriptor) -> bool {
+fn needs_binding(table: &TableDescriptor) -> bool {
     let defaults = table.columns.iter().filter_map(|column| column.default.as_ref());
     defaults.chain(table.checks.iter().map(|check| &check.condition)).any(|expr| expr.tree().is_none())
-        || table.query().is_some_and(|query| !query.is_bound)
+        || table.query().is_some_and(|query| !query.is_bound || query.may_lack_namesakes())
 }
 
 impl Catalog {
-    /// The relation with its text bound, or `None` if it has no text. Text that does not bind is kept, so that only the
+    /// The relation with its text bound, or `None` if there is nothing to bind. Text that does not bind is kept, so that only the
     /// statements that need it fail.
     pub fn bind_stored_text(&self, converter: &dyn Converter, table: &Table) -> Option<TableDescriptor> {
-        if !has_text(table) {
+        if !needs_binding(table) {
             return None;
         }
         // Earlier releases found the functions of an extension under any search path.
@@ -61,6 +65,12 @@ impl Catalog {
             && let Ok(bound) = converter.query(self, &path, &query.text).inspect_err(report)
         {
             *query = Arc::new(bound);
+        }
+        if let RelationKind::View { query } | RelationKind::MaterializedView { query, .. } = &mut converted.kind
+            && query.may_lack_namesakes()
+            && let Ok(recorded) = converter.record_again(self, &path, query).inspect_err(report)
+        {
+            *query = Arc::new(query.with_namesakes_of(recorded));
         }
         Some(converted)
     }

@@ -4,6 +4,8 @@
 //! if it had been given an alias with a column list. Renaming or adding a column therefore cannot change what any column
 //! reference means (decision 28).
 
+use std::collections::BTreeSet;
+
 use syntax::ast::At;
 use types::Oid;
 
@@ -148,6 +150,29 @@ impl StoredQuery {
 
     pub fn is_join_qualifier(qualifier: &str) -> bool {
         qualifier.len() == JOIN_QUALIFIER_BYTES
+    }
+
+    /// True if a star covers columns of one name, and the release that bound the query did not record how to tell them apart.
+    pub(crate) fn may_lack_namesakes(&self) -> bool {
+        let has_namesakes = |reference: &Reference| {
+            let Referent::Star(columns) = &reference.target else { return false };
+            let mut names = BTreeSet::new();
+            !columns.iter().all(|column| names.insert(&column.name))
+        };
+        self.choices.is_none() && self.references.iter().any(has_namesakes)
+    }
+
+    /// A copy with the bindings of `recorded` that tell namesakes apart. They affect only how the query is printed.
+    pub(crate) fn with_namesakes_of(&self, recorded: StoredQuery) -> StoredQuery {
+        let names_join = |column: &ColumnUse| column.qualifier.as_deref().is_some_and(StoredQuery::is_join_qualifier);
+        let mut references = recorded.references;
+        references.retain(|reference| {
+            matches!(&reference.target, Referent::Star(columns)
+                if self.referent(reference.at).is_none() || columns.iter().any(names_join))
+        });
+        // Of two references at one position, the first is kept.
+        references.extend(self.references.iter().cloned());
+        StoredQuery::new(self.text.clone(), references, self.depends_on.clone())
     }
 
     /// The constraint that is named at a position.

@@ -1,5 +1,7 @@
 //! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
 
+use std::sync::Arc;
+
 use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, StoredQuery, SystemColumn, Table, TableDescriptor};
 use functions::Expr;
 use sqlstate::SqlResult;
@@ -151,6 +153,11 @@ impl catalog::Converter for TextConverter {
         // It remains a query of an earlier release, which has determined the types of the view's columns.
         query.choices = None;
         Ok(query)
+    }
+
+    fn record_again(&self, catalog: &Catalog, path: &SearchPath, query: &Arc<StoredQuery>) -> SqlResult<StoredQuery> {
+        let environment = Environment::new(catalog, path, &query.text).with_bindings(query);
+        Ok(interrupt::uninterrupted(|| bind_view(environment))?.1)
     }
 }
 

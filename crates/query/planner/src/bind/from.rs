@@ -250,6 +250,9 @@ impl Binder<'_> {
         match (self.referent(name.at()), alias) {
             (Some(Referent::Relation(stored)), _) => {
                 restore_names(&mut columns, table, stored, alias.map_or(&[][..], |alias| &alias.columns[..]));
+                if let Some(alias) = alias {
+                    self.record_namesakes(&columns, alias.name.at);
+                }
             }
             (_, Some(alias)) => self.rename_columns(&mut columns, alias)?,
             (_, None) => {}

@@ -1,9 +1,11 @@
 //! Tests of error positions, parameter slots and literal lifting. `sql-tests/slt` tests the results of statements.
 
+use std::sync::Arc;
+
 use types::{Datum, EvalContext, Oid, SqlType};
 
-use super::{Bound, Environment, bind};
-use catalog::testing;
+use super::{Bound, Environment, TextConverter, bind, bind_view};
+use catalog::{Deparser, Referent, RelationKind, StoredQuery, TableDescriptor, testing};
 use sqlstate::SqlResult;
 
 const DATABASE: Oid = Oid(16_384);
@@ -114,4 +116,34 @@ fn void_parameters_are_not_arguments() {
     const TYPES: [Oid; 2] = [SqlType::VOID.oid, SqlType::INT4.oid];
     let bound = bound_with("select * from abs($1, $2)", |environment| environment.with_param_types(&TYPES)).unwrap();
     assert_eq!(bound.params, [SqlType::VOID, SqlType::INT4]);
+}
+
+#[test]
+fn a_view_of_version_7_with_namesakes_is_printed_like_a_new_one() {
+    let table = testing::table(Oid(16_400), PUBLIC, "t", &[("a", SqlType::INT4), ("b", SqlType::INT4)]);
+    let catalog = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
+    let path = catalog.search_path(DATABASE, "root", &["public"]);
+    let print = |query: &StoredQuery| Deparser::new(&catalog, &path).query(query, &[]);
+    for source in [
+        "select * from (select a, b as a from t) s",
+        "select * from t x(b)",
+        "select * from (select 1 as c, 2 as c, 3 as b) s join t using (b)",
+        "select * from t full join t u using (a), t v",
+    ] {
+        let (_, new) = bind_view(Environment::new(&catalog, &path, source)).unwrap();
+        let mut old = StoredQuery::clone(&new);
+        old.choices = None;
+        old.references.retain(|reference| (reference.at as usize) < source.len());
+        for reference in &mut old.references {
+            let Referent::Star(columns) = &mut reference.target else { continue };
+            for column in columns {
+                column.qualifier = column.qualifier.take().filter(|name| !StoredQuery::is_join_qualifier(name));
+            }
+        }
+        assert_ne!(print(&old), print(&new), "{source}");
+        let kind = RelationKind::View { query: Arc::new(old) };
+        let view = Arc::new(TableDescriptor::empty(Oid(16_410), DATABASE, PUBLIC, "v", kind));
+        let loaded = catalog.bind_stored_text(&TextConverter, &view).unwrap();
+        assert_eq!(print(loaded.query().unwrap()), print(&new), "{source}");
+    }
 }
