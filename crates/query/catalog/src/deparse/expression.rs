@@ -94,6 +94,13 @@ impl<'a> ExprWriter<'a> {
             Expr::Const { value, ty } => self.push(self.deparser.constant(value, *ty)),
             Expr::Column { index, .. } => self.column(*index),
             Expr::Param { index, .. } => self.parameter(*index, show_implicit),
+            Expr::Call { function, args, ty } if let Some(name) = self.constructor(*function, *ty) => {
+                let args = match &args[..] {
+                    [Expr::Array { elements, .. }] => &elements[..],
+                    bounds => bounds,
+                };
+                self.list(&format!("{name}("), args, ")");
+            }
             Expr::Call { function, args, .. } => self.call(*function, args),
             Expr::Routine { routine, args, .. } if routine.omitted != 0 => self.call_with_defaults(routine, args),
             Expr::Routine { routine, args, .. } => self.function_call(Oid(routine.oid.0), args),
@@ -257,6 +264,12 @@ impl<'a> ExprWriter<'a> {
 
     fn symbol(&self, function: FunctionId) -> Option<String> {
         self.deparser.operator_symbol(operators::by_function(function)?.oid)
+    }
+
+    /// The name for a call that constructs a user's range or multirange. The binder uses the constructors for `int4` for these.
+    fn constructor(&self, function: FunctionId, result: SqlType) -> Option<String> {
+        let is_constructor = matches!(builtin_name(function), "int4range" | "int4multirange");
+        is_constructor.then(|| self.deparser.constructor_name(result.oid)).flatten()
     }
 
     fn call(&mut self, function: FunctionId, args: &'a [Expr]) {

@@ -1,7 +1,7 @@
 //! The names of objects.
 
 use functions::{ExprDefinitions, Function};
-use types::{Collation, Definitions, FunctionId, Oid, SqlType, operators};
+use types::{Collation, Definitions, FunctionId, Oid, SqlType, UserTypeKind, operators};
 
 use super::Deparser;
 use crate::descriptor::{ColumnId, ObjectId, OperatorClass, TableDescriptor, TextSearchKind};
@@ -35,6 +35,15 @@ impl<'a> Deparser<'a> {
         let name = found.name();
         let schema = self.function_schema(&found).filter(|_| !self.is_function_visible(&found));
         Some(schema.map_or_else(|| quote_ident(name), |schema| self.catalog.qualified_name(schema, name)))
+    }
+
+    /// The name that calls the constructor of a user's range or multirange type; `None` for any other type. It is the current
+    /// name of the type, because a restored type has no other.
+    pub(super) fn constructor_name(self, ty: Oid) -> Option<String> {
+        let is_range = matches!(SqlType::from(ty).user_kind(), Some(UserTypeKind::Range | UserTypeKind::Multirange));
+        let (schema, name) = is_range.then(|| self.catalog.type_identity(self.path.database, ty)).flatten()?;
+        let is_visible = self.catalog.resolve_called_type(self.path, None, &name) == Some(ty);
+        Some(if is_visible { quote_ident(&name) } else { self.catalog.qualified_name(schema, &name) })
     }
 
     /// `None` for a function of an extension that is not created.

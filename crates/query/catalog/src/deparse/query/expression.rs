@@ -519,6 +519,9 @@ impl QueryWriter<'_> {
                 self.list("POSITION((", [part], ") IN (");
                 self.list("", [text], "))");
             }
+            (_, args, Some(Referent::Type(ty))) if let Some(name) = self.deparser.constructor_name(*ty) => {
+                self.list(&format!("{name}("), args, ")")
+            }
             (_, [arg], Some(Referent::Type(ty))) => {
                 self.list("(", [arg], &format!(")::{}", self.deparser.type_name((*ty).into())))
             }
