@@ -213,7 +213,8 @@ fn erase_definition(mut descriptor: Descriptor) -> Descriptor {
                         (check.name, check.validated) = Default::default();
                     }
                 }
-                TypeDefinition::Range(_) | TypeDefinition::Shell => {}
+                TypeDefinition::Range(range) => range.companions = None,
+                TypeDefinition::Shell => {}
             }
         }
         Descriptor::Routine(routine) => {

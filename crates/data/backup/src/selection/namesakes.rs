@@ -40,7 +40,8 @@ fn by_identity(catalog: &Catalog, database: Oid) -> BTreeMap<Identity, u32> {
         }
         let schema = schema.map_or("", |schema| catalog.schema_name(schema));
         let types: Vec<String> = inputs(descriptor).into_iter().map(|ty| type_name(catalog, database, ty)).collect();
-        for entry in descriptor.names() {
+        // The name of a constructor does not identify a type.
+        for entry in descriptor.names().into_iter().filter(|entry| entry.class != NameClass::RangeConstructor) {
             let identity = (kind, entry.class, schema.to_owned(), entry.name, types.clone());
             objects.insert(identity, defining_object(entry.oid).0);
         }

@@ -42,7 +42,8 @@ impl<'a> Deparser<'a> {
     pub(super) fn constructor_name(self, ty: Oid) -> Option<String> {
         let is_range = matches!(SqlType::from(ty).user_kind(), Some(UserTypeKind::Range | UserTypeKind::Multirange));
         let (schema, name) = is_range.then(|| self.catalog.type_identity(self.path.database, ty)).flatten()?;
-        let is_visible = self.catalog.resolve_called_type(self.path, None, &name) == Some(ty);
+        let is_visible = self.catalog.resolve_called_type(self.path, None, &name) == Some(ty)
+            && self.catalog.resolve_constructor(self.path, None, &name) == Some(ty);
         Some(if is_visible { quote_ident(&name) } else { self.catalog.qualified_name(schema, &name) })
     }
 

@@ -29,7 +29,7 @@ impl Descriptor {
             Descriptor::Extension(it) if matches!(&*it.name, "cube" | "earthdistance" | "intarray" | "ltree") => {
                 Some(V8)
             }
-            Descriptor::Type(ty) if ty.kind == super::TypeDefinition::Shell => Some(V8),
+            Descriptor::Type(ty) if ty.kind == super::TypeDefinition::Shell || ty.companions().is_some() => Some(V8),
             Descriptor::Type(_)
             | Descriptor::Routine(_)
             | Descriptor::Operator(_)

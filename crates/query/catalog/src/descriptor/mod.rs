@@ -122,6 +122,8 @@ pub enum NameClass {
     TextSearchConfiguration = 21,
     /// The parent is a schema.
     TextSearchDictionary = 22,
+    /// The constructors in [`RangeCompanions`]. The parent is a schema, and several types may share a name.
+    RangeConstructor = 23,
 }
 
 impl From<TextSearchKind> for NameClass {
@@ -246,7 +248,14 @@ impl Descriptor {
             }
             Descriptor::Type(ty) => {
                 let mut names = own(NameClass::Type, ty.schema, &ty.name);
-                names.extend(ty.multirange().map(|(oid, name)| entry(NameClass::Type, ty.schema, name, oid)));
+                let Some((multirange, multirange_name)) = ty.multirange() else { return names };
+                names.push(entry(NameClass::Type, ty.multirange_schema(), multirange_name, multirange));
+                if let Some(companions) = ty.companions() {
+                    let schema = companions.constructor_schema.unwrap_or(ty.schema);
+                    let name = companions.constructor_name.as_deref().unwrap_or(&ty.name);
+                    names.push(entry(NameClass::RangeConstructor, schema, name, ty.oid));
+                    names.push(entry(NameClass::RangeConstructor, schema, multirange_name, multirange));
+                }
                 names
             }
             Descriptor::Routine(routine) => own(NameClass::Routine, routine.schema, &routine.name),

@@ -53,10 +53,21 @@ pub struct DomainDefinition {
 pub struct RangeDefinition {
     pub subtype: Oid,
     pub collation: Option<Oid>,
-    /// The name of the multirange type, in the same schema.
     pub multirange_name: String,
     /// SUBTYPE_DIFF.
     pub difference: Option<Oid>,
+    pub companions: Option<RangeCompanions>,
+}
+
+/// Where the multirange type and the constructors of a range type are. They are separate objects in PostgreSQL, so they stay
+/// when the type is renamed or moved. `None` stands for the schema or name of the range type.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RangeCompanions {
+    pub multirange_schema: Option<Oid>,
+    /// The schema of both constructors.
+    pub constructor_schema: Option<Oid>,
+    /// The name of the range's constructor.
+    pub constructor_name: Option<String>,
 }
 
 impl DomainDefinition {
@@ -84,6 +95,16 @@ impl TypeDescriptor {
     pub fn multirange(&self) -> Option<(Oid, &str)> {
         let TypeDefinition::Range(range) = &self.kind else { return None };
         Some((SqlType::from(self.oid).multirange()?.oid, &range.multirange_name))
+    }
+
+    /// `None` unless this is a range type that does not share its schema and name with them.
+    pub fn companions(&self) -> Option<&RangeCompanions> {
+        let TypeDefinition::Range(range) = &self.kind else { return None };
+        range.companions.as_ref()
+    }
+
+    pub fn multirange_schema(&self) -> Oid {
+        self.companions().and_then(|it| it.multirange_schema).unwrap_or(self.schema)
     }
 
     pub fn domain(&self) -> Option<&DomainDefinition> {

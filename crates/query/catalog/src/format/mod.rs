@@ -321,7 +321,8 @@ record!(TypeDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7
 variants!(TypeDefinition { 1 Enum { 1 0: labels }, 2 Domain { 1 0: domain }, 3 Range { 1 0: range }, 4 Shell {} });
 record!(EnumLabel { 1 oid, 2 name, 3 key, 4 sort_order });
 record!(DomainDefinition { 1 base, 2 not_null, 3 default, 4 checks, 5 collation });
-record!(RangeDefinition { 1 subtype, 2 collation, 3 difference, 4 multirange_name });
+record!(RangeDefinition { 1 subtype, 2 collation, 3 difference, 4 multirange_name, 5 companions });
+record!(RangeCompanions { 1 multirange_schema, 2 constructor_schema, 3 constructor_name });
 record!(CollationDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 is_icu, 7 locale, 8 deterministic, 9 version });
 record!(RoutineDescriptor {
     1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 language, 8 parameters, 9 result, 10 returns_set,

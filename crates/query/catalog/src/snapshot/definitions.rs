@@ -47,13 +47,25 @@ impl Catalog {
         self.searched(path, schema).into_iter().find_map(|schema| self.any_type_in(path.database, schema, name))
     }
 
-    /// The type that the name in a function call means, for a cast or a range constructor. As for functions, the temporary
-    /// schema is searched only if it is named.
+    /// The type that the name in a function call means, for a cast. As for functions, the temporary schema is searched only if
+    /// it is named.
     pub fn resolve_called_type(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
         match schema {
             Some(_) => self.resolve_type(path, schema, name),
             None => path.permanent().find_map(|schema| self.any_type_in(path.database, schema, name)),
         }
+    }
+
+    /// The user's range or multirange type that a function of this name constructs. The current name of a type serves too,
+    /// because definitions are printed with it.
+    pub fn resolve_constructor(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
+        let is_range =
+            |ty: &Oid| matches!(SqlType::from(*ty).user_kind(), Some(UserTypeKind::Range | UserTypeKind::Multirange));
+        let schemas = if schema.is_some() { self.searched(path, schema) } else { path.permanent().collect() };
+        schemas.into_iter().find_map(|schema| {
+            let kept = || self.named(NameClass::RangeConstructor, schema, name).iter().copied().max();
+            self.type_in(schema, name).filter(is_range).or_else(kept)
+        })
     }
 
     /// A built-in or user type by its name in one schema.
@@ -82,7 +94,10 @@ impl Catalog {
             }
             kind => {
                 let ty = self.user_type(ObjectId::of_type(oid)?.oid())?;
-                (ty.schema, if kind == UserTypeKind::Multirange { ty.multirange()?.1 } else { &ty.name })
+                match kind {
+                    UserTypeKind::Multirange => (ty.multirange_schema(), ty.multirange()?.1),
+                    _ => (ty.schema, ty.name.as_str()),
+                }
             }
         };
         Some((schema, if id.is_array { array_name(name) } else { name.to_owned() }))

@@ -196,6 +196,11 @@ impl Edges {
                 self.add_types(this, [range.subtype]);
                 self.add(this, Normal, range.collation.and_then(ObjectId::of_collation));
                 self.add_functions(this, range.difference);
+                if let Some(companions) = &range.companions {
+                    let of_constructors = companions.constructor_schema.filter(|it| *it != ty.multirange_schema());
+                    let schemas = companions.multirange_schema.into_iter().chain(of_constructors);
+                    self.add(this, Normal, schemas.filter(|schema| *schema != ty.schema).map(ObjectId::Schema));
+                }
             }
         }
         this

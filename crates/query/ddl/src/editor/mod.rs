@@ -57,7 +57,7 @@ pub struct Editor<'a> {
     /// The newest format that all nodes are known to support.
     pub key_format: KeyFormat,
     /// All nodes are known to support cluster version 8.
-    has_version_8: bool,
+    pub has_version_8: bool,
     /// Set in the steps of ALTER TABLE CONCURRENTLY.
     pub online: Option<OnlineRewrite>,
     locks: BTreeMap<Key, LockMode>,

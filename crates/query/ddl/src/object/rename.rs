@@ -13,7 +13,7 @@ use types::Oid;
 use crate::editor::lookup;
 use crate::relation::{checks, columns, inheritance};
 use crate::routine::signature;
-use crate::user_type::domain;
+use crate::user_type::{domain, range};
 use crate::{
     Editor, address, collation, database, event_trigger, publication, role, schema, statistics, text_search, trigger,
 };
@@ -46,7 +46,8 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         }
         (_, Some(Descriptor::Type(old))) => {
             editor.check_type_free(old.schema, to)?;
-            editor.save(TypeDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) });
+            let ty = range::keeping_constructor(editor, &old);
+            editor.save(TypeDescriptor { name: to.to_owned(), ..ty });
             Ok(())
         }
         (_, Some(Descriptor::Routine(old))) => {

@@ -13,6 +13,7 @@ use types::Oid;
 
 use crate::editor::lookup::in_schema;
 use crate::routine::{operator, signature};
+use crate::user_type::range;
 use crate::{Editor, address, collation, statistics, text_search};
 
 pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: bool, to: &Name) -> SqlResult<()> {
@@ -36,6 +37,10 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
         let message = format!("permission denied for schema {to}");
         return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
+    let descriptor = match descriptor {
+        Descriptor::Type(ty) => range::leaving_companions(editor, &ty).into(),
+        other => other,
+    };
     move_object(editor, id, descriptor, schema, to)
 }
 
@@ -55,7 +60,9 @@ fn move_object(editor: &mut Editor<'_>, id: ObjectId, descriptor: Descriptor, sc
             return statistics::save_moved(editor, StatisticsDescriptor { schema, ..Arc::unwrap_or_clone(old) });
         }
         Descriptor::Type(old) => {
-            for name in old.multirange().map(|(_, name)| name).into_iter().chain([old.name.as_str()]) {
+            let stays = old.companions().is_some_and(|companions| companions.multirange_schema.is_some());
+            let multirange = old.multirange().filter(|_| !stays).map(|(_, name)| name);
+            for name in multirange.into_iter().chain([old.name.as_str()]) {
                 editor.check_type_free(schema, name).map_err(|error| in_schema(error, to.as_str()))?;
             }
             editor.save(TypeDescriptor { schema, ..Arc::unwrap_or_clone(old) });

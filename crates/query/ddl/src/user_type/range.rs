@@ -1,6 +1,8 @@
-//! CREATE TYPE … AS RANGE.
+//! CREATE TYPE … AS RANGE, and the parts of a range type that stay when it is renamed or moved.
 
-use catalog::{ColumnId, IndexColumn, IndexMethod, OperatorClass, RangeDefinition, TypeDefinition};
+use catalog::{
+    ColumnId, IndexColumn, IndexMethod, OperatorClass, RangeCompanions, RangeDefinition, TypeDefinition, TypeDescriptor,
+};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectName};
 use types::{Definitions, Oid, SqlType, TypeCategory, UserTypeKind};
@@ -27,21 +29,58 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     let difference = list.name("subtype_diff")?.map(|name| difference(editor, &name, subtype)).transpose()?;
     let multirange_name = list.text("multirange_type_name")?.unwrap_or_else(|| multirange_name(name.name.as_str()));
     let collation = editor.bind_collation(subtype.into(), collation.as_deref())?;
-    let range = RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference };
-    let ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
+    let range =
+        RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference, companions: None };
+    let mut ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
     if let Some(written) = list.name("multirange_type_name")?
         && let Some(schema) = editor.qualifier(&written)?
         && editor.schema_named(schema)? != ty.schema
     {
-        return Err(SqlError::not_supported("a multirange type in another schema than its range type"));
+        if schema.starts_with("pg_temp") || editor.catalog.temporary_schema() == Some(ty.schema) {
+            return Err(SqlError::not_supported("a range type and a multirange type of which only one is temporary"));
+        }
+        let schema = editor.creation_schema(&written).await?;
+        if let Some(companions) = companions_mut(&mut ty) {
+            companions.multirange_schema = Some(schema);
+        }
     }
-    if multirange_name == ty.name {
+    if multirange_name == ty.name && ty.multirange_schema() == ty.schema {
         let message = format!("type \"{multirange_name}\" already exists");
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
     }
-    editor.check_type_free(ty.schema, &multirange_name)?;
+    editor.check_type_free(ty.multirange_schema(), &multirange_name)?;
     editor.save(ty);
     Ok(())
+}
+
+/// A copy of a type that is about to be renamed, whose constructor keeps its name. Nodes before cluster version 8 cannot tell
+/// the two apart, so the constructor is renamed too while there may be one.
+pub fn keeping_constructor(editor: &Editor<'_>, old: &TypeDescriptor) -> TypeDescriptor {
+    let mut ty = old.clone();
+    if editor.has_version_8
+        && let Some(companions) = companions_mut(&mut ty)
+    {
+        companions.constructor_name.get_or_insert_with(|| old.name.clone());
+    }
+    ty
+}
+
+/// The same for a type that is about to be moved, whose constructors and multirange type stay in their schema.
+pub fn leaving_companions(editor: &Editor<'_>, old: &TypeDescriptor) -> TypeDescriptor {
+    let mut ty = old.clone();
+    if editor.has_version_8
+        && let Some(companions) = companions_mut(&mut ty)
+    {
+        companions.multirange_schema.get_or_insert(old.schema);
+        companions.constructor_schema.get_or_insert(old.schema);
+    }
+    ty
+}
+
+/// `None` unless the type is a range.
+fn companions_mut(ty: &mut TypeDescriptor) -> Option<&mut RangeCompanions> {
+    let TypeDefinition::Range(range) = &mut ty.kind else { return None };
+    Some(range.companions.get_or_insert_default())
 }
 
 fn check_subtype(editor: &Editor<'_>, subtype: SqlType, list: &DefinitionList<'_>) -> SqlResult<()> {

@@ -17,7 +17,7 @@ const RANGE_WITH_BOUNDS: FunctionId = FunctionId(3841);
 const MULTIRANGE: FunctionId = FunctionId(4282);
 
 impl Binder<'_> {
-    /// Returns `None` unless `name` is such a type and the arguments fit its constructor. If a function `overload` accepts them
+    /// Returns `None` unless `name` is such a constructor and the arguments fit it. If a function `overload` accepts them
     /// too, the constructor must match more of their types exactly.
     pub(super) fn range_constructor(
         &mut self,
@@ -26,7 +26,11 @@ impl Binder<'_> {
         overload: Option<&Function>,
         at: ast::At,
     ) -> SqlResult<Option<Expr>> {
-        let Some(ty) = self.find_called_type(name, at).map(SqlType::from) else { return Ok(None) };
+        let found = match self.expansion.stored {
+            Some(_) => self.find_called_type(name, at),
+            None => self.catalog().resolve_constructor(self.environment.path, name.schema, name.name),
+        };
+        let Some(ty) = found.map(SqlType::from) else { return Ok(None) };
         let subtype = self.definitions().declared_subtype(ty);
         let (function, wanted) = match (ty.user_id().filter(|id| !id.is_array), subtype, args.len()) {
             (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
