@@ -32,6 +32,8 @@ pub struct ColumnDescriptor {
     pub identity: Option<Identity>,
     pub hidden: bool,
     pub dropped: bool,
+    /// The cluster version under which the column was dropped, if that was 8 or later.
+    pub drop_version: Option<u32>,
     /// Set by COLLATE, unless that names the default.
     pub collation: Option<Oid>,
     /// `SET STATISTICS`.
@@ -77,6 +79,7 @@ impl ColumnDescriptor {
             identity: None,
             hidden: false,
             dropped: false,
+            drop_version: None,
             collation: None,
             statistics_target: None,
             dimensions: None,

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use syntax::ast::At;
 use types::Oid;
 
-use super::{CastDescriptor, ColumnId, ObjectId, StoredExpr};
+use super::{CastDescriptor, ColumnId, ObjectId, StoredExpr, TableDescriptor};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredQuery {
@@ -180,13 +180,22 @@ impl StoredQuery {
         self.choices.as_ref()?.constraints.iter().find(|named| named.0 == at).map(|named| named.1)
     }
 
-    /// The attributes that a composite type had when the query was bound. They are the same wherever the query uses the type.
-    pub fn row_type(&self, relation: Oid) -> Option<&RelationReference> {
-        let named = self.references.iter().filter_map(|reference| match &reference.target {
-            Referent::Relation(bound) => Some(bound),
-            _ => None,
-        });
-        self.choices.iter().flat_map(|choices| &choices.row_types).chain(named).find(|bound| bound.oid == relation)
+    /// The attributes that the `width` fields of a row fill, when the query converts it to the composite type of `table`. They
+    /// are those that the type had when the query was bound.
+    pub fn row_attributes(&self, table: &TableDescriptor, width: usize) -> Option<Vec<ColumnId>> {
+        let attributes: Vec<ColumnId> = match &self.choices {
+            Some(choices) => {
+                let bound = choices.row_types.iter().find(|bound| bound.oid == table.oid)?;
+                bound.columns.iter().map(|(id, _)| *id).collect()
+            }
+            // Earlier releases fill the attributes by position. The query keeps the ones that it had before version 8.
+            None => {
+                let columns =
+                    table.columns.iter().filter(|it| !it.hidden && (!it.dropped || it.drop_version.is_some()));
+                columns.map(|column| column.id).take(width).collect()
+            }
+        };
+        (attributes.len() == width).then_some(attributes)
     }
 
     /// What the token at a position was bound to.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalog::cluster_version::V8;
 use catalog::{
     ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, ExtensionDescriptor, IndexDescriptor,
     ObjectId, PublicationDescriptor, Table, TableDescriptor, TypeDefinition, TypeDescriptor,
@@ -142,7 +143,9 @@ fn remove_column(editor: &mut Editor<'_>, table: &mut TableDescriptor, id: Colum
     let column = columns::column_mut(table, id);
     comments::put(editor, (oid, column.attnum), None);
     let name = format!("........pg.dropped.{}........", column.attnum);
-    *column = ColumnDescriptor { dropped: true, ..ColumnDescriptor::new(id, column.attnum, &name, column.ty) };
+    let drop_version = editor.has_version_8.then_some(V8);
+    *column =
+        ColumnDescriptor { dropped: true, drop_version, ..ColumnDescriptor::new(id, column.attnum, &name, column.ty) };
 }
 
 fn domain_constraints(editor: &mut Editor<'_>, old: &TypeDescriptor, parts: &BTreeSet<ObjectId>) {

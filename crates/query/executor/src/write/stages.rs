@@ -192,6 +192,7 @@ impl Stages {
             dimensions: _,
             hints: _,
             was_timestamp: _,
+            drop_version: _,
             inherited: _,
             // The stage of generated columns keeps it NULL.
             is_virtual: _,

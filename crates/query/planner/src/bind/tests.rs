@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{Datum, EvalContext, Oid, SqlType};
 
-use super::{Bound, Environment, TextConverter, bind, bind_view};
+use super::{Bound, Environment, TextConverter, bind, bind_stored_query, bind_view};
 use catalog::{Deparser, Referent, RelationKind, StoredQuery, TableDescriptor, testing};
 use sqlstate::SqlResult;
 
@@ -146,4 +146,23 @@ fn a_view_of_version_7_with_namesakes_is_printed_like_a_new_one() {
         let loaded = catalog.bind_stored_text(&TextConverter, &view).unwrap();
         assert_eq!(print(loaded.query().unwrap()), print(&new), "{source}");
     }
+}
+
+#[test]
+fn a_row_in_a_view_of_version_7_keeps_its_attributes() {
+    let mut table = testing::table(Oid(16_400), PUBLIC, "t", &[("a", SqlType::BOOL), ("b", SqlType::INT4)]);
+    let then = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table.clone()]);
+    let path = then.search_path(DATABASE, "root", &["public"]);
+    let source = "select row(true, 1)::t";
+    let (_, mut old) = bind_view(Environment::new(&then, &path, source)).unwrap();
+    old.choices = None;
+    old.references.retain(|reference| (reference.at as usize) < source.len());
+
+    (table.columns[0].dropped, table.columns[0].drop_version) = (true, Some(8));
+    table.add_column("c", SqlType::DATE);
+    let now = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
+    let printed = Deparser::new(&now, &path).query(&old, &[]);
+    assert!(printed.contains("ROW(1, NULL)::t"), "{printed}");
+    // By position, the integer would have to become a date.
+    bind_stored_query(&Arc::new(old), Environment::new(&now, &path, "")).unwrap();
 }

@@ -228,13 +228,12 @@ impl<'a> Binder<'a> {
             recorder.choices.row_types.push(reference_to(table));
         }
         let Some(stored) = &self.expansion.stored else { return sources };
-        match stored.row_type(table.oid) {
-            Some(then) if then.columns.len() == width => {
-                let source = |column: &ColumnDescriptor| then.columns.iter().position(|(id, _)| *id == column.id);
+        match stored.row_attributes(table, width) {
+            Some(then) => {
+                let source = |column: &ColumnDescriptor| then.iter().position(|id| *id == column.id);
                 sources = table.visible_columns().map(source).collect();
             }
-            // Earlier releases did not record the attributes.
-            _ => sources.resize(width.max(table.visible_columns().count()), None),
+            None => sources.resize(width.max(table.visible_columns().count()), None),
         }
         sources
     }

@@ -273,7 +273,7 @@ impl QueryWriter<'_> {
                 self.subquery(query);
             }
             ExprKind::Case(case) => self.case(case),
-            ExprKind::Cast(arg, ty) => self.cast(arg, ty, expr.at),
+            ExprKind::Cast(arg, ty) => self.cast(arg, ty),
             ExprKind::Call(call) => self.call(call, expr.at),
             ExprKind::Special(value, precision) => {
                 self.push(
@@ -447,9 +447,9 @@ impl QueryWriter<'_> {
         self.line(0, "END");
     }
 
-    fn cast(&mut self, arg: &Expr, ty: &TypeName, at: At) {
+    fn cast(&mut self, arg: &Expr, ty: &TypeName) {
         match &arg.kind {
-            ExprKind::Row(fields) => self.row(fields, at),
+            ExprKind::Row(fields) => self.cast_row(fields, ty),
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
             ExprKind::Array(_) | ExprKind::Star(_) => self.expr(arg),
             ExprKind::Number(digits)

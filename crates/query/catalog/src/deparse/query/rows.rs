@@ -1,7 +1,7 @@
 //! Rows as values in a stored query.
 
-use syntax::ast::{At, Expr, ExprKind, Name};
-use types::Oid;
+use syntax::ast::{At, Expr, ExprKind, Name, TypeName};
+use types::{Oid, SqlType};
 
 use super::QueryWriter;
 use super::naming::Range;
@@ -46,17 +46,26 @@ impl QueryWriter<'_> {
         self.row_of_type(entries, relation);
     }
 
+    /// The same for a row with a written cast, for which earlier releases recorded only the name of the type.
+    pub(super) fn cast_row(&mut self, entries: &[Expr], ty: &TypeName) {
+        let catalog = self.deparser.catalog;
+        let table = match self.referent(ty.at) {
+            Some(Referent::Type(oid)) => catalog.relation_of_type(catalog.base_type(SqlType::from(*oid)).oid),
+            _ => None,
+        };
+        self.row_of_type(entries, table.map(|table| table.oid));
+    }
+
     fn row_of_type(&mut self, entries: &[Expr], relation: Option<Oid>) {
         let (stored, catalog) = (self.stored, self.deparser.catalog);
-        let Some((then, now)) = relation.and_then(|oid| stored.row_type(oid).zip(catalog.table(oid))) else {
-            return self.list("ROW(", entries, ")");
-        };
-        let Some(fields) = self.row_fields(entries).filter(|fields| fields.len() == then.columns.len()) else {
-            return self.list("ROW(", entries, ")");
-        };
+        let converted = relation.and_then(|oid| {
+            let (now, fields) = (catalog.table(oid)?, self.row_fields(entries)?);
+            Some((stored.row_attributes(now, fields.len())?, now, fields))
+        });
+        let Some((then, now, fields)) = converted else { return self.list("ROW(", entries, ")") };
         self.push("ROW(");
         self.separated(now.visible_columns(), ", ", |writer, column| {
-            match then.columns.iter().position(|(id, _)| *id == column.id).map(|position| &fields[position]) {
+            match then.iter().position(|id| *id == column.id).map(|position| &fields[position]) {
                 Some(Field::Written(Expr { kind: ExprKind::Row(inner), .. })) => {
                     let relation = catalog.relation_of_type(column.ty.oid).map(|table| table.oid);
                     stacker::maybe_grow(64 << 10, 1 << 20, || writer.row_of_type(inner, relation));
