@@ -342,4 +342,7 @@ fn a_script_in_another_encoding_is_refused_at_its_line() {
     let operator = Operator::new();
     operator.fails_with(r"printf 'select 1;\n-- caf\xe9\n' | cairn sql", "UTF-8 text in the line that begins \"-- caf");
     operator.fails_with(r"printf 'e\0n\0d\0;\0' | cairn sql", "the script is not UTF-8 text");
+    let included = r"printf 'create table t ();\n-- caf\xe9\n' > a.sql; cairn sql -c begin -c '\i a.sql' -c commit";
+    operator.fails_with(included, "an included file could not be read to its end");
+    operator.fails_with("cairn sql -c 'table t'", "does not exist");
 }

@@ -280,6 +280,10 @@ impl Shell {
         let outcome = self.read(&mut script);
         // As in psql, \q ends only the file that it is in.
         (self.nesting, self.is_quitting) = (self.nesting - 1, false);
+        // The server has seen no error, so a COMMIT of the outer script would keep the first part of the file.
+        if outcome.is_err() && self.check_script().is_ok() {
+            self.abort_reason = Some("an included file could not be read to its end");
+        }
         outcome
     }
 
