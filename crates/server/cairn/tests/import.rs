@@ -136,3 +136,11 @@ END
 printf 'n\\n1\\n' | cairn import - --table t";
     Operator::new().fails_with(script, "may or may not have been committed");
 }
+
+#[test]
+fn an_import_that_fails_at_its_commit_can_be_repeated() {
+    let operator = Operator::new();
+    operator.prints("cairn sql -c 'CREATE TABLE t (n int UNIQUE INITIALLY DEFERRED)'", "CREATE TABLE");
+    operator.fails_with(r"printf 'n\n1\n1\n' | cairn import - --table t --skip-bad-rows bad.csv", "duplicate key");
+    operator.prints(r"printf 'n\n1\n2\n' | cairn import - --table t --skip-bad-rows bad.csv", "imported 2 rows");
+}

@@ -12,14 +12,14 @@ pub struct BadRows {
     path: PathBuf,
     file: BufWriter<File>,
     count: u64,
-    is_finished: bool,
+    is_kept: bool,
 }
 
 impl BadRows {
     pub fn create(path: &Path) -> Result<BadRows, Failure> {
         let mut file = BufWriter::new(File::create_new(path).map_err(|error| unwritable(path, &error))?);
         file.write_all(b"line,column,problem,row\n").map_err(|error| unwritable(path, &error))?;
-        Ok(BadRows { path: path.to_owned(), file, count: 0, is_finished: false })
+        Ok(BadRows { path: path.to_owned(), file, count: 0, is_kept: false })
     }
 
     pub fn add(&mut self, row: &BadRow) -> Result<(), Failure> {
@@ -31,18 +31,21 @@ impl BadRows {
             .map_err(|error| unwritable(&self.path, &error))
     }
 
-    /// Returns a note for the user if any row was skipped.
-    pub fn finish(mut self) -> Result<Option<String>, Failure> {
-        self.file.flush().map_err(|error| unwritable(&self.path, &error))?;
-        self.is_finished = true;
-        Ok((self.count > 0).then(|| format!("bad rows skipped: {}; see {}", self.count, self.path.display())))
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        self.file.flush().map_err(|error| unwritable(&self.path, &error))
+    }
+
+    /// Leaves the file in place, and returns a note for the user if any row was skipped.
+    pub fn keep(mut self) -> Option<String> {
+        self.is_kept = true;
+        (self.count > 0).then(|| format!("bad rows skipped: {}; see {}", self.count, self.path.display()))
     }
 }
 
-/// An incomplete list would only make the next attempt fail, because the file must be new.
+/// The list of a failed import would only make the next attempt fail, because the file must be new.
 impl Drop for BadRows {
     fn drop(&mut self) {
-        if !self.is_finished {
+        if !self.is_kept {
             let _best_effort = std::fs::remove_file(&self.path);
         }
     }

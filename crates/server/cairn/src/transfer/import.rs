@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use import::{Contents, DateOrder, DecimalMark, Dialect, Header, Options, Plan, Quoting, Source, Totals, identifier};
 use tempfile::NamedTempFile;
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 
+use super::bad_rows::BadRows;
 use super::load::Loader;
 use super::table::{self, Table};
 use super::{counted, quoted_name, sequences, unreadable};
@@ -223,8 +225,16 @@ async fn begin<'a>(client: &'a Client, arguments: &'a Arguments, source: &'a Sou
 
 /// Advances the sequences of the tables that existed, prints the notes, and returns the number of rows.
 async fn commit(client: &Client, loader: Loader<'_>, notes: &[String], existing: &[Table]) -> Result<u64, Failure> {
-    let (loaded, skipped) = loader.finish()?;
-    client.batch_execute("COMMIT").await.map_err(|error| commit_failure(&error))?;
+    let (loaded, bad_rows) = loader.finish()?;
+    let committed = match client.batch_execute("COMMIT").await {
+        Err(error) if is_rolled_back(&error) => return Err(connect::describe(&error)),
+        committed => committed,
+    };
+    let skipped = bad_rows.and_then(BadRows::keep);
+    committed.map_err(|error| {
+        let Failure(why) = connect::describe(&error);
+        Failure(format!("{why}. The rows may or may not have been committed: check before you repeat the import"))
+    })?;
     notes.iter().chain(&skipped).for_each(|note| eprintln!("note: {note}"));
     for table in existing {
         sequences::advance(client, table).await.iter().for_each(|note| eprintln!("note: {note}"));
@@ -233,12 +243,10 @@ async fn commit(client: &Client, loader: Loader<'_>, notes: &[String], existing:
 }
 
 /// A session that ends during its commit may have committed, and a second import would then double the rows.
-fn commit_failure(error: &tokio_postgres::Error) -> Failure {
-    let Failure(why) = connect::describe(error);
-    if error.as_db_error().is_some_and(|error| error.severity() == "ERROR") {
-        return Failure(why);
-    }
-    Failure(format!("{why}. The rows may or may not have been committed: check before you repeat the import"))
+fn is_rolled_back(error: &tokio_postgres::Error) -> bool {
+    error
+        .as_db_error()
+        .is_some_and(|error| error.severity() == "ERROR" && *error.code() != SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN)
 }
 
 async fn execute(client: &Client, statement: &str) -> Result<(), Failure> {

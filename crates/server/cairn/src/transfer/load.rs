@@ -126,9 +126,12 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// The number of rows that were loaded, and a note if any were skipped.
-    pub fn finish(self) -> Result<(u64, Option<String>), Failure> {
-        Ok((self.loaded, self.bad_rows.map(BadRows::finish).transpose()?.flatten()))
+    /// The number of rows that were loaded, and the complete list of those that were skipped.
+    pub fn finish(mut self) -> Result<(u64, Option<BadRows>), Failure> {
+        if let Some(bad_rows) = &mut self.bad_rows {
+            bad_rows.flush()?;
+        }
+        Ok((self.loaded, self.bad_rows))
     }
 
     fn reject(&mut self, row: &BadRow) -> Result<(), Failure> {
