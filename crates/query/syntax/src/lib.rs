@@ -30,6 +30,7 @@ pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
 pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
 pub use self::grammar::DEPTH_MAX;
 use self::grammar::Parser;
+use self::lexer::TokenKind;
 pub use self::normalize::{normalize, statement_id};
 pub use self::position::position;
 pub use self::redact::{is_sensitive, redact};
@@ -50,6 +51,14 @@ pub fn parse(source: &str) -> SyntaxResult<Vec<ParsedStatement>> {
         let tokens = lexer::tokens(source)?;
         Parser::new(source, &tokens).statements()
     })
+}
+
+/// The text up to its last token other than a semicolon, so that it can be embedded in another statement. A text with an
+/// invalid token is returned whole.
+pub fn without_terminator(source: &str) -> &str {
+    let Ok(tokens) = error::limited(source, || lexer::tokens(source)) else { return source };
+    let last = tokens.iter().rfind(|token| !matches!(token.kind, TokenKind::Semicolon | TokenKind::End));
+    &source[..last.map_or(0, |token| token.end as usize)]
 }
 
 /// One expression alone: a default, a check, an index expression from the catalog.

@@ -61,6 +61,7 @@ fn an_export_keeps_the_permissions_and_links_of_its_file_and_loses_no_column() {
     let replace = "touch a.csv; chmod 600 a.csv; ln -s a.csv b.csv; cairn export b.csv --query 'SELECT 1 AS n'";
     operator.prints(&format!("{replace}; stat -c '%a %s' a.csv"), "600 4");
     operator.prints("cairn export - --query '-- A report\r\nSELECT 1 AS n;\r\n'", "n\n1\n");
+    operator.prints("cairn export - --query '(SELECT 1 AS n); -- The end'", "n\n1\n");
     let refusal = operator.shell("cairn export a.jsonl --query 'SELECT 1 AS n, 2 AS n'").unwrap_err();
     assert!(refusal.contains("two columns are named n"), "{refusal}");
 }

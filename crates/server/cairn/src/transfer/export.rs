@@ -83,9 +83,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let query = match &arguments.table {
         Some(table) => format!("SELECT * FROM {}", quoted_name(table)),
-        None => {
-            arguments.query.as_deref().unwrap_or_default().trim_end_matches([';', ' ', '\t', '\r', '\n']).to_owned()
-        }
+        None => syntax::without_terminator(arguments.query.as_deref().unwrap_or_default()).to_owned(),
     };
     connect::with_user_path(&arguments.target, async |client| {
         // A pipe or a device cannot be replaced by renaming.
