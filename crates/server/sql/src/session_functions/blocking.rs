@@ -17,20 +17,21 @@ use crate::services::{Effect, Signal, peers};
 type Call<'a> = BoxFuture<'a, SqlResult<Datum>>;
 
 /// Starts the call if the function is one of these and has no NULL argument. All are strict, except those that
-/// import statistics. `is_read_only` reports the transaction's current mode, which may change while a cursor is open.
+/// import statistics. `is_read_only` reports the transaction's current mode, which may change while a cursor is open,
+/// and `None` if there is no transaction block.
 pub fn call<'a>(
     session: &'a Functions,
     ctx: &'a Context,
     function: FunctionId,
     args: &'a [Datum],
-    is_read_only: impl Fn() -> bool,
+    is_read_only: impl Fn() -> Option<bool>,
 ) -> Option<Call<'a>> {
     if let Some(call) = super::statistics_import::call(session, ctx, function, args) {
         return Some(call);
     }
     let source = functions::by_id(function).filter(|_| !args.iter().any(Datum::is_null))?.source;
     Some(match source {
-        "nextval_oid" | "setval_oid" | "setval3_oid" if session.block.read_only || is_read_only() => {
+        "nextval_oid" | "setval_oid" | "setval3_oid" if is_read_only().unwrap_or(session.block.read_only) => {
             let what = if source == "nextval_oid" { "nextval()" } else { "setval()" };
             Box::pin(std::future::ready(Err(read_only_error(what))))
         }

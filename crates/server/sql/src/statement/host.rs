@@ -154,7 +154,7 @@ impl Host for SessionHost {
         if let Err(error) = self.cx.state().require_client() {
             return Some(Box::pin(std::future::ready(Err(error))));
         }
-        let is_read_only = || self.cx.session.block_is(|block| block.modes.read_only);
+        let is_read_only = || self.cx.session.block(|block| block.modes.read_only);
         let call = session_functions::blocking::call(&self.functions, ctx, function, args, is_read_only)
             .or_else(|| super::large_objects::call(&self.cx, ctx, function, args))
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
