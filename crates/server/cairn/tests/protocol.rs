@@ -168,6 +168,20 @@ fn commands_that_forbid_a_transaction_block_need_no_sync_behind_them() {
 }
 
 #[test]
+fn a_branch_from_the_past_does_not_wait_for_sync_with_its_jobs() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("create table t (at date) with (ttl_column = at); set client_min_messages = error");
+    let at = wire.query("select pg_current_wal_lsn() - '0/0'").first.expect("a timestamp");
+    let create = |name: &str| portal(&format!("create database {name} template cairn as of system time {at}"));
+    wire.send(&[create("past"), execute(), message(b'H', &[])].concat());
+    assert_eq!([(); 3].map(|()| wire.summary()), ["1", "2", "C:CREATE DATABASE"]);
+    let pipeline = [portal("select 1"), execute(), create("other"), execute(), sync()];
+    assert_eq!(wire.exchange(&pipeline), "1 2 D:1 C:SELECT 1 1 2 E:25001 Z:I");
+    assert_eq!(wire.query("select count(*) from pg_database where datname = 'past'").first.as_deref(), Some("1"));
+}
+
+#[test]
 fn transaction_modes_apply_to_the_rest_of_a_pipeline() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -57,7 +57,7 @@ async fn pause_row_ttl(
 ) -> SqlResult<()> {
     let has_ttl =
         |it: &Descriptor| matches!(it, Descriptor::Relation(table) if matches!(RowTtl::of(table), Ok(Some(_))));
-    let is_in_block = cx.is_nested() || cx.placement().in_message || cx.session().block_is(|block| block.explicit);
+    let is_in_block = !cx.placement().is_alone || cx.session().block_is(|block| block.explicit);
     // The transaction would hold up the creation of all other jobs.
     if is_in_block && copy.iter().any(has_ttl) {
         let message = "a database with row TTL cannot be copied from the past inside a transaction block";

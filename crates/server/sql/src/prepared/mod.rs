@@ -206,6 +206,12 @@ impl Prepared {
         self.statement.as_ref().is_some_and(is_planned)
     }
 
+    /// True for a copy of a database from the past. It may create jobs, and no other job is created until it commits.
+    pub fn commits_at_once(&self) -> bool {
+        let Some(Statement::Ddl(ddl)) = &self.statement else { return false };
+        matches!(&**ddl, Ddl::CreateDatabase(create) if create.system_time.is_some())
+    }
+
     pub fn utility(&self) -> Option<&Utility> {
         match &self.statement {
             Some(Statement::Utility(utility)) => Some(utility),
