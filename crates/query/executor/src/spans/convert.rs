@@ -2,14 +2,14 @@
 //!
 //! All such columns are integers in a key: numbers, days or microseconds.
 
-use functions::Expr;
-use types::{CastMethod, Datum, EvalContext, Numeric, SqlType};
+use types::datetime::{SECOND, TIMESTAMP_END};
+use types::{Datum, EvalContext, Numeric, SqlType};
 
 use planner::plan::Conversion;
 
 const DAY: i64 = 86_400_000_000;
 
-/// More than any zone's offset from UTC.
+/// More than the offset from UTC of any zone that changes it.
 const OFFSET_MAX: i64 = 26 * 3_600_000_000;
 
 /// Above every key.
@@ -37,7 +37,7 @@ impl Position {
             (Datum::Timestamp(local), SqlType::DATE) => (day(*local, DAY - 1), day(*local, 0)),
             (Datum::Timestamp(local), _) => instant(*local, ctx),
             (Datum::TimestampTz(utc), column) => match (local_times(*utc, ctx), column) {
-                ((earliest, latest), SqlType::DATE) => (day(earliest, DAY - 1), day(latest, 0)),
+                ((earliest, latest), SqlType::DATE) => around_day(earliest, latest),
                 ((earliest, latest), _) => (earliest.into(), latest.into()),
             },
             _ => return Position::At(value),
@@ -75,7 +75,7 @@ fn around_midnight(days: i32, column: SqlType, ctx: &EvalContext<'_>) -> (i128, 
     let local = match days {
         i32::MIN => Some(i64::MIN),
         i32::MAX => Some(i64::MAX),
-        _ => i64::from(days).checked_mul(DAY),
+        _ => i64::from(days).checked_mul(DAY).filter(|midnight| *midnight < TIMESTAMP_END),
     };
     match local {
         Some(local) if column == SqlType::TIMESTAMPTZ => instant(local, ctx),
@@ -86,7 +86,7 @@ fn around_midnight(days: i32, column: SqlType, ctx: &EvalContext<'_>) -> (i128, 
 }
 
 fn instant(local: i64, ctx: &EvalContext<'_>) -> (i128, i128) {
-    let utc = cast(Datum::Timestamp(local), SqlType::TIMESTAMPTZ, ctx).unwrap_or(local);
+    let utc = ctx.settings.time_zone.instant(local);
     (utc.into(), utc.into())
 }
 
@@ -95,18 +95,15 @@ fn local_times(utc: i64, ctx: &EvalContext<'_>) -> (i64, i64) {
     if utc == i64::MIN || utc == i64::MAX {
         return (utc, utc);
     }
-    let offset = |at: i64| Some(cast(Datum::TimestampTz(at), SqlType::TIMESTAMP, ctx)? - at);
-    match (offset(utc - OFFSET_MAX), offset(utc + OFFSET_MAX)) {
-        (Some(before), Some(after)) => (utc + before.min(after), utc + before.max(after)),
-        _ => (utc - OFFSET_MAX, utc + OFFSET_MAX),
-    }
+    let offset = |at: i64| i64::from(ctx.settings.time_zone.offset_at(at)) * SECOND;
+    let (before, after) = (offset(utc - OFFSET_MAX), offset(utc + OFFSET_MAX));
+    (utc + before.min(after), utc + before.max(after))
 }
 
-/// Between the two timestamp types; `None` if the result is out of range.
-fn cast(value: Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Option<i64> {
-    let arg = Box::new(Expr::Const { ty: value.natural_type(), value });
-    match (Expr::Cast { arg, method: CastMethod::Function, ty, explicit: false }).eval(&[], ctx) {
-        Ok(Datum::Timestamp(micros) | Datum::TimestampTz(micros)) => Some(micros),
-        _ => None,
-    }
+/// The first and the last date whose midnight may be converted to an instant with these local times.
+fn around_day(earliest: i64, latest: i64) -> (i128, i128) {
+    let (low, high) = (day(earliest, DAY - 1), day(latest, 0));
+    // A date beyond the timestamps is greater than all finite ones, whatever the zone.
+    let distant = day(TIMESTAMP_END, 0);
+    if latest == i64::MAX { (low, high) } else { (low.min(distant), high.min(distant - 1)) }
 }

@@ -6,7 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::Interval;
 use types::datetime::{
     Civil, DAY_NAMES, EPOCH_JULIAN, HOUR, MINUTE, MONTH_NAMES, SECOND, TimeZone, days_from_civil, is_finite_timestamp,
-    iso_week, iso_year_start, split_timestamp, timestamp_out_of_range,
+    iso_week, iso_year_start, split_timestamp,
 };
 
 use super::datetime_template::{Case, Field, Node, Pattern, parse};
@@ -42,7 +42,7 @@ pub(super) fn timestamptz(utc: i64, template: &str, zone: &TimeZone) -> SqlResul
         return Ok(None);
     }
     let info = zone.offset_info_at(utc);
-    let local = zone.to_local(utc).ok_or_else(timestamp_out_of_range)?;
+    let local = zone.wall_clock(utc);
     let parts = Parts { offset: info.seconds, zone: info.abbreviation, ..Parts::of_civil(&split_timestamp(local)) };
     parts.write(template).map(Some)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use sqlstate::{SqlError, SqlResult};
 use types::casts::{self, CastContext};
 use types::datetime::arithmetic::{adjust_interval, date_to_timestamp, round_time, round_timestamp, timestamp_to_date};
-use types::datetime::{DAY, is_finite_timestamp, timestamp_out_of_range};
+use types::datetime::{DATE_MIN, DAY, date_out_of_range, is_finite_timestamp, timestamp_out_of_range};
 use types::io::{apply_length, byte_of_char, char_of_byte};
 use types::numeric::out_of_range;
 use types::{ArrayValue, BuiltIn, CastMethod, Datum, EvalContext, Jsonb, Numeric, SqlType};
@@ -229,7 +229,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> S
         },
         T::DATE => Datum::Date(match value {
             Datum::Timestamp(v) => timestamp_to_date(v),
-            Datum::TimestampTz(v) => timestamp_to_date(local(v, ctx)?),
+            Datum::TimestampTz(v) => local_date(v, ctx)?,
             _ => return Err(no_such_cast(from, to)),
         }),
         T::TIMESTAMP => Datum::Timestamp(match value {
@@ -307,6 +307,12 @@ pub(super) fn local(utc: i64, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     ctx.settings.time_zone.to_local(utc).ok_or_else(timestamp_out_of_range)
 }
 
+fn local_date(utc: i64, ctx: &EvalContext<'_>) -> SqlResult<i32> {
+    let date = timestamp_to_date(ctx.settings.time_zone.wall_clock(utc));
+    // Dates begin with the timestamps, and end long after them.
+    if is_finite_timestamp(utc) && date < DATE_MIN { Err(date_out_of_range()) } else { Ok(date) }
+}
+
 pub(super) fn utc(local: i64, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     ctx.settings.time_zone.to_utc(local).ok_or_else(timestamp_out_of_range)
 }
@@ -315,7 +321,7 @@ pub(super) fn utc(local: i64, ctx: &EvalContext<'_>) -> SqlResult<i64> {
 fn to_time(value: &Datum, ctx: &EvalContext<'_>) -> SqlResult<Option<i64>> {
     Ok(match value {
         Datum::Timestamp(v) if is_finite_timestamp(*v) => Some(v.rem_euclid(DAY)),
-        Datum::TimestampTz(v) if is_finite_timestamp(*v) => Some(local(*v, ctx)?.rem_euclid(DAY)),
+        Datum::TimestampTz(v) if is_finite_timestamp(*v) => Some(ctx.settings.time_zone.wall_clock(*v).rem_euclid(DAY)),
         Datum::Interval(v) if !v.is_finite() => {
             return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot convert infinite interval to time"));
         }
@@ -329,7 +335,7 @@ fn to_timetz(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -
     let zone = &ctx.settings.time_zone;
     Ok(match value {
         Datum::TimestampTz(v) if is_finite_timestamp(*v) => {
-            Datum::TimeTz(local(*v, ctx)?.rem_euclid(DAY), -zone.offset_at(*v))
+            Datum::TimeTz(zone.wall_clock(*v).rem_euclid(DAY), -zone.offset_at(*v))
         }
         Datum::TimestampTz(_) => Datum::Null,
         Datum::Time(v) => {

@@ -60,7 +60,7 @@ fn date_timestamp(date: Date, timestamp: i64) -> Ordering {
 }
 
 fn timestamp_timestamptz(local: i64, utc: i64, zone: &TimeZone) -> Ordering {
-    zone.to_utc(local).map_or(local.cmp(&utc), |moment| moment.cmp(&utc))
+    zone.instant(local).cmp(&utc)
 }
 
 fn date_timestamptz(date: Date, utc: i64, zone: &TimeZone) -> Ordering {

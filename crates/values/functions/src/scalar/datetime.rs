@@ -102,9 +102,12 @@ const TIMESTAMPS: Table = &[
     scalar!("timestamp_mi", |a: &Datum, b: &Datum| timestamp_minus(moment(a)?, moment(b)?)),
     scalar!("timestamp_finite", |t: &Datum| is_finite_timestamp(moment(t)?)),
     scalar!("timestamp_age", |a: Timestamp, b: Timestamp| age(a.0, b.0)),
-    scalar!("timestamptz_age", |call; a: TimestampTz, b: TimestampTz| age(cast::local(a.0, call.ctx)?, cast::local(b.0, call.ctx)?)),
+    scalar!("timestamptz_age", |call; a: TimestampTz, b: TimestampTz| {
+        let zone = &call.ctx.settings.time_zone;
+        age(zone.wall_clock(a.0), zone.wall_clock(b.0))
+    }),
     scalar!("sql2059", |call; t: Timestamp| age(today(call.ctx)?, t.0)),
-    scalar!("sql1386", |call; t: TimestampTz| age(today(call.ctx)?, cast::local(t.0, call.ctx)?)),
+    scalar!("sql1386", |call; t: TimestampTz| age(today(call.ctx)?, call.ctx.settings.time_zone.wall_clock(t.0))),
     scalar!("timestamp_trunc", |unit: &str, t: Timestamp| trunc_timestamp(unit, t.0).map(Timestamp)),
     scalar!("timestamptz_trunc", |call; unit: &str, t: TimestampTz| {
         trunc_timestamptz(unit, t.0, &call.ctx.settings.time_zone).map(TimestampTz)

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::calendar::days_in_month;
+use super::calendar::{days_in_month, wall_clock_of};
 use super::*;
 use crate::Interval;
 use crate::sql_type::modifier::{interval_field, interval_parts};
@@ -118,13 +118,13 @@ pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone)
     let plus = || {
         let mut result = utc;
         if interval.months != 0 {
-            let mut civil = split_timestamp(zone.to_local(result)?);
+            let mut civil = split_timestamp(zone.wall_clock(result));
             add_months(&mut civil, interval.months)?;
-            result = zone.to_utc(timestamp_of(&civil)?)?;
+            result = zone.to_utc(wall_clock_of(&civil)?)?;
         }
         if interval.days != 0 {
-            let local = add_days(zone.to_local(result)?, interval.days)?;
-            result = zone.to_utc(check_timestamp(local)?)?;
+            let local = add_days(zone.wall_clock(result), interval.days).filter(|t| is_finite_timestamp(*t))?;
+            result = zone.to_utc(local)?;
         }
         check_timestamp(result.checked_add(interval.micros)?).filter(|t| is_finite_timestamp(*t))
     };

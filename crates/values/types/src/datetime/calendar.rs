@@ -121,8 +121,12 @@ pub fn split_timestamp(timestamp: i64) -> Civil {
 
 /// The timestamp of these fields; `None` if it is out of range.
 pub(crate) fn timestamp_of(civil: &Civil) -> Option<i64> {
-    super::check_timestamp(civil.days().checked_mul(DAY)?.checked_add(civil.time())?)
-        .filter(|t| super::is_finite_timestamp(*t))
+    wall_clock_of(civil).and_then(super::check_timestamp)
+}
+
+/// The local time of these fields, which may lie beyond the range of timestamps; `None` if it overflows.
+pub(super) fn wall_clock_of(civil: &Civil) -> Option<i64> {
+    civil.days().checked_mul(DAY)?.checked_add(civil.time()).filter(|t| super::is_finite_timestamp(*t))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `extract`, `date_part`, `date_trunc` and `date_bin`.
 
-use super::calendar::{civil_from_days, day_of_week, day_of_year, iso_week, iso_year_start};
+use super::calendar::{civil_from_days, day_of_week, day_of_year, iso_week, iso_year_start, wall_clock_of};
 use super::tokens::{Unit, field_unit};
 use super::*;
 use crate::{Interval, Numeric};
@@ -330,8 +330,8 @@ pub fn trunc_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> SqlResult<
     let offset = i64::from(zone.offset_at(utc)) * SECOND;
     let mut civil = split_timestamp(utc + offset);
     let whole_days = truncate(unit, &mut civil).ok_or_else(|| Source::TimestampTz.unsupported(written))?;
-    let local = timestamp_of(&civil).ok_or_else(timestamp_out_of_range)?;
-    let utc = if whole_days { zone.to_utc(local) } else { check_timestamp(local - offset) };
+    let local = wall_clock_of(&civil).ok_or_else(timestamp_out_of_range)?;
+    let utc = if whole_days { zone.to_utc(local) } else { local.checked_sub(offset).and_then(check_timestamp) };
     utc.ok_or_else(timestamp_out_of_range)
 }
 

@@ -189,20 +189,30 @@ impl TimeZone {
         }
     }
 
+    /// The local time of a timestamp of UTC. It may lie beyond the range of timestamps, but has a date and a time of day.
+    pub fn wall_clock(&self, utc: i64) -> i64 {
+        if super::is_finite_timestamp(utc) { shifted(utc, self.offset_at(utc)) } else { utc }
+    }
+
+    /// The moment of a local time. It may lie beyond the range of timestamps, but can be compared with them.
+    pub fn instant(&self, local: i64) -> i64 {
+        if super::is_finite_timestamp(local) { shifted(local, -self.offset_of_local(local)) } else { local }
+    }
+
     /// The local time of a timestamp of UTC; `None` if it is out of range.
     pub fn to_local(&self, utc: i64) -> Option<i64> {
-        if !super::is_finite_timestamp(utc) {
-            return Some(utc);
-        }
-        super::check_timestamp(utc.checked_add(i64::from(self.offset_at(utc)) * SECOND)?)
+        super::check_timestamp(self.wall_clock(utc))
     }
 
     pub fn to_utc(&self, local: i64) -> Option<i64> {
-        if !super::is_finite_timestamp(local) {
-            return Some(local);
-        }
-        super::check_timestamp(local.checked_sub(i64::from(self.offset_of_local(local)) * SECOND)?)
+        super::check_timestamp(self.instant(local))
     }
+}
+
+/// Adds an offset to a finite timestamp. The result is finite too.
+fn shifted(timestamp: i64, seconds: i32) -> i64 {
+    let sum = timestamp.saturating_add(i64::from(seconds) * SECOND);
+    sum.clamp(super::TIMESTAMP_NEG_INFINITY + 1, super::TIMESTAMP_INFINITY - 1)
 }
 
 /// Moves seconds of Unix time by whole cycles to where jiff has rules.

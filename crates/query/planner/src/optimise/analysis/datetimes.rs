@@ -1,37 +1,33 @@
 //! The conversion that lets a date or a timestamp be a join key beside a wider type.
 //!
-//! Dates reach further than timestamps. The cast of such a date fails, whereas `=` merely finds it unequal. Its key is
-//! therefore NULL, which matches nothing.
+//! Dates reach further than timestamps, and a zone can move a local time beyond their limits. The cast of such a value
+//! fails, whereas `=` merely finds it unequal. Its key is therefore NULL, which matches nothing.
 
 use functions::Expr;
+use types::datetime::{TIMESTAMP_END, TIMESTAMP_INFINITY, TIMESTAMP_MIN, TIMESTAMP_NEG_INFINITY};
 use types::{CastMethod, Datum, FunctionId, SqlType, operators};
 
 use crate::plan::expression::constant;
 
-/// 294277-01-01, the first date that no timestamp can hold, in days since 2000-01-01.
-const FIRST_DISTANT_DATE: i32 = 106_751_983;
-
-const INFINITE_DATE: i32 = i32::MAX;
-
 /// `value` as a join key of the wider type `ty`.
 pub fn widened_key(value: Expr, ty: SqlType) -> Option<Expr> {
-    let cast = Expr::Cast { arg: Box::new(value.clone()), method: CastMethod::Function, ty, explicit: false };
-    if value.ty().base() != SqlType::DATE {
-        return Some(cast);
-    }
-    let test = |symbol: &str, days: i32| {
-        let args = vec![value.clone(), constant(Datum::Date(days), SqlType::DATE)];
-        comparison_of(symbol, SqlType::DATE).map(|function| Expr::Call { function, args, ty: SqlType::BOOL })
+    let test = |symbol: &str, micros: i64| {
+        let limit = if ty == SqlType::TIMESTAMPTZ { Datum::TimestampTz(micros) } else { Datum::Timestamp(micros) };
+        let function = comparison_between(symbol, value.ty(), ty)?;
+        Some(Expr::Call { function, args: vec![value.clone(), constant(limit, ty)], ty: SqlType::BOOL })
     };
-    let fits = Expr::Or(vec![test("<", FIRST_DISTANT_DATE)?, test("=", INFINITE_DATE)?]);
+    let is_in_range = Expr::And(vec![test(">=", TIMESTAMP_MIN)?, test("<=", TIMESTAMP_END - 1)?]);
+    let fits = Expr::Or(vec![is_in_range, test("<=", TIMESTAMP_NEG_INFINITY)?, test(">=", TIMESTAMP_INFINITY)?]);
+    let cast = Expr::Cast { arg: Box::new(value), method: CastMethod::Function, ty, explicit: false };
     Some(Expr::Case { whens: vec![(fits, cast)], otherwise: None, ty })
 }
 
-/// The cast inside a key that [`widened_key`] has made of a date. Any other expression is returned as it is.
+/// The cast inside a key that [`widened_key`] has made. Any other expression is returned as it is.
 pub fn without_range_test(key: &Expr) -> &Expr {
     if let Expr::Case { whens, .. } = key
         && let [(_, cast)] = &whens[..]
         && let Expr::Cast { arg, ty, .. } = cast
+        && matches!(*ty, SqlType::TIMESTAMP | SqlType::TIMESTAMPTZ)
         && widened_key((**arg).clone(), *ty).is_some_and(|widened| widened.same_as(key))
     {
         return cast;
@@ -41,7 +37,10 @@ pub fn without_range_test(key: &Expr) -> &Expr {
 
 /// The function of the built-in operator `symbol` over two values of one type.
 pub fn comparison_of(symbol: &str, ty: SqlType) -> Option<FunctionId> {
-    let same =
-        operators::by_name(symbol).iter().find(|operator| operator.left == Some(ty.oid) && operator.right == ty.oid);
-    same.map(|operator| operator.function)
+    comparison_between(symbol, ty, ty)
+}
+
+fn comparison_between(symbol: &str, left: SqlType, right: SqlType) -> Option<FunctionId> {
+    let found = operators::by_name(symbol).iter().find(|it| it.left == Some(left.oid) && it.right == right.oid);
+    found.map(|operator| operator.function)
 }

@@ -126,14 +126,12 @@ impl Datetime {
         use Datum::{Date, Time, TimeTz, Timestamp, TimestampTz};
         let zone =
             |from: &str, to: &str| uses_zone.then_some(&ctx.settings.time_zone).ok_or_else(|| needs_zone(from, to));
-        // A value beyond the range of timestamps is also beyond the other operand.
-        let in_utc = |local: i64, zone: &TimeZone| zone.to_utc(local).unwrap_or(local);
         let midnight = |date: i32| i64::from(date).saturating_mul(DAY);
         Ok(Some(match (&self.value, &other.value) {
             (a, b) if a.natural_type() == b.natural_type() => compare(a, b, SqlType::UNKNOWN),
             (Date(date), Timestamp(local)) => midnight(*date).cmp(local),
-            (Date(date), TimestampTz(utc)) => in_utc(midnight(*date), zone("date", "timestamptz")?).cmp(utc),
-            (Timestamp(local), TimestampTz(utc)) => in_utc(*local, zone("timestamp", "timestamptz")?).cmp(utc),
+            (Date(date), TimestampTz(utc)) => zone("date", "timestamptz")?.instant(midnight(*date)).cmp(utc),
+            (Timestamp(local), TimestampTz(utc)) => zone("timestamp", "timestamptz")?.instant(*local).cmp(utc),
             (Time(time), zoned @ TimeTz(..)) => {
                 let offset = zone("time", "timetz")?.offset_at(ctx.transaction_time);
                 compare(&TimeTz(*time, -offset), zoned, SqlType::TIMETZ)
