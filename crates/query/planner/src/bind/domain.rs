@@ -12,6 +12,8 @@ use std::sync::Arc;
 use catalog::{Catalog, SearchPath};
 use functions::resolve::{Resolver, is_polymorphic};
 use functions::{Aggregate, Expr};
+use sqlstate::SqlResult;
+use syntax::ast::At;
 use types::{Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
@@ -69,6 +71,36 @@ impl Binder<'_> {
         Tracer::new(self.catalog(), self.bound_ctes().collect(), &|slot| self.slot_declaration(slot)).column(plan, id)
     }
 
+    /// The declaration of the value of a subquery, which has the type `ty` in the plan.
+    pub(super) fn subquery_declaration(
+        &self,
+        kind: &ApplyKind,
+        inner: &Plan,
+        bindings: &[(usize, Expr)],
+        ty: SqlType,
+    ) -> Option<SqlType> {
+        let slots = |slot| match bindings.iter().find(|(known, _)| *known == slot) {
+            Some((_, value)) => self.declaration(value),
+            None => self.slot_declaration(slot),
+        };
+        let mut tracer = Tracer::new(self.catalog(), self.bound_ctes().collect(), &slots);
+        tracer.subquery(kind, inner, ty)
+    }
+
+    /// Refuses to collect arrays with these declarations if they share a domain. The result would be an array of that
+    /// domain, which has no type at run time. A query that an earlier release has stored keeps its additional dimension.
+    pub(super) fn check_subarrays(
+        &self,
+        declarations: impl IntoIterator<Item = Option<SqlType>>,
+        at: At,
+    ) -> SqlResult<()> {
+        let domain = shared(declarations).filter(|it| it.is_domain() && !self.is_of_earlier_release());
+        let Some(domain) = domain else { return Ok(()) };
+        let message = format!("arrays of domain {} are not supported, because it is an array", self.type_text(domain));
+        let hint = "Cast the values to the domain's base type to build a multidimensional array.";
+        Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint))
+    }
+
     fn input_declaration(&self, input: &Expr) -> Option<SqlType> {
         let (catalog, level) = (self.catalog(), self.scopes.levels.last()?);
         let (pending, inputs) = (&level.pending, &mut |input: &Expr| self.input_declaration(input));
@@ -80,12 +112,7 @@ impl Binder<'_> {
                 Some(Placeholder::Set(number)) => of_set(catalog, pending.sets.get(number)?, inputs),
                 Some(Placeholder::Subquery(number)) => {
                     let subquery = pending.subqueries.get(number)?;
-                    let slots = |slot| match subquery.bindings.iter().find(|(known, _)| *known == slot) {
-                        Some((_, value)) => self.declaration(value),
-                        None => self.slot_declaration(slot),
-                    };
-                    let mut tracer = Tracer::new(catalog, self.bound_ctes().collect(), &slots);
-                    tracer.subquery(&subquery.kind, &subquery.inner, *ty)
+                    self.subquery_declaration(&subquery.kind, &subquery.inner, &subquery.bindings, *ty)
                 }
                 Some(Placeholder::Grouping(_)) => None,
             },

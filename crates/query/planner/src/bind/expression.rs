@@ -257,7 +257,10 @@ impl Binder<'_> {
             };
             bound.push((expr, written.at));
         }
-        let inner_arrays = bound.iter().any(|(expr, _)| expr.ty().nested_element().is_some());
+        let inner_arrays = bound.iter().any(|(expr, _)| self.is_subarray(expr, element));
+        if inner_arrays && element.is_none() {
+            self.check_subarrays(bound.iter().map(|(expr, _)| self.declaration(expr)), at)?;
+        }
         let (elements, ty) = match element {
             Some(element) => {
                 let wanted = if inner_arrays { element.array().unwrap_or(element) } else { element };
@@ -277,6 +280,17 @@ impl Binder<'_> {
             self.array_type(ty, at)?
         };
         Ok(Expr::Array { elements, ty })
+    }
+
+    /// Whether an entry of `ARRAY[…]` adds a dimension. A value of a domain does not, if it can be cast to the type `element`.
+    fn is_subarray(&self, entry: &Expr, element: Option<SqlType>) -> bool {
+        let becomes = |element: SqlType| {
+            self.declared_type(entry).is_domain()
+                && !self.is_of_earlier_release()
+                && self.erase_domain(element).element().is_none()
+                && Resolver::new(&self.definitions()).can_coerce(entry.ty().oid, element.oid, CastContext::Explicit)
+        };
+        entry.ty().nested_element().is_some() && !element.is_some_and(becomes)
     }
 
     /// `CURRENT_DATE`, `CURRENT_USER` and the like.

@@ -146,7 +146,12 @@ impl Binder<'_> {
     pub(super) fn array_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
         let element = self.single_column(&inner, at)?;
-        let ty = if element.nested_element().is_some() { element } else { self.array_type(element, at)? };
+        let ty = if element.nested_element().is_some() {
+            self.check_subarrays([self.subquery_declaration(&ApplyKind::Scalar, &inner, &bindings, element)], at)?;
+            element
+        } else {
+            self.array_type(element, at)?
+        };
         Ok(self.pend(
             query.fingerprint,
             inner,
