@@ -2,9 +2,10 @@
 //!
 //! All hold right rows in memory and stream the left input. A hash join pairs a left row with the right rows that have
 //! the same key, a nested-loop join with all of them. A merge join is a hash join that holds a [section](merge) at a time.
-//! Right rows that do not fit are [partitioned], or else [spooled].
+//! Right rows that do not fit are [partitioned], or else [spooled]. Only the join of [existence] reads them on demand.
 
 mod condition;
+mod existence;
 mod key_filters;
 mod merge;
 mod partitioned;
@@ -18,6 +19,7 @@ use planner::plan::{JoinKind, Node};
 use sqlstate::SqlResult;
 
 pub use self::condition::{JoinCondition, push_left_only};
+pub use self::existence::ExistenceJoin;
 use self::key_filters::{KeyCollector, read_left_ahead};
 use self::merge::{Section, Sections};
 use self::probe::Probe;

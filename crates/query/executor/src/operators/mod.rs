@@ -80,6 +80,9 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::Barrier { .. } => streamed()?,
         Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand)),
         Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand)),
+        Node::Join(node) if join::ExistenceJoin::suits(node) => {
+            Box::new(join::ExistenceJoin::open(plan, scope, open_for, demand)?)
+        }
         Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand)?),
         Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
         Node::Apply(_) => apply::open(streamed()?, plan, scope, open_for, demand),

@@ -1,0 +1,111 @@
+//! A semi or anti join without keys, which reads its right input only as far as a left row needs it.
+//!
+//! The first match decides a left row. The join can therefore end although its right input is a recursion that does not.
+
+use columnar::fragment::KeyFilter;
+use planner::plan::{self, JoinKind, Node};
+use sqlstate::SqlResult;
+use types::Datum;
+
+use super::condition::JoinCondition;
+use crate::deferred_error::DeferredError;
+use crate::operator::BufferedInput;
+use crate::plan_ref::node_part;
+use crate::scope::Opener;
+use crate::spill::{LastBlock, Spool};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+
+pub struct ExistenceJoin {
+    node: PlanRef<plan::Join>,
+    left: BufferedInput,
+    /// `None` after its last row.
+    right: Option<BoxOperator>,
+    right_demand: Demand,
+    /// The right rows so far.
+    read: Spool,
+    condition: JoinCondition,
+    demand: Demand,
+    error: DeferredError,
+}
+
+impl ExistenceJoin {
+    /// Only a CTE can be without an end. Other inputs are read faster at once.
+    pub fn suits(join: &plan::Join) -> bool {
+        matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
+            && join.equal.is_empty()
+            && join.right.nodes().any(|node| matches!(node, Node::CteScan { .. }))
+    }
+
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<ExistenceJoin> {
+        let node = node_part!(plan, Node::Join(join) => join);
+        let right_demand = Demand::at_most(1);
+        Ok(ExistenceJoin {
+            left: BufferedInput::new(opener(&plan.input(0), scope, demand)?),
+            right: Some(opener(&plan.input(1), scope, &right_demand)?),
+            right_demand,
+            read: Spool::new(&scope.meter(plan)),
+            condition: JoinCondition::new(node.try_map(|join| join.condition.as_ref())),
+            demand: demand.clone(),
+            error: DeferredError::default(),
+            node,
+        })
+    }
+
+    /// Joins batches of left rows until one has a result.
+    async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
+        let is_semi = matches!(self.node.kind, JoinKind::Semi);
+        while output.is_empty() {
+            if is_semi && self.right.is_none() && self.read.is_empty() && self.node.left.is_repeatable() {
+                break;
+            }
+            let Some(rows) = self.left.next(ctx, self.demand.rows()).await? else { break };
+            for index in 0..rows.len() {
+                let row = rows.row(index);
+                if self.has_match(ctx, row).await? == is_semi {
+                    output.push(row.iter().cloned());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_match(&mut self, ctx: &Context, left: &[Datum]) -> SqlResult<bool> {
+        let (mut position, mut last_block) = (0, LastBlock::default());
+        while position < self.read.len() || self.read_more(ctx).await? {
+            ctx.step().await?;
+            let right = self.read.row_near(position, &mut last_block)?;
+            if self.condition.holds(ctx, left, right).await? {
+                return Ok(true);
+            }
+            position += 1;
+        }
+        Ok(false)
+    }
+
+    /// Returns false at the end. The demand doubles, so that a long input is read in full batches.
+    async fn read_more(&mut self, ctx: &Context) -> SqlResult<bool> {
+        let Some(right) = &mut self.right else { return Ok(false) };
+        let Some(batch) = right.next(ctx).await? else {
+            self.right = None;
+            return Ok(false);
+        };
+        self.read.append(ctx, batch)?;
+        self.right_demand.set(self.read.len());
+        Ok(true)
+    }
+}
+
+impl Operator for ExistenceJoin {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.left.restrict(column, filter);
+    }
+
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut output = Batch::default();
+            let outcome = self.fill(ctx, &mut output).await;
+            self.error.batch(output, outcome)
+        })
+    }
+}
