@@ -1,24 +1,34 @@
 //! Checks that text is well-formed XML content, as PostgreSQL's `xml_parse` does.
 //!
 //! `quick_xml` finds the tokens and pairs the tags. It does not check names, characters, references or the structure of a
-//! document, and is lenient about attributes, so those checks are here. The declarations within a DOCTYPE are not read,
-//! and no entity is expanded.
+//! document, and is lenient about attributes, so those checks are here.
+
+mod doctype;
+mod entities;
+mod lexical;
 
 use std::collections::BTreeSet;
 
 use quick_xml::Reader;
 use quick_xml::events::Event;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 
-const SPACE: [char; 4] = [' ', '\t', '\r', '\n'];
-const PREDEFINED_ENTITIES: [&str; 5] = ["amp", "apos", "gt", "lt", "quot"];
+use self::entities::{Entities, Place};
+use self::lexical::{SPACE, check_comment, check_instruction, is_char, is_name, is_name_char, malformed, require};
 
 pub(super) fn check(text: &str) -> SqlResult<()> {
-    let content = after_declaration(text).ok_or_else(|| malformed("The XML declaration is not valid."))?;
+    let (content, is_standalone) =
+        after_declaration(text).ok_or_else(|| malformed("The XML declaration is not valid."))?;
     require(content.chars().all(is_char), "A character is not allowed in XML.")?;
+    check_content(&mut Entities::new(is_standalone), content)
+}
+
+/// `content` is the whole input, or the text of an entity.
+fn check_content(entities: &mut Entities, content: &str) -> SqlResult<()> {
     // The reader would skip a byte order mark, which PostgreSQL takes for text.
     let tokens = content.trim_start_matches('\u{feff}');
-    let mut checker = Checker { has_outer_text: tokens.len() < content.len(), ..Checker::default() };
+    let has_outer_text = tokens.len() < content.len();
+    let mut checker = Checker { entities, depth: 0, outer_elements: 0, has_outer_text, is_document: false };
     let mut reader = Reader::from_str(tokens);
     loop {
         interrupt::checkpoint();
@@ -37,18 +47,11 @@ pub(super) fn check(text: &str) -> SqlResult<()> {
             }
             Event::CData(_) => checker.has_outer_text |= checker.depth == 0,
             Event::GeneralRef(reference) => {
-                checker.reference(text_of(&reference))?;
+                checker.entities.check_reference(text_of(&reference), Place::Content, check_content)?;
                 checker.has_outer_text |= checker.depth == 0;
             }
-            Event::Comment(comment) => {
-                let comment = text_of(&comment);
-                require(!comment.contains("--") && !comment.ends_with('-'), "A comment contains two hyphens.")?;
-            }
-            Event::PI(instruction) => {
-                let target = text_of(&instruction).split(SPACE).next().unwrap_or_default();
-                let is_valid = is_name(target) && !target.eq_ignore_ascii_case("xml");
-                require(is_valid, "The target of a processing instruction is not valid.")?;
-            }
+            Event::Comment(comment) => check_comment(text_of(&comment))?,
+            Event::PI(instruction) => check_instruction(text_of(&instruction))?,
             Event::Decl(_) => return Err(malformed("An XML declaration is allowed only at the start.")),
             Event::DocType(doctype) => {
                 // The reader ignores the case of the keyword.
@@ -60,8 +63,8 @@ pub(super) fn check(text: &str) -> SqlResult<()> {
     }
 }
 
-#[derive(Default)]
-struct Checker {
+struct Checker<'e> {
+    entities: &'e mut Entities,
     /// The number of open elements.
     depth: usize,
     /// The number of elements that are in no other.
@@ -69,10 +72,9 @@ struct Checker {
     has_outer_text: bool,
     /// A DOCTYPE makes the content a document.
     is_document: bool,
-    may_declare_entities: bool,
 }
 
-impl Checker {
+impl Checker<'_> {
     /// `tag` is the name and the attributes.
     fn element(&mut self, tag: &str) -> SqlResult<()> {
         self.outer_elements += usize::from(self.depth == 0);
@@ -83,32 +85,17 @@ impl Checker {
             interrupt::checkpoint();
             // PostgreSQL ignores some declarations of namespaces, and so lets them repeat.
             require(names.insert(name) || name.starts_with("xmlns"), "An attribute is repeated.")?;
-            require(!value.contains('<'), "The value of an attribute contains \"<\".")?;
-            for part in value.split('&').skip(1) {
-                self.reference(part.split_once(';').map_or("", |(reference, _)| reference))?;
-            }
+            self.entities.check_attribute_value(value)?;
             rest = after;
         }
         require(rest.trim_start_matches(SPACE).is_empty(), "An attribute is not valid.")
     }
 
-    /// `reference` is what stands between `&` and `;`.
-    fn reference(&self, reference: &str) -> SqlResult<()> {
-        let Some(number) = reference.strip_prefix('#') else {
-            let is_known = PREDEFINED_ENTITIES.contains(&reference) || self.may_declare_entities && is_name(reference);
-            return require(is_known, "An entity is not defined.");
-        };
-        let (digits, radix) = number.strip_prefix('x').map_or((number, 10), |digits| (digits, 16));
-        let character = u32::from_str_radix(digits, radix).ok().and_then(char::from_u32);
-        require(!digits.starts_with('+') && character.is_some_and(is_char), "A character reference is not valid.")
-    }
-
-    fn doctype(&mut self, doctype: &str) -> SqlResult<()> {
+    fn doctype(&mut self, text: &str) -> SqlResult<()> {
         let is_first = !self.is_document && self.outer_elements == 0 && !self.has_outer_text;
+        require(is_first && !self.entities.is_within_entity(), "A DOCTYPE is allowed only at the start.")?;
         self.is_document = true;
-        // Both the value of an entity and the address of an external subset are in quotes.
-        self.may_declare_entities = doctype.contains(['"', '\'', '%']);
-        require(is_first, "A DOCTYPE is allowed only at the start.")
+        doctype::read(self.entities, text)
     }
 
     fn finish(&self) -> SqlResult<()> {
@@ -118,20 +105,25 @@ impl Checker {
     }
 }
 
-/// The text after the XML declaration, if it has one; `None` if that is not valid. PostgreSQL accepts any version and encoding.
-fn after_declaration(text: &str) -> Option<&str> {
+/// The text after the XML declaration, if it has one, and whether that says `standalone="yes"`. `None` if it is not valid.
+/// PostgreSQL accepts any version and encoding.
+fn after_declaration(text: &str) -> Option<(&str, bool)> {
     let Some(mut rest) = text.strip_prefix("<?xml").filter(|rest| !rest.starts_with(is_name_char)) else {
-        return Some(text);
+        return Some((text, false));
     };
+    let mut is_standalone = false;
     for expected in ["version", "encoding", "standalone"] {
         match attribute(rest).filter(|(name, ..)| *name == expected) {
             Some(("standalone", value, _)) if !matches!(value, "yes" | "no") => return None,
-            Some((_, _, after)) => rest = after,
+            Some((name, value, after)) => {
+                is_standalone = name == "standalone" && value == "yes";
+                rest = after;
+            }
             None if expected == "version" => return None,
             None => {}
         }
     }
-    rest.trim_start_matches(SPACE).strip_prefix("?>")
+    Some((rest.trim_start_matches(SPACE).strip_prefix("?>")?, is_standalone))
 }
 
 /// Reads a space and `name="value"`. Returns the name, the value and the remaining text.
@@ -143,37 +135,7 @@ fn attribute(text: &str) -> Option<(&str, &str, &str)> {
     is_name(name).then_some((name, value, rest))
 }
 
-fn is_char(character: char) -> bool {
-    matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..=char::MAX)
-}
-
-fn is_name(text: &str) -> bool {
-    text.starts_with(is_name_start) && text.chars().all(is_name_char)
-}
-
-/// `NameStartChar` of XML 1.0, fifth edition.
-fn is_name_start(character: char) -> bool {
-    matches!(character,
-        ':' | '_' | 'A'..='Z' | 'a'..='z' | '\u{c0}'..='\u{d6}' | '\u{d8}'..='\u{f6}' | '\u{f8}'..='\u{2ff}'
-        | '\u{370}'..='\u{37d}' | '\u{37f}'..='\u{1fff}' | '\u{200c}'..='\u{200d}' | '\u{2070}'..='\u{218f}'
-        | '\u{2c00}'..='\u{2fef}' | '\u{3001}'..='\u{d7ff}' | '\u{f900}'..='\u{fdcf}' | '\u{fdf0}'..='\u{fffd}'
-        | '\u{10000}'..='\u{effff}')
-}
-
-fn is_name_char(character: char) -> bool {
-    is_name_start(character)
-        || matches!(character, '-' | '.' | '0'..='9' | '\u{b7}' | '\u{300}'..='\u{36f}' | '\u{203f}'..='\u{2040}')
-}
-
 /// The reader cuts its input only at ASCII characters, so a token is valid UTF-8.
 fn text_of(token: &[u8]) -> &str {
     std::str::from_utf8(token).unwrap_or_default()
-}
-
-fn require(holds: bool, problem: &str) -> SqlResult<()> {
-    if holds { Ok(()) } else { Err(malformed(problem)) }
-}
-
-fn malformed(problem: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_XML_CONTENT, "invalid XML content").with_detail(problem)
 }
