@@ -32,10 +32,15 @@ pub(super) fn identity<'a>(cx: &VirtualContext<'a>, oid: Oid) -> Option<(&'a str
     }
 }
 
+/// The OIDs and owners of all collations.
+pub(super) fn owners(cx: &VirtualContext<'_>) -> Vec<(Oid, Oid)> {
+    let users = cx.catalog.collations(cx.database()).into_iter().map(|collation| (collation.oid, collation.owner));
+    Collation::all().map(|collation| (collation.oid(), ROOT)).chain(users).collect()
+}
+
 /// The schemas and names of all collations.
 pub(super) fn identities<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a str, &'a str)> {
-    let users = cx.catalog.collations(cx.database()).into_iter().map(|collation| collation.oid);
-    Collation::all().map(Collation::oid).chain(users).filter_map(|oid| identity(cx, oid)).collect()
+    owners(cx).into_iter().filter_map(|(oid, _)| identity(cx, oid)).collect()
 }
 
 /// A built-in collation in the form of a user-defined one.

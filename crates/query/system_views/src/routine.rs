@@ -50,19 +50,28 @@ fn non_empty<T>(list: Vec<T>) -> Option<Vec<T>> {
     Some(list).filter(|list| !list.is_empty())
 }
 
-fn built_in(relation: &VirtualRelation, entry: &FunctionEntry, schema: Oid) -> Row {
+/// The name of a built-in function's language.
+pub(super) fn language_of(entry: &FunctionEntry) -> &'static str {
     let is_sql = entry.source.strip_prefix("sql").is_some_and(|oid| oid.parse::<u32>().is_ok());
-    let language = match entry.extension {
+    match entry.extension {
         Some(_) => "c",
         None if is_sql => "sql",
         None => "internal",
-    };
+    }
+}
+
+/// `prosrc` of a built-in function.
+pub(super) fn source_of(entry: &FunctionEntry) -> &'static str {
+    if entry.kind == FunctionKind::Aggregate { AGGREGATE_SOURCE } else { entry.source }
+}
+
+fn built_in(relation: &VirtualRelation, entry: &FunctionEntry, schema: Oid) -> Row {
     row! { relation;
         oid: Oid(entry.id.0),
         proname: entry.name,
         pronamespace: schema,
         proowner: ROOT,
-        prolang: language_oid(language),
+        prolang: language_oid(language_of(entry)),
         procost: 1.0_f32,
         prorows: if entry.returns_set { 1000.0_f32 } else { 0.0 },
         provariadic: entry.variadic.unwrap_or_default(),
@@ -82,7 +91,7 @@ fn built_in(relation: &VirtualRelation, entry: &FunctionEntry, schema: Oid) -> R
         proargmodes: non_empty(entry.arg_modes.iter().map(|mode| mode.letter()).collect()),
         proargnames: non_empty(entry.arg_names.iter().map(|name| (*name).to_owned()).collect()),
         proargdefaults: (!entry.defaults.is_empty()).then(|| entry.defaults.join(", ")),
-        prosrc: if entry.kind == FunctionKind::Aggregate { AGGREGATE_SOURCE } else { entry.source },
+        prosrc: source_of(entry),
     }
 }
 

@@ -63,11 +63,15 @@ impl<'a> Viewer<'a> {
                 let ty = principal.catalog.any_type_in(principal.database, schema, name);
                 ty.and_then(|ty| self.is_owner(&Securable::Type(ty))) == Some(true)
             }
-            "element_types" => {
-                let table = self.relation_in(row, "object_schema", "object_name")?;
-                let attnum = self.text(row, "collection_type_identifier")?;
-                uses_column(table, table.visible_columns().find(|column| column.attnum.to_string() == attnum)?.id)
-            }
+            "element_types" => match self.text(row, "object_type")? {
+                "TABLE" => {
+                    let table = self.relation_in(row, "object_schema", "object_name")?;
+                    let attnum = self.text(row, "collection_type_identifier")?;
+                    uses_column(table, table.visible_columns().find(|column| column.attnum.to_string() == attnum)?.id)
+                }
+                "ROUTINE" => self.may_use(&routine_named(self.text(row, "object_name")?)?)?,
+                _ => self.may_use(&self.type_in(row, "object_schema", "object_name")?)?,
+            },
             "schemata" => self.may_use(&Securable::Schema(self.schema_in(row, "schema_name")?))?,
             "routines" | "parameters" => self.may_use(&self.routine_in(row)?)?,
             "domains" | "domain_constraints" => self.may_use(&self.type_in(row, "domain_schema", "domain_name")?)?,

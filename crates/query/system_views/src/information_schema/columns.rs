@@ -79,27 +79,6 @@ fn interval_fields(ty: SqlType) -> Option<String> {
     name.strip_prefix("interval ").map(str::to_uppercase)
 }
 
-/// The element types of array columns.
-pub(super) fn element_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |table: &Table, column: &ColumnDescriptor| {
-        let element = DataType::of(cx, column.declared_type().element()?);
-        Some(row! { equal.relation;
-            object_catalog: cx.database_name(),
-            object_schema: cx.schema_name(table.schema),
-            object_name: &table.name,
-            object_type: "TABLE",
-            collection_type_identifier: column.attnum.to_string(),
-            data_type: element.name,
-            udt_catalog: cx.database_name(),
-            udt_schema: element.udt_schema,
-            udt_name: element.udt_name,
-            dtd_identifier: format!("a{}", column.attnum),
-        })
-    };
-    let tables = relations(cx, equal, "object_schema", "object_name").into_iter();
-    tables.flat_map(|table| table.visible_columns().filter_map(move |column| of(table, column))).collect()
-}
-
 pub(super) fn column_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
         let ty = DataType::of(cx, column.ty);

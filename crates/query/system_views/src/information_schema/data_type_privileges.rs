@@ -3,7 +3,7 @@
 use catalog::builtin::INFORMATION_SCHEMA;
 use catalog::virtual_relations;
 use sqlstate::SqlResult;
-use types::Row;
+use types::{Datum, Row};
 
 use crate::access::position;
 use crate::row::{Equal, row};
@@ -24,7 +24,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         let relation = virtual_relations::by_name(INFORMATION_SCHEMA, view).expect("the view is built in");
         let [schema, name, identifier] =
             [schema, name, "dtd_identifier"].map(|column| position(relation, column).expect("the view has the column"));
-        let mut described = super::rows(cx, &Equal { relation, pairs: &[] })?;
+        let in_schema = equal.text("object_schema").map(|wanted| (schema, Datum::text(wanted)));
+        let mut described = super::rows(cx, &Equal { relation, pairs: in_schema.as_slice() })?;
         visibility::restrict(cx, relation, &mut described);
         rows.extend(described.iter().map(|source| {
             row! { equal.relation;

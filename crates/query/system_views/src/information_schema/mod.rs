@@ -6,7 +6,9 @@ mod columns;
 mod constraints;
 mod data_type;
 mod data_type_privileges;
+mod element_types;
 mod roles;
+mod routine_list;
 mod routines;
 mod shared;
 mod tables;
@@ -56,7 +58,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "column_column_usage" => columns::generated_from(cx, equal),
         "domain_udt_usage" => user_types::domain_types(cx, equal),
         "data_type_privileges" => data_type_privileges::rows(cx, equal)?,
-        "element_types" => columns::element_types(cx, equal),
+        "element_types" => element_types::rows(cx, equal),
         "table_constraints" => constraints::table_constraints(cx, equal),
         "key_column_usage" => constraints::key_columns(cx, equal),
         "constraint_column_usage" => constraints::used_columns(cx, equal),

@@ -6,10 +6,10 @@ use catalog::builtin::roles::DATABASE_OWNER;
 use catalog::{AclClass, AclItem, PUBLIC_ROLE, Principal, Privileges, Securable};
 use types::{Datum, Oid, Row};
 
-use super::routines::specific_name;
+use super::routine_list;
 use super::shared::{relations, yes_or_no};
-use crate::VirtualContext;
 use crate::row::Equal;
+use crate::{VirtualContext, collation};
 
 /// The values of a row by column name.
 type Values<'a> = Vec<(&'static str, std::borrow::Cow<'a, str>)>;
@@ -25,9 +25,9 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row
         "administrable_role_authorizations" => views.memberships(true),
         "table_privileges" | "role_table_grants" => views.of_tables(equal),
         "column_privileges" | "role_column_grants" => views.of_columns(equal),
-        "routine_privileges" | "role_routine_grants" => views.of_routines(),
+        "routine_privileges" | "role_routine_grants" => views.of_routines(equal),
         "udt_privileges" | "role_udt_grants" => views.of_composite_types(),
-        "usage_privileges" | "role_usage_grants" => views.of_domains_and_sequences(),
+        "usage_privileges" | "role_usage_grants" => [views.of_collations(), views.of_domains_and_sequences()].concat(),
         _ => return None,
     };
     let fill = |values: Values<'_>| {
@@ -138,12 +138,12 @@ impl<'a> Views<'_, 'a> {
         rows.into_iter().collect()
     }
 
-    fn of_routines(&self) -> Vec<Values<'a>> {
+    fn of_routines(&self, equal: &Equal<'_>) -> Vec<Values<'a>> {
         let mut rows = Vec::new();
-        for routine in self.cx.catalog.routines(self.cx.database()) {
-            let mut names = self.named(["routine_schema", "routine_name"], routine.schema, &routine.name);
+        for routine in routine_list::list(self.cx, equal, &["specific_schema", "routine_schema"]) {
+            let mut names = self.named(["routine_schema", "routine_name"], routine.schema, routine.name);
             names.push(("specific_schema", self.cx.schema_name(routine.schema).into()));
-            names.push(("specific_name", specific_name(routine).into()));
+            names.push(("specific_name", routine.specific_name().into()));
             rows.extend(self.grants_on(&Securable::Routine(routine.oid), Privileges::EXECUTE, &names));
         }
         rows
@@ -151,12 +151,28 @@ impl<'a> Views<'_, 'a> {
 
     fn of_composite_types(&self) -> Vec<Values<'a>> {
         let mut rows = Vec::new();
-        for (table, ty) in self.cx.own_relations().into_iter().filter_map(|table| Some((table, table.row_type()?))) {
+        for (table, ty) in self.cx.all_relations().filter_map(|table| Some((table, table.row_type()?))) {
             let mut names = self.named(["udt_schema", "udt_name"], table.schema, &table.name);
             // Of two values for a column, the first is used.
             names.insert(0, ("privilege_type", "TYPE USAGE".into()));
             let grants = self.grants_on(&Securable::Type(ty), Privileges::USAGE, &Vec::new());
             rows.extend(grants.into_iter().map(|grant| [names.clone(), grant].concat()));
+        }
+        rows
+    }
+
+    /// Collations have no ACL. Every role may use them.
+    fn of_collations(&self) -> Vec<Values<'a>> {
+        let mut rows = Vec::new();
+        for (oid, owner) in collation::owners(self.cx) {
+            let Some((schema, name)) = collation::identity(self.cx, oid) else { continue };
+            let names: Values<'a> = vec![
+                ("object_schema", schema.into()),
+                ("object_name", name.into()),
+                ("object_type", "COLLATION".into()),
+            ];
+            let grant = AclItem::new(PUBLIC_ROLE, owner, Privileges::USAGE);
+            rows.extend(self.explode(&[grant], owner, Privileges::USAGE, &names));
         }
         rows
     }

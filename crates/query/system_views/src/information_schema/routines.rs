@@ -1,42 +1,39 @@
-//! `routines`, `parameters` and `triggers`. Built-in functions are not listed.
+//! `routines`, `parameters` and `triggers`.
 
-use catalog::{
-    ArgMode, Language, Parameter, RoutineDescriptor, RoutineKind, Table, TriggerDescriptor, TriggerEvent, Volatility,
-};
+use catalog::{ArgMode, Table, TriggerDescriptor, TriggerEvent, Volatility};
+use functions::FunctionKind;
 use types::Row;
 
 use super::data_type::DataType;
+use super::routine_list::{self, Argument, Routine};
 use super::shared::{relations, yes_or_no};
 use crate::VirtualContext;
 use crate::row::{Equal, row};
 
-pub(super) fn specific_name(routine: &RoutineDescriptor) -> String {
-    format!("{}_{}", routine.name, routine.oid)
-}
-
 pub(super) fn routines(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |routine: &RoutineDescriptor| {
-        let result = (routine.kind != RoutineKind::Procedure).then(|| DataType::of(cx, routine.result.into()));
+    let make = |routine: &Routine<'_>| {
+        let result = (routine.kind != FunctionKind::Procedure).then(|| DataType::of(cx, routine.result.into()));
         row! { equal.relation;
             specific_catalog: cx.database_name(),
             specific_schema: cx.schema_name(routine.schema),
-            specific_name: specific_name(routine),
+            specific_name: routine.specific_name(),
             routine_catalog: cx.database_name(),
             routine_schema: cx.schema_name(routine.schema),
-            routine_name: &routine.name,
+            routine_name: routine.name,
             routine_type: match routine.kind {
-                RoutineKind::Function => Some("FUNCTION"),
-                RoutineKind::Procedure => Some("PROCEDURE"),
-                RoutineKind::Aggregate(_) => None,
+                FunctionKind::Function => Some("FUNCTION"),
+                FunctionKind::Procedure => Some("PROCEDURE"),
+                FunctionKind::Aggregate | FunctionKind::Window => None,
             },
             data_type: result.as_ref().map(|ty| &ty.name),
             type_udt_catalog: result.as_ref().map(|_| cx.database_name()),
             type_udt_schema: result.as_ref().map(|ty| ty.udt_schema),
             type_udt_name: result.as_ref().map(|ty| &ty.udt_name),
             dtd_identifier: result.as_ref().map(|_| "0"),
-            routine_body: if routine.language == Language::Sql { "SQL" } else { "EXTERNAL" },
-            routine_definition: &routine.source,
-            external_language: routine.language.name().to_uppercase(),
+            routine_body: if routine.language == "sql" { "SQL" } else { "EXTERNAL" },
+            routine_definition: routine.source,
+            external_name: (routine.language == "c").then_some(routine.source),
+            external_language: routine.language.to_uppercase(),
             parameter_style: "GENERAL",
             is_deterministic: yes_or_no(routine.volatility == Volatility::Immutable),
             sql_data_access: "MODIFIES",
@@ -48,16 +45,16 @@ pub(super) fn routines(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             is_udt_dependent: "NO",
         }
     };
-    cx.catalog.routines(cx.database()).into_iter().map(|routine| make(routine)).collect()
+    routine_list::list(cx, equal, &["specific_schema", "routine_schema"]).iter().map(make).collect()
 }
 
 pub(super) fn parameters(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |routine: &RoutineDescriptor, position: i32, parameter: &Parameter| {
+    let make = |routine: &Routine<'_>, position: i32, parameter: Argument<'_>| {
         let ty = DataType::of(cx, parameter.ty.into());
         row! { equal.relation;
             specific_catalog: cx.database_name(),
             specific_schema: cx.schema_name(routine.schema),
-            specific_name: specific_name(routine),
+            specific_name: routine.specific_name(),
             ordinal_position: position,
             parameter_mode: match parameter.mode {
                 ArgMode::In | ArgMode::Variadic => "IN",
@@ -66,19 +63,20 @@ pub(super) fn parameters(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
             },
             is_result: "NO",
             as_locator: "NO",
-            parameter_name: parameter.name.as_ref(),
+            parameter_name: parameter.name,
             data_type: ty.name,
             udt_catalog: cx.database_name(),
             udt_schema: ty.udt_schema,
             udt_name: ty.udt_name,
             dtd_identifier: position.to_string(),
-            parameter_default: parameter.default.as_ref().map(|default| cx.deparser().default_expression(default)),
+            parameter_default: parameter.default,
         }
     };
-    let routines = cx.catalog.routines(cx.database()).into_iter();
-    routines
-        .flat_map(|routine| (1..).zip(&routine.parameters).map(move |(at, parameter)| make(routine, at, parameter)))
-        .collect()
+    let mut rows = Vec::new();
+    for routine in routine_list::list(cx, equal, &["specific_schema"]) {
+        rows.extend((1..).zip(routine.arguments(cx)).map(|(position, parameter)| make(&routine, position, parameter)));
+    }
+    rows
 }
 
 /// One row for each event of a trigger. The standard has no TRUNCATE triggers.

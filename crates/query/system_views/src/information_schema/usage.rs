@@ -3,7 +3,7 @@
 use catalog::{Dependency, DependencyKind, ObjectId, RelationKind};
 use types::{Datum, Row};
 
-use super::routines::specific_name;
+use super::routine_list::specific_name;
 use crate::VirtualContext;
 use crate::row::Equal;
 
@@ -74,7 +74,7 @@ fn columns(cx: &VirtualContext<'_>, object: ObjectId, (kind, prefixes): End) -> 
     };
     for (position, prefix) in prefixes.iter().enumerate() {
         // The first set of columns identifies one overload of a routine.
-        let name = routine.filter(|_| position == 0).map_or_else(|| name.to_owned(), |routine| specific_name(routine));
+        let name = routine.filter(|_| position == 0).map_or_else(|| name.to_owned(), |it| specific_name(name, it.oid));
         let values =
             [("catalog", cx.database_name().to_owned()), ("schema", cx.schema_name(schema).to_owned()), ("name", name)];
         columns.extend(values.map(|(suffix, value)| (format!("{prefix}_{suffix}"), value)));

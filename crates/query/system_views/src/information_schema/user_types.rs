@@ -90,7 +90,7 @@ pub(super) fn domain_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<
     tables.flat_map(|table| table.visible_columns().filter_map(move |column| make(table, column))).collect()
 }
 
-fn composites<'a>(cx: &VirtualContext<'a>) -> impl Iterator<Item = &'a Table> {
+pub(super) fn composites<'a>(cx: &VirtualContext<'a>) -> impl Iterator<Item = &'a Table> {
     cx.own_relations().into_iter().filter(|table| table.kind == RelationKind::Composite)
 }
 
