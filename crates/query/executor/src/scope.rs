@@ -30,6 +30,8 @@ pub struct Scope {
     pub(crate) writes: StatementWrites,
     /// Set in a data-modifying CTE whose readers can tell whether it has written rows beyond the one that they read.
     pub(crate) returns_single_rows: bool,
+    /// The statement calls a function that may write.
+    pub(crate) runs_statements: bool,
 }
 
 struct Binding {
@@ -52,6 +54,10 @@ impl Scope {
 
     pub fn with_on_newer(self, on_newer: OnNewer) -> Scope {
         Scope { on_newer, ..self }
+    }
+
+    pub fn running_statements(self, runs_statements: bool) -> Scope {
+        Scope { runs_statements, ..self }
     }
 
     /// Wraps the operator of `plan` so that it is measured, if the statement is profiled.

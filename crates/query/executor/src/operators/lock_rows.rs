@@ -7,12 +7,13 @@ use functions::Expr;
 use keyspace::Key;
 use planner::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, LockSpec};
+use txn::{LockMode, LockSpec, WrittenBy};
 use types::{Datum, Row};
 
 use self::candidates::Candidates;
 use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};
 use super::limit::limit_count;
+use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::row_locks::{Locked, RowLocks};
 use crate::scope::Opener;
@@ -20,6 +21,9 @@ use crate::write::WritePlan;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 /// Chooses how rows are locked when the first ones are requested, and locks no more than are demanded.
+///
+/// As in PostgreSQL, it skips a row that a later command of the transaction has updated or deleted by the time the row is
+/// requested. That command may be in a function of this statement, or in the body of a loop over it.
 pub struct LockRows {
     input: PlanRef,
     targets: PlanRef<[LockTarget]>,
@@ -28,7 +32,7 @@ pub struct LockRows {
     opener: Opener,
     demand: Demand,
     /// Produces locked rows, at most `locking_demand` in a batch.
-    locking: Option<BoxOperator>,
+    locking: Option<BufferedInput>,
     locking_demand: Demand,
     /// The number of rows that may still be locked; `usize::MAX` without a limit.
     remaining: usize,
@@ -57,13 +61,17 @@ impl LockRows {
 
     async fn open_locking(&mut self, ctx: &Context) -> SqlResult<BoxOperator> {
         let (input, targets, demand) = (&self.input, &self.targets, &self.locking_demand);
+        // A function that is called for one row must not run before the earlier rows have been returned.
+        let single_rows = input.may_run_statements().then(|| Demand::at_most(1));
         let skipping = sole_target(ctx, targets, self.scope.on_newer).await;
         if let Some(target) = &skipping
-            && let Some(scan) = open_locking_scan(ctx, input, target.mode, &self.scope, demand).await?
+            && let Some(scan) =
+                open_locking_scan(ctx, input, target.mode, &self.scope, demand, single_rows.as_ref()).await?
         {
             return Ok(scan);
         }
-        let candidates = Candidates::new(ctx, (self.opener)(input, &self.scope, &self.demand)?, input, targets);
+        let rows = (self.opener)(input, &self.scope, single_rows.as_ref().unwrap_or(&self.demand))?;
+        let candidates = Candidates::new(ctx, rows, input, targets);
         Ok(match skipping {
             Some(target) => Box::new(FirstAvailable::new(candidates, target, demand)),
             None => {
@@ -79,17 +87,40 @@ impl Operator for LockRows {
         NextBatch::new(async move {
             if self.locking.is_none() {
                 self.remaining = limit_count(ctx, &self.limit).await?;
-                self.locking = Some(self.open_locking(ctx).await?);
+                self.locking = Some(BufferedInput::new(self.open_locking(ctx).await?));
             }
             let Some(locking) = self.locking.as_mut().filter(|_| self.remaining > 0) else { return Ok(None) };
             self.locking_demand.set(self.remaining.min(self.demand.rows()));
-            let batch = locking.next(ctx).await?;
-            if self.remaining < usize::MAX {
-                self.remaining -= batch.as_ref().map_or(0, Batch::len);
+            // A function above this operator may change the rows that follow the one for which it is called.
+            let rows_max = if self.scope.runs_statements { 1 } else { usize::MAX };
+            while let Some(mut rows) = locking.next(ctx, rows_max).await? {
+                if ctx.txn().snapshot().command != ctx.snapshot().command {
+                    Box::pin(remove_modified(ctx, &self.targets, &mut rows)).await?;
+                }
+                if self.remaining < usize::MAX {
+                    self.remaining -= rows.len();
+                }
+                if !rows.is_empty() {
+                    return Ok(Some(rows));
+                }
             }
-            Ok(batch)
+            Ok(None)
         })
     }
+}
+
+/// Removes the rows in which a later command has updated or deleted the row of any target.
+async fn remove_modified(ctx: &Context, targets: &[LockTarget], rows: &mut Batch) -> SqlResult<()> {
+    ctx.step().await?;
+    for target in targets {
+        let mut are_unmodified = Vec::with_capacity(rows.len());
+        for key in target_keys(ctx, target, rows).await? {
+            let author = key.map(|key| ctx.txn().written_since(ctx.snapshot(), &key)).transpose()?.flatten();
+            are_unmodified.push(author != Some(WrittenBy::LaterCommand));
+        }
+        rows.retain(&are_unmodified);
+    }
+    Ok(())
 }
 
 /// Locks as many candidates as rows are demanded, table by table.
@@ -172,10 +203,7 @@ async fn lock_target(
     rows: Batch,
     wants_all: bool,
 ) -> SqlResult<Batch> {
-    let row_keys = match target.table.stores_rows() {
-        true => row_keys(ctx, target, &rows)?,
-        false => Box::pin(keys_in_partitions(ctx, target, &rows)).await?,
-    };
+    let row_keys = target_keys(ctx, target, &rows).await?;
     let keys: Vec<Key> = row_keys.iter().flatten().cloned().collect();
     let lock = LockSpec { mode: target.mode, wait: target.wait, absent_too: false };
     let mut locked = locks.lock(ctx, &keys, lock, wants_all).await?.into_iter();
@@ -187,6 +215,14 @@ async fn lock_target(
 }
 
 /// The primary key of the target's row in each of `rows`; `None` on the nullable side of an outer join.
+async fn target_keys(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<Option<Key>>> {
+    match target.table.stores_rows() {
+        true => row_keys(ctx, target, rows),
+        false => Box::pin(keys_in_partitions(ctx, target, rows)).await,
+    }
+}
+
+/// [`target_keys`] for a table that stores rows.
 fn row_keys(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<Option<Key>>> {
     let format = ctx.shared.formats.get(&target.table, &ctx.shared.catalog)?;
     let primary = format.primary();
@@ -204,7 +240,7 @@ fn row_keys(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<O
     rows.iter().map(key).collect()
 }
 
-/// Like [`row_keys`], for a partitioned table. The target's key is then the whole table row.
+/// [`target_keys`] for a partitioned table. The target's key is then the whole table row.
 async fn keys_in_partitions(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<Option<Key>>> {
     let plan = WritePlan::of(ctx, &target.table)?;
     let table_rows: Vec<Row> = rows.iter().map(|row| target.key.iter().map(|at| row[*at].clone()).collect()).collect();

@@ -124,7 +124,8 @@ pub async fn open(
     let scope = tables.fold(scope, |scope, (id, rows)| scope.with_rows(id, rows.clone()));
     let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
     let plan = PlanRef::within(planned.clone(), |planned| &planned.plan);
-    let root = executor::open_for(&plan, &scope.with_on_newer(on_newer), &demand.clone().unwrap_or_default())?;
+    let scope = scope.with_on_newer(on_newer).running_statements(planned.calls_volatile_routine);
+    let root = executor::open_for(&plan, &scope, &demand.clone().unwrap_or_default())?;
     let mut execution = Execution::of_plan(planned, root, executor_context(cx, snapshot, invocation), demand);
     if prefetch > 0 {
         cx.guard(execution.prefetch(prefetch)).await?;

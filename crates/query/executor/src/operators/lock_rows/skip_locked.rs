@@ -35,13 +35,15 @@ pub(super) async fn sole_target(
     applies.then(|| targets.map(|targets| &targets[0]))
 }
 
-/// `plan` with locked rows, if it only projects a scan that can lock as it reads.
+/// `plan` with locked rows, if it only projects a scan that can lock as it reads. `projection_demand` replaces `demand`
+/// above the scan.
 pub(super) async fn open_locking_scan(
     ctx: &Context,
     plan: &PlanRef,
     mode: LockMode,
     scope: &Scope,
     demand: &Demand,
+    projection_demand: Option<&Demand>,
 ) -> SqlResult<Option<BoxOperator>> {
     let (mut projections, mut source) = (Vec::new(), plan.clone());
     while let Node::Project { .. } = source.node {
@@ -53,7 +55,7 @@ pub(super) async fn open_locking_scan(
     let Some(scan) = SkipLockedScan::open(ctx, node, mode, demand).await? else { return Ok(None) };
     let mut operator = scope.measured(&source, Box::new(scan));
     for plan in projections.iter().rev() {
-        operator = scope.measured(plan, Box::new(Project::new(operator, plan, demand)));
+        operator = scope.measured(plan, Box::new(Project::new(operator, plan, projection_demand.unwrap_or(demand))));
     }
     Ok(Some(operator))
 }
