@@ -123,3 +123,40 @@ fn a_restart_restores_cursors_prepared_statements_and_currval() {
         assert_eq!(value(&mut caller, "FETCH ALL b").await, "5 6");
     });
 }
+
+/// Its first attempt changes the session, and then meets a conflict.
+const FORGET: &str = "
+    CREATE TABLE tag (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);
+    CREATE FUNCTION forget() RETURNS text LANGUAGE plpgsql AS $$
+    DECLARE
+        seen text := concat_ws(' ', currval('attempts'), lastval(), round(random()::numeric, 4));
+    BEGIN
+        INSERT INTO tag VALUES (1), (1);
+        DELETE FROM tag;
+        SET CONSTRAINTS ALL IMMEDIATE;
+        EXECUTE 'DISCARD SEQUENCES';
+        UPDATE counter SET n = n + 1;
+        RETURN seen;
+    END $$";
+
+#[test]
+fn a_retry_restores_random_discarded_sequences_and_constraint_modes() {
+    // The statement restarts in the first case, and the whole transaction in the second.
+    for (level, call) in [("read committed", "SELECT forget()"), ("repeatable read", "SELECT 1; SELECT forget()")] {
+        block_on(async {
+            let server = server(Vec::new()).await;
+            let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+            let isolation = format!("SET default_transaction_isolation = '{level}'");
+            for text in [BUMP, FORGET, isolation.as_str(), "SELECT nextval('attempts'), setseed(0.5)"] {
+                value(&mut caller, text).await;
+            }
+            value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+            let commit = async {
+                value(&mut other, "SELECT pg_sleep(1)").await;
+                value(&mut other, "COMMIT").await
+            };
+            let (called, _) = tokio::join!(value(&mut caller, call), commit);
+            assert!(called.ends_with("1 1 0.9852"), "{level}: {called}");
+        });
+    }
+}

@@ -22,6 +22,7 @@ pub(crate) mod proxies;
 mod random;
 pub(crate) mod registry;
 pub(crate) mod resource_groups;
+mod rewindable;
 mod running;
 pub(crate) mod sequence;
 mod server;

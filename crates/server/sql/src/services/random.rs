@@ -1,29 +1,27 @@
 //! The sequence of `random()` after `setseed`.
 
-use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
 
 /// A session's generator, once it is seeded. It is PostgreSQL's, xoroshiro128**, so a seed gives the same numbers.
-#[derive(Default)]
-pub(crate) struct SeededRandom(Mutex<Option<[u64; 2]>>);
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SeededRandom(Option<[u64; 2]>);
 
 impl SeededRandom {
-    pub fn set_seed(&self, seed: f64) -> SqlResult<()> {
+    pub fn set_seed(&mut self, seed: f64) -> SqlResult<()> {
         if !(-1.0..=1.0).contains(&seed) {
             let message = format!("setseed parameter {seed} is out of allowed range [-1,1]");
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         let mut counter = (((1_i64 << 52) - 1) as f64 * seed) as i64 as u64;
-        *self.0.lock() = Some([split_mix(&mut counter), split_mix(&mut counter)]);
+        self.0 = Some([split_mix(&mut counter), split_mix(&mut counter)]);
         Ok(())
     }
 
     /// `None` without a seed.
-    pub fn next(&self) -> Option<u64> {
-        let mut state = self.0.lock();
-        let [first, second] = (*state)?;
+    pub fn next_u64(&mut self) -> Option<u64> {
+        let [first, second] = self.0?;
         let mixed = first ^ second;
-        *state = Some([first.rotate_left(24) ^ mixed ^ (mixed << 16), mixed.rotate_left(37)]);
+        self.0 = Some([first.rotate_left(24) ^ mixed ^ (mixed << 16), mixed.rotate_left(37)]);
         Some(first.wrapping_mul(5).rotate_left(7).wrapping_mul(9))
     }
 }

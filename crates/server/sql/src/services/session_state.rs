@@ -14,6 +14,7 @@ use super::activity::{Activity, Phase};
 use super::advisory::AdvisoryLocks;
 use super::ddl_scope::DdlScope;
 use super::random::SeededRandom;
+use super::rewindable::Rewindable;
 use super::sequence::SessionSequences;
 use super::shared_snapshot::SharedSnapshot;
 use crate::monitor::Totals;
@@ -43,7 +44,6 @@ pub(crate) struct SessionState {
     pub cancel: Arc<CancelToken>,
     /// The session waits for a slot of its resource group.
     pub is_queued: AtomicBool,
-    pub random: SeededRandom,
     /// The time in the last UUID of version 7.
     pub uuid_time: Mutex<i64>,
     /// `method:identity`, unless the client was trusted.
@@ -80,6 +80,7 @@ struct Inner {
     totals: Totals,
     lists: Lists,
     sequences: SessionSequences,
+    random: Rewindable<SeededRandom>,
     has_effects: bool,
     /// The running statement has had an irreversible effect.
     is_irreversible: bool,
@@ -124,6 +125,7 @@ impl SessionState {
             totals,
             lists: Lists::default(),
             sequences: SessionSequences::default(),
+            random: Rewindable::default(),
             has_effects: false,
             is_irreversible: false,
         };
@@ -140,7 +142,6 @@ impl SessionState {
             advisory: Arc::default(),
             cancel: CancelToken::new(),
             is_queued: AtomicBool::new(false),
-            random: SeededRandom::default(),
             ddl: DdlScope::default(),
             uuid_time: Mutex::new(i64::MIN),
             system_user: std::sync::OnceLock::new(),
@@ -259,11 +260,19 @@ impl SessionState {
         (inner.notices, inner.is_irreversible) = (earlier, true);
     }
 
-    /// Makes the present settings and `currval`s those to which [`SessionState::undo_attempt`] returns.
+    /// Makes the present settings, `currval`s and state of `random()` those to which [`SessionState::undo_attempt`] returns.
     pub fn begin_attempt(&self) {
         let mut inner = self.inner.lock();
         inner.settings_before = None;
         inner.sequences.begin_attempt();
+        inner.random.begin_attempt();
+    }
+
+    /// Like [`SessionState::begin_attempt`], except for the settings.
+    pub fn keep_generated_values(&self) {
+        let mut inner = self.inner.lock();
+        inner.sequences.begin_attempt();
+        inner.random.begin_attempt();
     }
 
     /// Like [`SessionState::begin_attempt`], and for [`SessionState::undo_transaction_attempt`] too.
@@ -271,11 +280,14 @@ impl SessionState {
         let mut inner = self.inner.lock();
         inner.settings_before = None;
         inner.sequences.begin_transaction_attempt();
+        inner.random.begin_transaction_attempt();
     }
 
-    /// Restores `currval` and `lastval`. The rollback restores the settings.
+    /// Restores `currval`, `lastval` and `random()`. The rollback restores the settings.
     pub fn undo_transaction_attempt(&self) {
-        self.inner.lock().sequences.undo_transaction_attempt();
+        let mut inner = self.inner.lock();
+        inner.sequences.undo_transaction_attempt();
+        inner.random.undo_transaction_attempt();
     }
 
     /// Called before a function may change the settings.
@@ -286,10 +298,11 @@ impl SessionState {
         }
     }
 
-    /// Restores `currval` and `lastval`, and the settings if `with_settings`, for the next attempt of a statement.
+    /// Restores `currval`, `lastval` and `random()`, and the settings if `with_settings`, for the next attempt of a statement.
     pub fn undo_attempt(&self, with_settings: bool) {
         let inner = &mut *self.inner.lock();
         inner.sequences.undo_attempt();
+        inner.random.undo_attempt();
         if let Some(before) = inner.settings_before.take().filter(|_| with_settings) {
             inner.settings.restore(before);
         }
@@ -400,7 +413,11 @@ impl SessionState {
         ask(&mut self.inner.lock().lists)
     }
 
-    // ---- sequences ----
+    // ---- generated values ----
+
+    pub fn random<T>(&self, action: impl FnOnce(&mut SeededRandom) -> T) -> T {
+        action(&mut self.inner.lock().random.value)
+    }
 
     pub fn sequences<T>(&self, action: impl FnOnce(&mut SessionSequences) -> T) -> T {
         action(&mut self.inner.lock().sequences)
@@ -408,7 +425,7 @@ impl SessionState {
 
     /// DISCARD SEQUENCES.
     pub fn forget_sequences(&self) {
-        self.inner.lock().sequences = SessionSequences::default();
+        self.inner.lock().sequences.discard();
     }
 }
 

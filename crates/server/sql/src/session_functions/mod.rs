@@ -309,7 +309,7 @@ impl Environment for Functions {
             "pg_notification_queue_usage" => Datum::Float8(self.server.channels.usage()),
             "setseed" => {
                 if let Datum::Float8(seed) = args[0] {
-                    self.state.random.set_seed(*seed)?;
+                    self.state.random(|random| random.set_seed(*seed))?;
                 }
                 Datum::text("")
             }
@@ -387,7 +387,7 @@ impl Environment for Functions {
 
     fn seedable_random_u64(&self) -> SqlResult<u64> {
         self.state.require_client()?;
-        self.state.random.next().map_or_else(|| self.random_u64(), Ok)
+        self.state.random(|random| random.next_u64()).map_or_else(|| self.random_u64(), Ok)
     }
 
     fn ascending_time(&self, _ctx: &EvalContext<'_>) -> SqlResult<i64> {

@@ -90,6 +90,7 @@ pub struct BlockMark {
     notifications: PendingMark,
     large_objects: u64,
     statistics: StatisticsMark,
+    deferred: DeferredAtSavepoint,
 }
 
 /// The session state outside the block that a savepoint restores.
@@ -106,7 +107,6 @@ struct SavepointState {
     savepoint: Option<Savepoint>,
     read_only: bool,
     tables: TableModes,
-    deferred: DeferredAtSavepoint,
     block: BlockMark,
     session: SessionMark,
     _charge: Option<Reservation>,
@@ -285,6 +285,7 @@ impl Block {
             notifications: self.notifications.mark(),
             large_objects: self.large_objects.mark(),
             statistics: self.statistics.mark(),
+            deferred: self.deferred.at_savepoint(),
         }
     }
 
@@ -294,6 +295,7 @@ impl Block {
         self.notifications.rollback_to(mark.notifications);
         self.large_objects.rollback_to(mark.large_objects);
         self.statistics.rollback_to(mark.statistics);
+        self.deferred.restore_modes(mark.deferred);
     }
 
     pub fn has_savepoints(&self) -> bool {
@@ -319,9 +321,9 @@ impl Block {
         session: SessionMark,
         memory: &SessionMemory,
     ) -> SqlResult<usize> {
-        let ((tables, deferred), copied_bytes) = interrupt::measure(|| {
+        let ((tables, block), copied_bytes) = interrupt::measure(|| {
             let tables = self.open.as_ref().map(|open| open.used.modes_at_savepoint()).unwrap_or_default();
-            (tables, self.deferred.at_savepoint())
+            (tables, self.mark())
         });
         let bytes = size_of::<SavepointState>() + copied_bytes + session.advisory.bytes();
         let _charge = name.map(|_| memory.charge(bytes, "savepoint")).transpose()?;
@@ -330,8 +332,7 @@ impl Block {
             savepoint: self.open.as_ref().map(|open| open.txn.savepoint()),
             read_only: self.modes.read_only,
             tables,
-            deferred,
-            block: self.mark(),
+            block,
             session,
             _charge,
         });
@@ -351,7 +352,7 @@ impl Block {
     pub(super) fn rollback_to(&mut self, position: usize) -> Option<(SessionMark, Option<(Open, Savepoint)>)> {
         self.savepoints.truncate(position + 1);
         let state = self.savepoints.get(position)?;
-        self.deferred.rollback_to(state.deferred.clone());
+        self.deferred.rollback_to(state.block.deferred.clone());
         // A transaction that began after the savepoint continues, because the client has seen what it read.
         let undo = self.open.as_ref().map(|open| {
             open.used.rollback_modes_to(state.tables.clone());

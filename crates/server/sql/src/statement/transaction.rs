@@ -161,9 +161,10 @@ pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
     Ok(())
 }
 
-/// Makes the notifications and advisory locks so far outlast a restart of the running statement.
+/// Makes the notifications, advisory locks and generated values so far outlast a restart of the running statement.
 pub(super) async fn keep_side_effects(cx: &StatementContext) -> SqlResult<()> {
     queue_notifications(&cx.session)?;
+    cx.state().keep_generated_values();
     cx.state().advisory.end_statement(cx.server(), false).await?;
     resume_statement(&cx.session);
     Ok(())

@@ -165,6 +165,11 @@ impl DeferredChecks {
         self.0.lock().current = savepoint;
     }
 
+    /// Like [`DeferredChecks::rollback_to`], for the modes of SET CONSTRAINTS alone.
+    pub fn restore_modes(&self, savepoint: DeferredAtSavepoint) {
+        self.0.lock().current.modes = savepoint.modes;
+    }
+
     /// Discards the events for a retry of the transaction. The modes of SET CONSTRAINTS remain.
     pub fn forget(&self) {
         let mut state = self.0.lock();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use txn::{Allocation, SequenceState};
 use types::Oid;
 
+use crate::services::rewindable::Rewindable;
 use catalog::SequenceDescriptor;
 
 #[derive(Default)]
@@ -13,17 +14,16 @@ pub(crate) struct SessionSequences {
     pub(crate) blocks: Blocks,
     current: BTreeMap<Oid, i64>,
     /// The sequence of the last `nextval`.
-    last: Option<Oid>,
-    /// The undo log of `nextval`, with one entry for each sequence and statement.
-    undo: Vec<BeforeNextval>,
+    last: Rewindable<Option<Oid>>,
+    /// The undo log of `current`, with one entry for each sequence and statement.
+    undo: Vec<EarlierCurrval>,
     /// The position in `undo` at which the running statement began.
     statement: usize,
 }
 
-struct BeforeNextval {
+struct EarlierCurrval {
     sequence: Oid,
     current: Option<i64>,
-    last: Option<Oid>,
 }
 
 impl SessionSequences {
@@ -33,30 +33,45 @@ impl SessionSequences {
 
     /// The sequence of the last `nextval`, and its `currval`.
     pub fn lastval(&self) -> Option<(Oid, i64)> {
-        let sequence = self.last?;
+        let sequence = self.last.value?;
         Some((sequence, self.currval(sequence)?))
     }
 
     /// Replaces the sequence that `lastval` reads, and returns the earlier one.
     pub(crate) fn replace_last(&mut self, sequence: Option<Oid>) -> Option<Oid> {
-        std::mem::replace(&mut self.last, sequence)
+        std::mem::replace(&mut self.last.value, sequence)
     }
 
     pub(crate) fn note_nextval(&mut self, sequence: Oid, value: i64) {
-        let (current, last) = (self.current.insert(sequence, value), self.last.replace(sequence));
+        let earlier = self.current.insert(sequence, value);
+        self.log(sequence, earlier);
+        self.last.value = Some(sequence);
+    }
+
+    /// DISCARD SEQUENCES. A retry does not bring the unused values back, which only leaves a gap.
+    pub(crate) fn discard(&mut self) {
+        for (sequence, value) in std::mem::take(&mut self.current) {
+            self.log(sequence, Some(value));
+        }
+        self.last.value = None;
+        self.blocks = Blocks::default();
+    }
+
+    fn log(&mut self, sequence: Oid, current: Option<i64>) {
         if self.undo[self.statement..].iter().all(|before| before.sequence != sequence) {
-            self.undo.push(BeforeNextval { sequence, current, last });
+            self.undo.push(EarlierCurrval { sequence, current });
         }
     }
 
     pub(crate) fn begin_attempt(&mut self) {
         self.statement = self.undo.len();
+        self.last.begin_attempt();
     }
 
     /// Restores `currval` and `lastval`. The values that the attempt has used are not used again.
     pub(crate) fn undo_attempt(&mut self) {
+        self.last.undo_attempt();
         for before in self.undo.drain(self.statement..).rev() {
-            self.last = before.last;
             match before.current {
                 Some(value) => self.current.insert(before.sequence, value),
                 None => self.current.remove(&before.sequence),
@@ -67,10 +82,12 @@ impl SessionSequences {
     pub(crate) fn begin_transaction_attempt(&mut self) {
         self.undo.clear();
         self.statement = 0;
+        self.last.begin_transaction_attempt();
     }
 
     pub(crate) fn undo_transaction_attempt(&mut self) {
         self.statement = 0;
+        self.last.undo_transaction_attempt();
         self.undo_attempt();
     }
 
