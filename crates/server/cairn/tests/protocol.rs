@@ -364,6 +364,19 @@ fn copy_uses_only_files_below_the_external_directory_and_needs_a_privilege() {
 }
 
 #[test]
+fn copy_ignores_the_sync_after_its_execute_and_commits_at_the_next() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("create table jar (id int)");
+    let copy = [portal("copy jar from stdin"), execute(), sync(), message(b'd', b"1\n"), message(b'c', b"")].concat();
+    let failed = wire.exchange(&[copy.clone(), parse("select missing", &[]), sync()]);
+    assert_eq!(failed, "1 2 G C:COPY 1 E:42703 Z:I");
+    assert_eq!(wire.query("select count(*) from jar").first.as_deref(), Some("0"));
+    assert_eq!(wire.exchange(&[copy, sync()]), "1 2 G C:COPY 1 Z:I");
+    assert_eq!(wire.query("select count(*) from jar").first.as_deref(), Some("1"));
+}
+
+#[test]
 fn sql_and_execute_messages_take_turns_on_a_portal() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

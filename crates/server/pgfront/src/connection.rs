@@ -309,11 +309,13 @@ where
 
     async fn execute(&mut self, portal: &str, rows_max: u32) -> Next {
         self.out.formats = self.formats.get(portal).cloned().unwrap_or_default();
-        if self.wire.sync_is_next() {
+        self.out.expects_sync = self.wire.sync_is_next();
+        if self.out.expects_sync {
             self.session.sync_follows();
         }
         let result =
             watch(&self.front.env, self.wire, pin!(self.session.execute(portal, rows_max, &mut self.out))).await;
+        self.out.expects_sync = false;
         match result {
             Ok(()) => Next::Go,
             Err(error) => self.fail(error).await,

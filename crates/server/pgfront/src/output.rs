@@ -35,6 +35,8 @@ pub(crate) struct SocketOutput<S> {
     pub formats: Formats,
     /// The one value of the result is sent as a FunctionCallResponse, without a command tag.
     pub is_function_call: bool,
+    /// The running Execute has been told that Sync is the next message.
+    pub expects_sync: bool,
     pub transcoder: Transcoder,
 }
 
@@ -48,6 +50,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             writes: 0,
             formats: Formats::default(),
             is_function_call: false,
+            expects_sync: false,
             transcoder: Transcoder::default(),
         }
     }
@@ -217,6 +220,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                 }
             }
         })
+    }
+
+    fn awaits_sync(&self) -> bool {
+        self.expects_sync && !self.wire.sync_is_next()
     }
 
     fn copy_out(&mut self, format: CopyFormat, columns: usize) -> SqlResult<()> {

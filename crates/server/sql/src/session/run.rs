@@ -133,7 +133,8 @@ impl Attempt for Drain<'_, '_> {
         let drained = cx.guard(self.drain(&mut execution)).await;
         drained.inspect_err(|_| *self.failed_plan = execution.planned().cloned())?;
         transaction::queue_notifications(cx.session())?;
-        if cx.placement().commits && cx.session().block_is(|block| !block.explicit) {
+        if cx.placement().commits && cx.session().block_is(|block| !block.explicit) && !self.results.out().awaits_sync()
+        {
             commit::commit(cx).await?;
         }
         Ok(execution)

@@ -49,6 +49,11 @@ pub trait Output: Send {
     /// CopyInResponse; then the client's data, piece by piece: `None` at CopyDone, an error at CopyFail (57014).
     fn copy_in<'a>(&'a mut self, format: CopyFormat, columns: usize) -> BoxFuture<'a, SqlResult<()>>;
     fn copy_data(&mut self) -> BoxFuture<'_, SqlResult<Option<bytes::Bytes>>>;
+    /// True if COPY has consumed the Sync that followed its Execute, and no other Sync is next. The implicit transaction
+    /// must then stay open.
+    fn awaits_sync(&self) -> bool {
+        false
+    }
     /// CopyOutResponse, messages, CopyDone.
     fn copy_out(&mut self, format: CopyFormat, columns: usize) -> SqlResult<()>;
     /// One CopyData, which clients take for one row.
