@@ -26,6 +26,7 @@ pub struct Environment<'a> {
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     pub(super) session: Option<EvalContext<'a>>,
+    pub(super) time_context: Option<EvalContext<'a>>,
 }
 
 /// Rows that the caller supplies under a name, such as a trigger's transition table.
@@ -55,6 +56,7 @@ impl<'a> Environment<'a> {
             cancellation: &|| Ok(()),
             bindings: None,
             session: None,
+            time_context: None,
         }
     }
 
@@ -87,6 +89,11 @@ impl<'a> Environment<'a> {
     /// of `'now'`, of a local time, or of the name in a `regclass`.
     pub fn read_literals_in(self, session: EvalContext<'a>) -> Environment<'a> {
         Environment { session: Some(session), ..self }
+    }
+
+    /// Reads the literals of [`super::Bound::has_time_literals`] at once, in this context.
+    pub fn read_times_in(self, context: EvalContext<'a>) -> Environment<'a> {
+        Environment { time_context: Some(context), ..self }
     }
 
     /// `check` fails once the statement is cancelled or has timed out. The binder calls it for each query and join.

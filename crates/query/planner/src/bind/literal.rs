@@ -71,11 +71,16 @@ impl Binder<'_> {
             Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => Some(stored),
             _ => None,
         };
-        let value =
+        let mut value =
             match own_position.and_then(|at| stored_at(at).or_else(|| stored_at(StoredQuery::second_position(at)))) {
                 Some(stored) => stored.value().cloned(),
                 None => self.read_literal(&text, ty).map_err(self.placed(own_position.unwrap_or(at)))?,
             };
+        if value.is_none() && depends_on_time_settings(&text, ty) {
+            self.findings.has_time_literals = true;
+            // The cast reports an error in the text.
+            value = self.environment.time_context.and_then(|times| Datum::parse(&text, ty, &times).ok());
+        }
         let Some(value) = value else {
             return Ok(cast(
                 Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN },
@@ -228,6 +233,20 @@ static DATE_ORDERS: LazyLock<[Settings; 3]> = LazyLock::new(|| {
 fn is_time(ty: SqlType) -> bool {
     use SqlType as T;
     matches!(ty.base(), T::DATE | T::TIME | T::TIMETZ | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL)
+}
+
+/// Whether `DateStyle`, `IntervalStyle` or `TimeZone` may decide the meaning of a literal that does not refer to the clock.
+fn depends_on_time_settings(text: &str, ty: SqlType) -> bool {
+    const RANGES: [&str; 6] = ["daterange", "tsrange", "tstzrange", "datemultirange", "tsmultirange", "tstzmultirange"];
+    let ty = ty.element().unwrap_or(ty).base();
+    if ty == SqlType::INTERVAL {
+        return text.contains('-');
+    }
+    let reads_clock =
+        |word: &str| ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    // A user-defined type may have parts of any type.
+    (is_time(ty) || ty.entry().is_none_or(|entry| RANGES.contains(&entry.name)))
+        && !text.split(|character: char| !character.is_ascii_alphabetic()).any(reads_clock)
 }
 
 /// Whether the text has the same meaning under all settings.

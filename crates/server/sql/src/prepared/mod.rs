@@ -56,6 +56,8 @@ pub struct Prepared {
     cursor: OnceLock<Arc<Prepared>>,
     /// The last result of [`Prepared::declaring`].
     redeclared: RwLock<Option<Arc<Prepared>>>,
+    /// Set by [`Prepared::fixing_times`]. It holds the first plan since the statement's names have last changed.
+    analysis: Option<RwLock<Option<Arc<Planned>>>>,
     /// The newest is last.
     plans: RwLock<Vec<Arc<Planned>>>,
 }
@@ -82,6 +84,7 @@ impl Prepared {
             query_id: OnceLock::new(),
             cursor: OnceLock::new(),
             redeclared: RwLock::default(),
+            analysis: None,
             statement: None,
             declared: Vec::new(),
             parameter: None,
@@ -130,9 +133,42 @@ impl Prepared {
             return copy.clone();
         }
         let (range, parameter) = (self.range.clone(), self.parameter);
-        let copy = Arc::new(Prepared { declared, range, parameter, ..self.part(statement.clone()) });
+        let analysis = self.analysis.as_ref().map(|_| RwLock::default());
+        let copy = Arc::new(Prepared { declared, range, parameter, analysis, ..self.part(statement.clone()) });
         *self.redeclared.write() = Some(copy.clone());
         copy
+    }
+
+    /// A copy for one session, whose date and time literals keep the meaning that they have under the settings of `planned`.
+    /// As in PostgreSQL, that lasts until the statement is analysed again. A statement without such literals stays shared.
+    pub fn fixing_times(self: Arc<Self>, planned: &Arc<Planned>) -> Arc<Prepared> {
+        let Some(statement) = self.statement.as_ref().filter(|_| planned.has_time_literals) else { return self };
+        let (range, parameter) = (self.range.clone(), self.parameter);
+        let analysis = Some(RwLock::new(Some(planned.clone())));
+        let copy = Prepared { range, parameter, analysis, ..self.part(statement.clone()) };
+        copy.keep_plan(planned.clone());
+        Arc::new(copy)
+    }
+
+    /// The settings under which its date and time literals were fixed, unless those are the `current` ones.
+    pub fn time_settings(&self, current: &PlanSettings) -> Option<types::Settings> {
+        let first = self.analysis.as_ref()?.read().clone()?;
+        (*first.eval_settings() != current.eval).then(|| first.eval_settings().clone())
+    }
+
+    /// Precedes the choice of a plan. Forgets the fixed literals if the statement must be analysed again.
+    pub fn check_analysis(&self, catalog: &Catalog, settings: &PlanSettings) {
+        let first = self.analysis.as_ref().and_then(|analysis| analysis.read().clone());
+        if first.is_some_and(|first| !first.has_same_names(catalog, settings)) {
+            self.forget_plans();
+        }
+    }
+
+    /// Follows the choice of a plan, which fixes the literals if they are not fixed.
+    pub fn note_analysis(&self, planned: &Arc<Planned>) {
+        if let Some(analysis) = &self.analysis {
+            analysis.write().get_or_insert_with(|| planned.clone());
+        }
     }
 
     pub fn query(&self, query: Query) -> Arc<Prepared> {
@@ -194,6 +230,9 @@ impl Prepared {
     pub fn forget_plans(&self) {
         self.plans.write().clear();
         *self.redeclared.write() = None;
+        if let Some(analysis) = &self.analysis {
+            *analysis.write() = None;
+        }
     }
 
     /// True if its newest plan is a point read. The plan under the current catalog is then very likely one too.

@@ -34,6 +34,8 @@ pub struct Planned {
     pub locks: bool,
     /// It calls a function that may write.
     pub calls_volatile_routine: bool,
+    /// See [`Bound::has_time_literals`].
+    pub has_time_literals: bool,
     /// It reads `pg_prepared_statements` or `pg_cursors`.
     pub shows_session: bool,
     pub lifting: Lifting,
@@ -51,7 +53,7 @@ pub struct Planned {
     /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
     pub identity: OnceLock<(i64, u64)>,
     pub row_write: Option<RowWrite>,
-    /// A proxy has found that the statement needs the client's own session.
+    /// The statement needs the client's own session, so no proxy can run it.
     pub needs_client: AtomicBool,
     point: OnceLock<Option<PointRead>>,
     point_update: Option<PointUpdate>,
@@ -105,6 +107,7 @@ impl Planned {
         let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
             declarations: bound.declarations,
+            has_time_literals: bound.has_time_literals,
             row_write: RowWrite::of(&plan, catalog, &formats),
             needs_client: AtomicBool::new(calls_volatile_routine),
             bytes: 0,
@@ -140,6 +143,15 @@ impl Planned {
 
     pub fn is_valid(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> bool {
         self.has_settings(settings) && self.reads.is_valid(catalog) && self.statistics.is_current()
+    }
+
+    /// False after the changes for which PostgreSQL analyses a statement again: of its objects, or of the search path.
+    pub(super) fn has_same_names(&self, catalog: &Catalog, settings: &PlanSettings) -> bool {
+        self.settings.search_path == settings.search_path && self.reads.is_valid(catalog)
+    }
+
+    pub(super) fn eval_settings(&self) -> &types::Settings {
+        &self.settings.eval
     }
 
     /// True if `newer` replaces this plan.

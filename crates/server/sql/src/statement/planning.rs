@@ -1,13 +1,14 @@
 //! Finds or makes the plan of a statement under the session's names and settings.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use catalog::{Catalog, FIRST_USER_OID, RelationKind, Table, TableUses};
 use env::FastPath;
 use planner::bind;
 use planner::optimise::Hints;
 use sqlstate::{SqlError, SqlResult};
-use types::Datum;
+use types::{Datum, EvalContext};
 
 use super::StatementContext;
 use crate::prepared::{Literals, Optimiser, PlanSettings, Planned, Prepared};
@@ -186,11 +187,13 @@ fn kept_plan(
     make: impl FnOnce(Arc<PlanSettings>) -> SqlResult<Arc<Planned>>,
 ) -> SqlResult<Arc<Planned>> {
     let settings = plan_settings(cx);
+    prepared.check_analysis(catalog, &settings);
     let planned = match prepared.plan_for(catalog, &settings) {
         Some(planned) if cx.fast_paths().take(FastPath::PlanCache) => planned,
         _ if !cx.fast_paths().are_enabled() => make(settings)?,
         _ => make(settings).inspect(|planned| prepared.keep_plan(planned.clone()))?,
     };
+    prepared.note_analysis(&planned);
     note_use(cx, &planned);
     Ok(planned)
 }
@@ -234,15 +237,19 @@ fn bind_and_optimise(
     let catalog = &catalog.recording();
     let path = cx.search_path(catalog);
     let cancellation = &|| cx.state().cancel.check();
+    let (scope, time_settings) = (cx.eval_scope(), prepared.time_settings(&settings));
     let environment =
         prepared.environment(catalog, &path).with_cancellation(cancellation).with_row_security(settings.row_security);
     let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
+    let environment = match &time_settings {
+        Some(settings) => environment.read_times_in(EvalContext { settings, ..scope.eval() }),
+        None => environment,
+    };
     let mut bound = bind::bind(statement, environment)?;
     if settings.restricts_views {
         refuse_user_views(&bound.tables)?;
     }
     let denial = catalog.authorize(&path, &bound.privileges).err();
-    let scope = cx.eval_scope();
     let hints = Hints {
         eval: scope.eval().with_params(params.unwrap_or_default()),
         avoids_seq_scans: settings.avoids_seq_scans,
@@ -263,7 +270,10 @@ fn bind_and_optimise(
         cancellation,
     };
     let statistics = optimiser.run(&mut bound)?;
-    Ok(Planned::new(prepared, bound, catalog, settings, statistics, denial))
+    let planned = Planned::new(prepared, bound, catalog, settings, statistics, denial);
+    // A proxy would read the text under the present settings.
+    planned.needs_client.fetch_or(time_settings.is_some(), Ordering::Relaxed);
+    Ok(planned)
 }
 
 /// Enforces `restrict_nonsystem_relation_kind`. With it `pg_dump` avoids running a view that has replaced a table.
