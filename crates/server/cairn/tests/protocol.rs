@@ -371,6 +371,9 @@ fn copy_ignores_the_sync_after_its_execute_and_commits_at_the_next() {
     let copy = [portal("copy jar from stdin"), execute(), sync(), message(b'd', b"1\n"), message(b'c', b"")].concat();
     let failed = wire.exchange(&[copy.clone(), parse("select missing", &[]), sync()]);
     assert_eq!(failed, "1 2 G C:COPY 1 E:42703 Z:I");
+    let insert = [portal("insert into jar values (2)"), execute()].concat();
+    let failed = wire.exchange(&[copy.clone(), insert, parse("select missing", &[]), sync()]);
+    assert_eq!(failed, "1 2 G C:COPY 1 1 2 C:INSERT 0 1 E:42703 Z:I");
     assert_eq!(wire.query("select count(*) from jar").first.as_deref(), Some("0"));
     assert_eq!(wire.exchange(&[copy, sync()]), "1 2 G C:COPY 1 Z:I");
     assert_eq!(wire.query("select count(*) from jar").first.as_deref(), Some("1"));

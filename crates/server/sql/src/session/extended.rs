@@ -137,7 +137,8 @@ impl Session {
             return out.empty_query();
         }
         self.check_block(&prepared)?;
-        let commits = self.sync_follows || prepared.commits_at_once() && !self.context.has_block();
+        // COPY may consume the Sync, so the announcement must not outlast this Execute.
+        let commits = std::mem::take(&mut self.sync_follows) || prepared.commits_at_once() && !self.context.has_block();
         let placement = Placement { is_alone: commits && !self.context.has_block(), commits, in_message: false };
         // A point read has one row at most, so it gains nothing from being suspended.
         let runs_whole = rows_max == usize::MAX
