@@ -47,6 +47,10 @@ impl Session {
         self.context.statements.check_unused(name)?;
         let cx = self.statement_context(Placement::default());
         let mut statement = NamedStatement::new(&cx, prepared, self.execute_follows).await?;
+        // Drivers parse the unnamed statement for each execution, which must not cost a copy of it.
+        if !(name.is_empty() && self.execute_follows) {
+            statement = statement.fixing_times();
+        }
         if statement.described.is_none() && statement.prepared.parameter.is_some() {
             statement.inner_params = Box::pin(commands::parameter_types(&cx, &statement.prepared)).await?;
             if let Some(types) = &statement.inner_params {

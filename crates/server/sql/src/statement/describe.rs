@@ -51,13 +51,9 @@ pub async fn refresh_labels(cx: &StatementContext) -> SqlResult<()> {
 }
 
 impl NamedStatement {
-    /// Plans the statement, which reports its errors and fixes its types and its date and time literals.
+    /// Plans the statement, which reports its errors and fixes its types.
     pub async fn new(cx: &StatementContext, prepared: Arc<Prepared>, prefetches: bool) -> SqlResult<NamedStatement> {
         let described = describe(cx, &prepared, prefetches).await?;
-        let prepared = match &described {
-            Some(planned) => prepared.fixing_times(planned),
-            None => prepared,
-        };
         Ok(NamedStatement {
             prepared,
             described,

@@ -31,6 +31,14 @@ pub struct NamedStatement {
 }
 
 impl NamedStatement {
+    /// See [`Prepared::fixing_times`].
+    pub fn fixing_times(mut self) -> NamedStatement {
+        if let Some(planned) = &self.described {
+            self.prepared = self.prepared.fixing_times(planned);
+        }
+        self
+    }
+
     pub fn param_types(&self) -> &[SqlType] {
         let of_plan = self.described.as_ref().map(|planned| &planned.params[..]);
         of_plan.or(self.inner_params.as_deref()).unwrap_or_default()
