@@ -56,7 +56,7 @@ impl StatementContext {
             pace.yield_if_due(self.env(), &self.state().cancel).await?;
         }
         let request = Request::new(prepared, params);
-        let started = if self.mark_used() && sets_modes(prepared) {
+        let started = if self.mark_used() && needs_no_transaction(prepared) {
             Box::pin(self.run_before_transaction(request)).await
         } else if needs_own_retry(self) {
             Box::pin(retry_alone(self, Start(request))).await
@@ -73,7 +73,7 @@ impl StatementContext {
         self.may_commit && self.session.block(is_first) == Some(true)
     }
 
-    /// Runs a statement that sets the block's modes, and replaces the unused transaction by one that has them.
+    /// Runs a statement that may set the block's modes, and replaces the unused transaction by one that has them.
     async fn run_before_transaction(&self, request: Request<'_>) -> SqlResult<Execution> {
         if let Some(open) = self.session.block(Block::reopen).flatten() {
             open.rollback().await;
@@ -179,17 +179,21 @@ impl StatementContext {
     }
 }
 
-fn sets_modes(prepared: &Prepared) -> bool {
-    match prepared.utility() {
-        Some(Utility::SetTransaction { system_time, .. }) => system_time.is_none(),
-        Some(Utility::Set(variable)) => {
-            matches!(
-                variable.name.as_str(),
-                "transaction_isolation" | "transaction_read_only" | "transaction_deferrable"
-            )
-        }
-        _ => false,
-    }
+/// True if the statement changes only the session or its block, so that SET TRANSACTION may follow it.
+fn needs_no_transaction(prepared: &Prepared) -> bool {
+    matches!(
+        prepared.utility(),
+        Some(
+            Utility::SetTransaction { system_time: None, .. }
+                | Utility::Set(_)
+                | Utility::Reset(_)
+                | Utility::SetSessionCharacteristics { .. }
+                | Utility::SetConstraints { .. }
+                | Utility::Listen(_)
+                | Utility::Unlisten(_)
+                | Utility::Notify { .. }
+        )
+    )
 }
 
 struct Start<'a>(Request<'a>);
