@@ -99,6 +99,11 @@ impl StoredQuery {
     /// The position of a [`Referent::Column`] whose qualifier is the name that this table had.
     pub const POLICY_TABLE_NAME_POSITION: At = At::MAX / 2;
 
+    /// Whether the row at `at` begins with ROW. In GROUP BY, earlier releases ignore that keyword.
+    pub fn has_row_keyword(&self, at: At) -> bool {
+        self.choices.is_some() && self.text.get(at as usize..).is_some_and(|text| text.starts_with(['r', 'R']))
+    }
+
     pub fn new(text: String, mut references: Vec<Reference>, mut depends_on: Vec<ObjectId>) -> StoredQuery {
         references.sort_by_key(|reference| reference.at);
         references.dedup_by_key(|reference| reference.at);

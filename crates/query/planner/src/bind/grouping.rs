@@ -71,6 +71,14 @@ impl Grouping {
     }
 }
 
+fn has_constant_field(row: &ast::Expr) -> bool {
+    let ExprKind::Row(fields) = &row.kind else { return false };
+    fields.iter().any(|field| {
+        matches!(field.kind, ExprKind::Number(_) | ExprKind::Text(_) | ExprKind::Bool(_) | ExprKind::Null)
+            || has_constant_field(field)
+    })
+}
+
 impl Binder<'_> {
     pub(super) fn group_by(&mut self, select: &ast::Select, targets: &mut [BoundTarget]) -> SqlResult<Grouping> {
         let has_sets = !select.group_by.iter().all(|item| matches!(item, GroupItem::Expr(_)));
@@ -145,11 +153,10 @@ impl Binder<'_> {
         targets: &mut [BoundTarget],
         grouping: &mut Grouping,
     ) -> SqlResult<Vec<usize>> {
-        // `ROW(…)` is one key, which is NULL as a whole in the sets that leave it out.
-        let text = self.environment.source.get(written.at as usize..).unwrap_or_default();
-        let may_split = grouping.sets.is_none() || !text.starts_with(['r', 'R']);
+        // `ROW(…)` is one key: it is NULL as a whole in the sets that leave it out, and its constants are not positions.
+        // Where that makes no difference, its fields are keys, as they were in earlier releases.
         if let ExprKind::Row(fields) = &written.kind
-            && may_split
+            && !(self.has_row_keyword(written) && (grouping.sets.is_some() || has_constant_field(written)))
             && !fields.iter().any(super::row::is_star)
         {
             let keys = fields.iter().map(|field| self.group_keys(field, targets, grouping));
@@ -176,6 +183,13 @@ impl Binder<'_> {
             None => grouping.find(&bound, &self.level().pending),
         };
         Ok(vec![known.unwrap_or_else(|| grouping.push(bound, target, &self.ids))])
+    }
+
+    fn has_row_keyword(&self, row: &ast::Expr) -> bool {
+        match &self.expansion.stored {
+            Some(stored) => stored.has_row_keyword(row.at),
+            None => self.environment.source.get(row.at as usize..).is_some_and(|text| text.starts_with(['r', 'R'])),
+        }
     }
 
     /// Binds `GROUPING(…)` to a placeholder.

@@ -313,7 +313,7 @@ impl QueryWriter<'_> {
     /// In GROUP BY, `(a, b)` is a list of keys and not a row.
     fn group_key(&mut self, key: &ast::Expr, outputs: &[Output]) {
         match &key.kind {
-            ExprKind::Row(keys) => {
+            ExprKind::Row(keys) if !self.stored.has_row_keyword(key.at) => {
                 self.enclosed_if(true, |writer| writer.separated(keys, ", ", |writer, key| writer.key(key, outputs)))
             }
             _ => self.key(key, outputs),
