@@ -1,20 +1,21 @@
 //! The values of a window function for the rows of one partition.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use functions::Aggregate;
 use planner::plan::expression::is_volatile;
 use planner::plan::{FrameBound, FrameExclude, WindowCall, WindowFunction};
 use sqlstate::{SqlError, SqlResult};
-use types::Datum;
+use types::{Datum, Row};
 
 use super::frame::Frames;
 use super::partition::Partition;
 use super::sliding::Sliding;
-use crate::Context;
 use crate::expressions::Evaluator;
 use crate::operators::aggregate::Transition;
-use crate::spill::{Meter, Spool};
+use crate::spill::{Meter, Spool, SpooledRow};
+use crate::{Batch, Context};
 
 pub struct Functions<'a> {
     pub ctx: &'a Context,
@@ -24,7 +25,28 @@ pub struct Functions<'a> {
     pub frames: Frames<'a>,
 }
 
-/// The arguments in a row of [`Functions::aggregate_args`]; `None` if FILTER removes the row.
+/// The arguments of an aggregate for the rows of a partition. They may fail, so they are evaluated only for rows in a frame.
+pub struct Arguments<'a> {
+    functions: &'a Functions<'a>,
+    aggregate: &'a Aggregate,
+    /// See [`Functions::extend_args`].
+    known: &'a Spool,
+}
+
+impl<'a> Arguments<'a> {
+    /// Whether the row passes FILTER, and then its arguments.
+    pub async fn row(&self, row: usize) -> SqlResult<SpooledRow<'a>> {
+        let known = self.known.row(row)?;
+        if !known[0].is_null() {
+            return Ok(known);
+        }
+        let (passes, args) = Box::pin(self.functions.evaluate_args(self.aggregate, row)).await?;
+        let values: Row = [Datum::Bool(passes)].into_iter().chain(args).collect();
+        Ok(SpooledRow::InBlock(Arc::new(Batch::from(vec![values])), 0))
+    }
+}
+
+/// The arguments in a result of [`Arguments::row`]; `None` if FILTER removes the row.
 pub fn passing_args(row: &[Datum]) -> Option<&[Datum]> {
     matches!(row[0], Datum::Bool(true)).then(|| &row[1..])
 }
@@ -93,7 +115,8 @@ impl Functions<'_> {
         for row in values.len()..self.partition.len() {
             self.ctx.step().await?;
             let Some(frame) = self.frames.frame(self.ctx, row)? else { break };
-            self.aggregate_args(aggregate, args, frame.end).await?;
+            self.extend_args(aggregate, args, row, &frame).await?;
+            let args = &Arguments { functions: self, aggregate, known: args };
             let value = match state {
                 FrameState::Sliding(sliding) => sliding.value(self.ctx, args, frame).await?,
                 FrameState::Accumulated(known) => self.accumulate(aggregate, args, known, row, frame).await?,
@@ -119,7 +142,7 @@ impl Functions<'_> {
     async fn accumulate(
         &self,
         aggregate: &Aggregate,
-        args: &Spool,
+        args: &Arguments<'_>,
         known: &mut Accumulated,
         row: usize,
         frame: Range<usize>,
@@ -133,7 +156,7 @@ impl Functions<'_> {
         }
         for member in self.frames.members(row, known.rows.end..frame.end)? {
             self.ctx.step().await?;
-            if let Some(args) = passing_args(&args.row(member)?) {
+            if let Some(args) = passing_args(&args.row(member).await?) {
                 known.state.update(self.ctx, args).await?;
             }
         }
@@ -143,7 +166,7 @@ impl Functions<'_> {
     }
 
     /// Removes the rows before `start` with the inverse function of a moving aggregate. Returns false if that is impossible.
-    async fn advance_start(&self, args: &Spool, known: &mut Accumulated, start: usize) -> SqlResult<bool> {
+    async fn advance_start(&self, args: &Arguments<'_>, known: &mut Accumulated, start: usize) -> SqlResult<bool> {
         if start == known.rows.start {
             return Ok(true);
         }
@@ -153,7 +176,7 @@ impl Functions<'_> {
         }
         for row in known.rows.start..start {
             self.ctx.step().await?;
-            if let Some(args) = passing_args(&args.row(row)?)
+            if let Some(args) = passing_args(&args.row(row).await?)
                 && !state.remove(self.ctx, args).await?
             {
                 return Ok(false);
@@ -163,20 +186,35 @@ impl Functions<'_> {
         Ok(true)
     }
 
-    /// For each row before `end`: whether it passes FILTER, and then the arguments.
-    async fn aggregate_args(&self, aggregate: &Aggregate, all: &mut Spool, end: usize) -> SqlResult<()> {
-        for row in all.len()..end {
+    /// Extends `all` to the last member of `frame`, which is that of `row`. It holds the result of FILTER and the arguments
+    /// for each row, or NULLs for a row that was passed over.
+    async fn extend_args(
+        &self,
+        aggregate: &Aggregate,
+        all: &mut Spool,
+        row: usize,
+        frame: &Range<usize>,
+    ) -> SqlResult<()> {
+        for member in self.frames.members(row, all.len().max(frame.start)..frame.end)? {
             self.ctx.step().await?;
-            let row = self.partition.row(row)?;
-            let (passes, args) = match &aggregate.filter {
-                Some(filter) if !self.evaluator.holds(self.ctx, filter, &row).await? => {
-                    (false, vec![Datum::Null; aggregate.args.len()])
-                }
-                _ => (true, self.evaluator.row(self.ctx, &aggregate.args, &row).await?),
-            };
+            while all.len() < member {
+                self.ctx.step().await?;
+                all.push(self.ctx, vec![Datum::Null; 1 + aggregate.args.len()])?;
+            }
+            let (passes, args) = self.evaluate_args(aggregate, member).await?;
             all.push(self.ctx, [Datum::Bool(passes)].into_iter().chain(args))?;
         }
         Ok(())
+    }
+
+    async fn evaluate_args(&self, aggregate: &Aggregate, row: usize) -> SqlResult<(bool, Row)> {
+        let row = self.partition.row(row)?;
+        Ok(match &aggregate.filter {
+            Some(filter) if !self.evaluator.holds(self.ctx, filter, &row).await? => {
+                (false, vec![Datum::Null; aggregate.args.len()])
+            }
+            _ => (true, self.evaluator.row(self.ctx, &aggregate.args, &row).await?),
+        })
     }
 
     /// `None` if the value depends on an unread row.

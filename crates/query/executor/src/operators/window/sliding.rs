@@ -10,9 +10,8 @@ use functions::Accumulator;
 use sqlstate::SqlResult;
 use types::Datum;
 
-use super::functions::passing_args;
+use super::functions::{Arguments, passing_args};
 use crate::Context;
-use crate::spill::Spool;
 
 pub struct Sliding {
     empty: Accumulator,
@@ -30,13 +29,13 @@ impl Sliding {
         Sliding { front: vec![empty.clone()], held: ctx.reservation(), back: empty.clone(), empty, middle: 0, end: 0 }
     }
 
-    pub async fn value(&mut self, ctx: &Context, args: &Spool, frame: Range<usize>) -> SqlResult<Datum> {
+    pub async fn value(&mut self, ctx: &Context, args: &Arguments<'_>, frame: Range<usize>) -> SqlResult<Datum> {
         if frame.start > self.middle || self.middle - frame.start >= self.front.len() || frame.end < self.end {
             self.restart(ctx, args, &frame).await?;
         }
         for row in self.end..frame.end {
             ctx.step().await?;
-            if let Some(args) = passing_args(&args.row(row)?) {
+            if let Some(args) = passing_args(&args.row(row).await?) {
                 self.back.update(args, &ctx.eval())?;
             }
         }
@@ -47,14 +46,14 @@ impl Sliding {
     }
 
     /// Puts the middle at the end of `frame`.
-    async fn restart(&mut self, ctx: &Context, args: &Spool, frame: &Range<usize>) -> SqlResult<()> {
+    async fn restart(&mut self, ctx: &Context, args: &Arguments<'_>, frame: &Range<usize>) -> SqlResult<()> {
         self.front.truncate(1);
         let bytes = (frame.len() + 1) * size_of::<Accumulator>();
         self.held.grow(bytes.saturating_sub(self.held.bytes()))?;
         for row in frame.clone().rev() {
             ctx.step().await?;
             let mut state = self.empty.clone();
-            if let Some(args) = passing_args(&args.row(row)?) {
+            if let Some(args) = passing_args(&args.row(row).await?) {
                 state.update(args, &ctx.eval())?;
             }
             state.merge(self.front[self.front.len() - 1].clone())?;
