@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use planner::plan::Plan;
+use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 
 use crate::PlanRef;
@@ -32,6 +32,8 @@ pub struct Scope {
     pub(crate) returns_single_rows: bool,
     /// The statement calls a function that may write.
     pub(crate) runs_statements: bool,
+    /// The data-modifying CTEs, and those that read one.
+    pub(crate) writing_ctes: Vec<usize>,
 }
 
 struct Binding {
@@ -58,6 +60,12 @@ impl Scope {
 
     pub fn running_statements(self, runs_statements: bool) -> Scope {
         Scope { runs_statements, ..self }
+    }
+
+    /// Whether reading `plan` makes a data-modifying CTE run.
+    pub(crate) fn drives_writes(&self, plan: &Plan) -> bool {
+        let is_writing = |node: &Node| matches!(node, Node::CteScan { id } if self.writing_ctes.contains(id));
+        !self.writing_ctes.is_empty() && plan.nodes().any(is_writing)
     }
 
     /// Wraps the operator of `plan` so that it is measured, if the statement is profiled.

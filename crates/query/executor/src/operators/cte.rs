@@ -43,6 +43,9 @@ impl With {
             if modifies_rows(&cte.plan) {
                 modifying.push(buffer.clone());
             }
+            if modifies_rows(&cte.plan) || scope.drives_writes(&cte.plan) {
+                scope.writing_ctes.push(cte.id);
+            }
             scope = scope.with_cte(cte.id, buffer);
         }
         Ok(With { body: opener(&body, &scope, demand)?, modifying, writes, demand: demand.clone(), ahead: None })

@@ -23,7 +23,9 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, S
 /// Chooses how rows are locked when the first ones are requested, and locks no more than are demanded.
 ///
 /// As in PostgreSQL, it skips a row that a later command of the transaction has updated or deleted by the time the row is
-/// requested. That command may be in a function of this statement, or in the body of a loop over it.
+/// requested. That command may be in a function of this statement, or in the body of a loop over it. It also skips the rows
+/// that the statement itself has changed, if its input reads a data-modifying CTE. Otherwise the order of the lock and the
+/// change would depend on the plan.
 pub struct LockRows {
     input: PlanRef,
     targets: PlanRef<[LockTarget]>,
@@ -94,8 +96,9 @@ impl Operator for LockRows {
             // A function above this operator may change the rows that follow the one for which it is called.
             let rows_max = if self.scope.runs_statements { 1 } else { usize::MAX };
             while let Some(mut rows) = locking.next(ctx, rows_max).await? {
-                if ctx.txn().snapshot().command != ctx.snapshot().command {
-                    Box::pin(remove_modified(ctx, &self.targets, &mut rows)).await?;
+                let follows_writes = self.scope.drives_writes(&self.input);
+                if follows_writes || ctx.txn().snapshot().command != ctx.snapshot().command {
+                    Box::pin(remove_modified(ctx, &self.targets, &mut rows, follows_writes)).await?;
                 }
                 if self.remaining < usize::MAX {
                     self.remaining -= rows.len();
@@ -109,14 +112,15 @@ impl Operator for LockRows {
     }
 }
 
-/// Removes the rows in which a later command has updated or deleted the row of any target.
-async fn remove_modified(ctx: &Context, targets: &[LockTarget], rows: &mut Batch) -> SqlResult<()> {
+/// Removes the rows in which a later command has updated or deleted the row of any target. With `own_too`, so
+/// does a change by this statement.
+async fn remove_modified(ctx: &Context, targets: &[LockTarget], rows: &mut Batch, own_too: bool) -> SqlResult<()> {
     ctx.step().await?;
     for target in targets {
         let mut are_unmodified = Vec::with_capacity(rows.len());
         for key in target_keys(ctx, target, rows).await? {
             let author = key.map(|key| ctx.txn().written_since(ctx.snapshot(), &key)).transpose()?.flatten();
-            are_unmodified.push(author != Some(WrittenBy::LaterCommand));
+            are_unmodified.push(author.is_none_or(|author| author == WrittenBy::ThisCommand && !own_too));
         }
         rows.retain(&are_unmodified);
     }
