@@ -238,6 +238,9 @@ pub struct Selection {
     /// Set if that cluster may be only a copy of this other one.
     #[prost(fixed64, optional, tag = "6")]
     pub original: Option<u64>,
+    /// Set if that cluster may have been replaced by this other one.
+    #[prost(fixed64, optional, tag = "7")]
+    pub successor: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -467,6 +467,8 @@ fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
         assert!(restored.contains("a restored copy of cluster 0000000000000001"), "{restored}");
         first.run("BACKUP TO 'file:a'").await;
         assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
+        let restored = first.run("RESTORE DATABASE cairn AS later FROM 'file:a'").await;
+        assert!(restored.contains("taken the destination back from cluster 0000000000000002"), "{restored}");
         let listed = first.run("LIST BACKUPS IN 'file:a'").await;
         let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();
         assert_eq!(clusters, ["0000000000000001", "0000000000000002", "0000000000000001"]);

@@ -6,7 +6,7 @@
 //!
 //! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
 //! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
-//! A restore prefers the backups of the latest owner, and warns if it reads one that may be a copy's.
+//! A restore prefers the backups of the latest owner, and warns if it reads one that may be a copy's or a replaced cluster's.
 
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
@@ -58,6 +58,15 @@ impl Backups {
             true => owner.inherited,
             false => writer.origin.filter(|origin| origin.cluster == owner.cluster),
         }
+    }
+
+    /// The restored cluster that has lost the archive to this backup's cluster, if that could still reclaim it at the time.
+    pub fn displaced_by(&self, backup: &Manifest) -> Option<u64> {
+        let at_ms = Timestamp(backup.at).unix_ms();
+        let is_reclaimed = |origin: Origin| origin.cluster == backup.cluster && origin.may_reclaim(at_ms);
+        let (_, displaced) =
+            self.complete().rfind(|(_, it)| it.at < backup.at && it.inherited.is_some_and(is_reclaimed))?;
+        Some(displaced.cluster)
     }
 
     /// A remark for the result of a backup that changes the owner.

@@ -29,7 +29,7 @@ impl Driver<'_> {
         let backups = self.archive.backups().await?;
         let chain = self.archive.whole_chain(&backups, &point.backup).await?;
         let (_, last) = chain.last().expect("a chain ends with the backup itself");
-        let selection = self.select(point, scope, last).await?;
+        let selection = self.select(point, scope, last, backups.displaced_by(last)).await?;
         let plan: RestorePlan = self.call(Call::PlanRestore(selection.clone())).await?;
         let stages = stages(&chain, &plan);
         let total = stages.iter().flat_map(|stage| &stage.files).map(|file| file.bytes).sum();
@@ -44,7 +44,13 @@ impl Driver<'_> {
         self.call(Call::Publish(selection)).await
     }
 
-    async fn select(&self, point: &RestorePoint, scope: &Scope, manifest: &Manifest) -> SqlResult<Selection> {
+    async fn select(
+        &self,
+        point: &RestorePoint,
+        scope: &Scope,
+        manifest: &Manifest,
+        successor: Option<u64>,
+    ) -> SqlResult<Selection> {
         let files = manifest.files_of(Layer::CatalogBase).chain(manifest.files_of(Layer::CatalogHistory));
         let mut catalog = Vec::new();
         for file in files.collect::<Vec<_>>() {
@@ -59,6 +65,7 @@ impl Driver<'_> {
             cluster_version: manifest.cluster_version,
             cluster: manifest.cluster,
             original: manifest.original(),
+            successor,
         })
     }
 
