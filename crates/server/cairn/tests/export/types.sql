@@ -114,10 +114,10 @@ INSERT INTO sample (type, texts) VALUES
     ('integer[]', ARRAY['{{1,2},{3,NULL}}', '[-1:0]={7,8}', '{}']),
     ('jsonb[]', ARRAY['{{1},{2}}', '{[1],[2]}', '{"null",NULL}']);
 
--- The last row has no samples left.
+-- The last row has no samples left. There are no arrays of a domain over an array.
 SELECT format('CREATE TABLE a AS SELECT n, %s FROM generate_series(1, 5) n', string_agg(format(
-    '%1$s AS value%2$s, ARRAY[%1$s] AS array%2$s',
+    '%1$s AS value%2$s, ARRAY[%1$s%3$s] AS array%2$s',
     format('(CASE n %s END)::%s', (SELECT string_agg(format('WHEN %s THEN %L::%s', n, t, type), ' ')
         FROM unnest(texts) WITH ORDINALITY u (t, n)), type),
-    id), ', ' ORDER BY id))
+    id, CASE type WHEN 'numbers' THEN '::integer[]' END), ', ' ORDER BY id))
 FROM sample \gexec
