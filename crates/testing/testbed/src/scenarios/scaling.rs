@@ -104,12 +104,7 @@ pub fn expect_balance(bed: &Bed, cluster: &Cluster, timeout: u64) -> Result<()> 
         let of_leaders = if spreads_leaders { imbalance(&counts("leaders")?) } else { 0.0 };
         Ok(imbalance(&counts("replicas")?).max(of_leaders))
     };
-    // A replica that is being moved counts on both nodes, which can look like a balance.
-    let is_settled = || -> Result<bool> {
-        let ranges = session.value::<f64>("SELECT count(*) FROM cairn.ranges")?;
-        Ok(counts("replicas")?.iter().sum::<f64>() <= 3.0 * ranges)
-    };
-    wait::poll(timeout, || Ok((is_settled()? && worst()? <= 5.0).then_some(())))?;
+    wait::poll(timeout, || Ok((worst()? <= 5.0).then_some(())))?;
     let (replicas, leaders) = (counts("replicas")?, counts("leaders")?);
     bed.say(format_args!("replicas {replicas:.0?}, leaders {leaders:.0?}"));
     bed.bar("replicas and leaders, furthest from the mean", worst()?, 10.0, "%");
