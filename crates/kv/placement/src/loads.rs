@@ -15,8 +15,11 @@ const MEMORY: Duration = Duration::from_secs(15);
 /// The keys per second below which a range is forgotten.
 const RATE_MIN: f64 = 0.01;
 
-/// The keys per second below which a gateway does not attract a leader.
-const GATEWAY_RATE_MIN: f64 = 20.0;
+/// The keys per second from which a gateway attracts a leader.
+pub const FOLLOWED_RATE_MIN: u64 = 20;
+/// The keys per second below which a gateway does not keep a leader. A transfer loses a second or two of counts, so with one
+/// threshold for both, a leader near it would move to its gateway and away again indefinitely.
+const KEPT_RATE_MIN: u64 = FOLLOWED_RATE_MIN / 2;
 
 #[derive(Debug, Default)]
 pub struct Loads {
@@ -30,6 +33,7 @@ pub struct Loads {
 pub struct MainGateway {
     pub node: NodeId,
     pub percent: u64,
+    pub keys_per_second: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,7 +63,8 @@ impl Loads {
         self.demand.iter().for_each(|((range, _), rate)| *totals.entry(*range).or_default() += rate.at(now));
         let main = |((range, node), rate): (&(RangeId, NodeId), &Rate)| {
             let percent = (100.0 * rate.at(now) / totals[range]).round() as u64;
-            (percent > 50 && rate.at(now) >= GATEWAY_RATE_MIN).then_some((*range, MainGateway { node: *node, percent }))
+            let gateway = MainGateway { node: *node, percent, keys_per_second: rate.at(now) as u64 };
+            (percent > 50 && gateway.keys_per_second >= KEPT_RATE_MIN).then_some((*range, gateway))
         };
         self.demand.iter().filter_map(main).collect()
     }
@@ -95,8 +100,9 @@ mod tests {
         let counted = [(2, 1, 9_000), (2, 2, 1_000), (3, 1, 5_000), (3, 2, 5_000), (4, 3, 10)];
         let demand = |(range, gateway, keys)| Demand { range: RangeId(range), gateway: NodeId(gateway), keys };
         loads.add_demand(&counted.map(demand), now);
-        let main = |percent| MainGateway { node: NodeId(1), percent };
-        assert_eq!(loads.main_gateways(now), BTreeMap::from([(SYSTEM_RANGE, main(70)), (RangeId(2), main(90))]));
+        let main = |percent, keys_per_second| MainGateway { node: NodeId(1), percent, keys_per_second };
+        let expected = [(SYSTEM_RANGE, main(70, 933)), (RangeId(2), main(90, 600))];
+        assert_eq!(loads.main_gateways(now), BTreeMap::from(expected));
     }
 
     #[test]

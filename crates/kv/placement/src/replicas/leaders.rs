@@ -20,6 +20,7 @@ use super::node_model::{NodeModel, has_replica};
 use super::spread::TOLERANCE;
 use super::{Action, Decision};
 use crate::directory::Entry;
+use crate::loads::FOLLOWED_RATE_MIN;
 
 /// The margin as a percentage of the mean load, unless `Limits::load_margin` is higher.
 const LOAD_MARGIN_PERCENT: u64 = 20;
@@ -92,7 +93,10 @@ impl<'a> NodeModel<'a> {
     }
 
     fn move_to_gateway(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
-        let gateway = self.situation.gateways.get(&entry.descriptor.id).filter(|it| it.percent >= FOLLOWED_PERCENT)?;
+        let gateway = self.situation.gateways.get(&entry.descriptor.id)?;
+        if gateway.percent < FOLLOWED_PERCENT || gateway.keys_per_second < FOLLOWED_RATE_MIN {
+            return None;
+        }
         let to = self.takers(entry, from).find(|to| *to == gateway.node)?;
         Some(Move { entry, from, to, why: format!("{} % of its requests come from {to}", gateway.percent) })
     }

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use env::Mono;
 use keyspace::{Epoch, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, Span};
-use rpc::cluster::{NodeInfo, NodeMode, ReplicaStatus};
+use rpc::cluster::{Demand, NodeInfo, NodeMode, ReplicaStatus};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use super::{Action, Decision, Limits, Situation, lacking_voters, plan, violations, why_it_stays};
+use crate::loads::Loads;
 use crate::{Directory, MainGateway};
 
 const REPAIR: Duration = Duration::from_secs(300);
@@ -923,12 +924,38 @@ fn leaders_and_the_oracle_follow_their_main_gateway_and_stay_there() {
     cluster.settle();
     let mut send_from_n3 = |percent| {
         cluster.rates = (2..=12).map(|range| (RangeId(range), 5_000)).collect();
-        cluster.gateways = (1..=12).map(|range| (RangeId(range), MainGateway { node: NodeId(3), percent })).collect();
+        let gateway = MainGateway { node: NodeId(3), percent, keys_per_second: 50 * percent };
+        cluster.gateways = (1..=12).map(|range| (RangeId(range), gateway)).collect();
         cluster.settle();
         cluster.ranges.iter().filter(|range| range.leader == NodeId(3)).count()
     };
     assert!(send_from_n3(60) < 6);
     assert_eq!([send_from_n3(90), send_from_n3(60)], [12, 12]);
+}
+
+#[test]
+fn a_steady_load_moves_a_leader_to_its_gateway_once_or_never() {
+    for keys in 1..=40 {
+        let mut cluster = Cluster::new(3, 12);
+        cluster.settle();
+        let (mut loads, mut moves) = (Loads::default(), 0);
+        let mut just_moved: Vec<RangeId> = Vec::new();
+        for second in 1..=120 {
+            let now = Mono::default() + Duration::from_secs(second);
+            // A new leader does not report its first second.
+            let reporting = (2..=12).map(RangeId).filter(|range| !just_moved.contains(range));
+            let counted: Vec<Demand> = reporting.map(|range| Demand { range, gateway: NodeId(1), keys }).collect();
+            loads.add_demand(&counted, now);
+            cluster.gateways = loads.main_gateways(now);
+            just_moved.clear();
+            for decision in cluster.plan() {
+                cluster.carry_out(&decision);
+                just_moved.push(decision.range);
+            }
+            moves += just_moved.len();
+        }
+        assert_eq!(moves, if keys < 20 { 0 } else { 8 }, "at {keys} keys a second");
+    }
 }
 
 #[test]
