@@ -1,10 +1,11 @@
 //! Clusters that grow in nodes or in data while clients write.
 
 use std::io::Write;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use workloads::Tally;
 
 use super::bed::Bed;
 use crate::cluster::Cluster;
@@ -20,24 +21,32 @@ const RETRIES_MAX: u64 = 10;
 /// With so few ranges, placement keeps the leaders beside the oracle.
 const RANGES_LED_TOGETHER: u64 = 4;
 
+/// For how long a balance must last.
+const BALANCE_PERIOD: Duration = Duration::from_secs(5);
+
+/// All clients use node 1, which attracts the leaders (decision 32). So the replicas must be balanced under the load, and the
+/// leaders after it.
 pub fn grow(bed: &Bed) -> Result<()> {
     const RATE: u32 = 200;
     let mut cluster = bed.start_nodes(1)?;
-    // With this many clients the rate does not depend on the latency.
-    let load = Bank::create(&cluster, 1000, 50)?.start(&cluster, &[1], 32, Some(RATE))?;
-    for count in [3, 5] {
+    let (bank, mut tallies) = (Bank::create(&cluster, 1000, 50)?, Vec::new());
+    for count in [3, 5, 3] {
+        // With this many clients the rate does not depend on the latency.
+        let load = bank.start(&cluster, &[1], 32, Some(RATE))?;
         wait::seconds(10.0)?;
         cluster.grow(count)?;
+        for node in cluster.nodes().into_iter().rev().filter(|node| *node > count) {
+            cluster.decommission(node.into())?;
+            cluster.stop(&[node])?;
+            bed.say(format_args!("decommissioned node {node}"));
+        }
+        let worst = lasting_imbalance(bed, &cluster, &["replicas"], 60)?;
+        bed.bar("replicas under load, furthest from the mean", worst, 10.0, "%");
+        tallies.push(finish(bed, load)?);
         expect_balance(bed, &cluster, 60)?;
     }
-    for node in [5, 4] {
-        cluster.decommission(node.into())?;
-        cluster.stop(&[node])?;
-        bed.say(format_args!("decommissioned node {node}"));
-    }
-    wait::seconds(10.0)?;
-    expect_balance(bed, &cluster, 60)?;
-    let rate = expect_steady_writes(bed, load)?;
+    bed.say(bank.audit(&cluster)?);
+    let rate = expect_steady_writes(bed, &tallies);
     bed.bar(format_args!("short of {RATE} transfers a second"), (f64::from(RATE) - rate).max(0.0), 4.0, "/s");
     Ok(())
 }
@@ -64,7 +73,7 @@ pub fn load(bed: &Bed, mib: u64) -> Result<()> {
     let ranges = "SELECT count(*) || ' ranges, the largest of ' || (max(size_bytes) >> 20) || ' MiB' FROM cairn.ranges";
     bed.say(session.value::<String>(ranges)?);
     expect_balance(bed, &cluster, 90)?;
-    expect_steady_writes(bed, load)?;
+    expect_steady_writes(bed, &[finish(bed, load)?]);
     bed.none("transactions that had to be retried", retries);
     bed.none("missing rows", session.value::<u64>("SELECT count(*) FROM big")?.abs_diff(parts * ROWS_PER_COPY));
     Ok(())
@@ -82,33 +91,55 @@ fn random_rows(part: u64) -> Result<Vec<u8>> {
     Ok(rows)
 }
 
-/// Returns the transfers per second.
-fn expect_steady_writes(bed: &Bed, load: Load) -> Result<f64> {
+/// Stops the clients, and fails unless the check of their work passes.
+fn finish(bed: &Bed, load: Load) -> Result<Tally> {
     let report = load.finish()?;
     bed.say(&report);
     report.verdict?;
-    bed.none("errors other than conflicts", report.tally.errors_except(CONFLICTS));
-    bed.time_bar("worst write outage", report.tally.worst_outage, 1.0);
-    bed.figure("transfers", report.tally.rate(), "/s");
-    Ok(report.tally.rate())
+    Ok(report.tally)
+}
+
+/// Returns the transfers per second over all runs.
+fn expect_steady_writes(bed: &Bed, runs: &[Tally]) -> f64 {
+    bed.none("errors other than conflicts", runs.iter().map(|run| run.errors_except(CONFLICTS)).sum());
+    bed.time_bar("worst write outage", runs.iter().map(|run| run.worst_outage).max().unwrap_or_default(), 1.0);
+    let elapsed: Duration = runs.iter().map(|run| run.elapsed).sum();
+    let rate = runs.iter().map(|run| run.acknowledged).sum::<u64>() as f64 / elapsed.as_secs_f64();
+    bed.figure("transfers", rate, "/s");
+    rate
 }
 
 /// Gives the cluster `timeout` seconds to spread its replicas and leaders.
 pub fn expect_balance(bed: &Bed, cluster: &Cluster, timeout: u64) -> Result<()> {
+    let spreads_leaders = cluster.session(1)?.value::<u64>("SELECT count(*) FROM cairn.ranges")? > RANGES_LED_TOGETHER;
+    let columns: &[&str] = if spreads_leaders { &["replicas", "leaders"] } else { &["replicas"] };
+    let worst = lasting_imbalance(bed, cluster, columns, timeout)?;
+    bed.bar("replicas and leaders, furthest from the mean", worst, 10.0, "%");
+    Ok(())
+}
+
+/// Waits until these columns of `cairn.nodes` stay balanced for a whole [`BALANCE_PERIOD`], or for `timeout` seconds. Returns the
+/// worst imbalance of the last period. One sample proves nothing, because a replica that is moving counts on both nodes.
+fn lasting_imbalance(bed: &Bed, cluster: &Cluster, columns: &[&str], timeout: u64) -> Result<f64> {
     let session = cluster.session(1)?;
     let counts = |of: &str| {
         session.column::<f64>(&format!("SELECT {of} FROM cairn.nodes WHERE state = 'live' ORDER BY node_id"))
     };
-    let spreads_leaders = session.value::<u64>("SELECT count(*) FROM cairn.ranges")? > RANGES_LED_TOGETHER;
-    let worst = || -> Result<f64> {
-        let of_leaders = if spreads_leaders { imbalance(&counts("leaders")?) } else { 0.0 };
-        Ok(imbalance(&counts("replicas")?).max(of_leaders))
-    };
-    wait::poll(timeout, || Ok((worst()? <= 5.0).then_some(())))?;
+    let mut worst = 0.0_f64;
+    wait::poll(timeout, || {
+        let began = Instant::now();
+        worst = 0.0;
+        while began.elapsed() < BALANCE_PERIOD {
+            for &column in columns {
+                worst = worst.max(imbalance(&counts(column)?));
+            }
+            wait::seconds(0.25)?;
+        }
+        Ok((worst <= 5.0).then_some(()))
+    })?;
     let (replicas, leaders) = (counts("replicas")?, counts("leaders")?);
     bed.say(format_args!("replicas {replicas:.0?}, leaders {leaders:.0?}"));
-    bed.bar("replicas and leaders, furthest from the mean", worst()?, 10.0, "%");
-    Ok(())
+    Ok(worst)
 }
 
 /// The largest distance from the mean, in percent of it. Less than a whole range does not count.
