@@ -172,13 +172,16 @@ fn initial_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |Address { class, object, .. }: Address, kind: char, items: &[AclItem]| {
         row! { equal.relation; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
     };
-    let functions = builtin::acls::FILE_FUNCTIONS.map(Oid).into_iter();
-    let functions = functions.filter_map(|oid| of_builtin(Securable::Routine(oid), class::ROUTINE, oid));
-    let initial = relations
-        .chain(functions)
-        .chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG))
-        .chain(public);
+    let initial = relations.chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG)).chain(public);
     let mut rows: Vec<Row> = initial.map(|(class, oid, items)| make(Address::new(class, oid), 'i', &items)).collect();
+    for entry in functions::all() {
+        let oid = Oid(entry.id.0);
+        let Some(items) = builtin::acls::initial(&Securable::Routine(oid)).items else { continue };
+        if entry.extension.is_none() || cx.extension_schema(entry.extension).is_some() {
+            let kind = if entry.extension.is_some() { 'e' } else { 'i' };
+            rows.push(make(Address::new(class::ROUTINE, oid), kind, &items));
+        }
+    }
     let exists = |role: Oid| role == PUBLIC_ROLE || cx.catalog.role_by_oid(role).is_some();
     for (object, items) in cx.catalog.extensions(cx.database()).into_iter().flat_map(|it| &it.initial_acls) {
         let items: Vec<AclItem> = items.iter().copied().filter(|it| exists(it.grantee) && exists(it.grantor)).collect();

@@ -132,7 +132,10 @@ impl Catalog {
             false => self.database_by_oid(database).map(|database| &database.builtin_acls),
         };
         let changed = changed.into_iter().flatten().find(|(known, _)| known == object);
-        let acl = changed.map_or_else(|| Cow::Owned(builtin::acls::initial(object)), |(_, acl)| Cow::Borrowed(acl));
+        let acl = match changed {
+            Some((_, stored)) => builtin::acls::changed(object, stored),
+            None => Cow::Owned(builtin::acls::initial(object)),
+        };
         Protection { class, owner: ROOT, acl }
     }
 

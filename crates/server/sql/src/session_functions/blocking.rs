@@ -55,7 +55,10 @@ pub fn call<'a>(
         _ if source.starts_with("pg_advisory_") || source.starts_with("pg_try_advisory_") => {
             Box::pin(advisory(session, source, args))
         }
-        _ => return monitoring::call(session, source, args).or_else(|| size::call(session, ctx, source, args)),
+        _ => {
+            return monitoring::call(session, function, source, args)
+                .or_else(|| size::call(session, ctx, source, args));
+        }
     })
 }
 

@@ -1,8 +1,9 @@
 //! The functions that read or reset statistics, or reload settings, on all nodes.
 
+use catalog::{Privileges, Securable};
 use env::BoxFuture;
-use sqlstate::{SqlError, SqlResult};
-use types::{Datum, SqlType};
+use sqlstate::SqlResult;
+use types::{Datum, FunctionId, Oid, SqlType};
 
 use super::{Functions, flag, integer, oid};
 use crate::monitor::proto::request::Kind;
@@ -10,16 +11,17 @@ use crate::monitor::proto::{ResetStatements, ResetUsage};
 use crate::server_views;
 use crate::services::monitoring::gather;
 
-/// Calls the function whose `prosrc` is `source`; `None` if it is another function. No argument is NULL.
+/// Calls `function`, whose `prosrc` is `source`; `None` if it is another function. No argument is NULL.
 pub(super) fn call<'a>(
     session: &'a Functions,
+    function: FunctionId,
     source: &'static str,
     args: &'a [Datum],
 ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
     let at = || session.server.now_micros();
     let reset = match source {
         "pg_stat_statements" => return Some(Box::pin(statements(session, flag(args.first().as_ref(), true)))),
-        "pg_reload_conf" => return Some(Box::pin(reload_settings(session, source))),
+        "pg_reload_conf" => return Some(Box::pin(reload_settings(session, function))),
         "pg_stat_statements_reset" => {
             let (user, database, query_id) = (oid(&args[0]), oid(&args[1]), integer(&args[2]));
             Kind::ResetStatements(ResetStatements { user, database, query_id, at: at() })
@@ -37,7 +39,7 @@ pub(super) fn call<'a>(
         _ => return None,
     };
     Some(Box::pin(async move {
-        require_superuser(session, source)?;
+        require_execute(session, function)?;
         gather(session.server.views(), reset).await;
         Ok(Datum::text(""))
     }))
@@ -49,14 +51,12 @@ async fn statements(session: &Functions, shows_text: bool) -> SqlResult<Datum> {
     Ok(Datum::array(SqlType::RECORD, rows.into_iter().map(Datum::tuple).collect()))
 }
 
-async fn reload_settings(session: &Functions, name: &str) -> SqlResult<Datum> {
-    require_superuser(session, name)?;
+async fn reload_settings(session: &Functions, function: FunctionId) -> SqlResult<Datum> {
+    require_execute(session, function)?;
     session.server.reload_settings_everywhere().await.map(|()| Datum::Bool(true))
 }
 
-fn require_superuser(session: &Functions, name: &str) -> SqlResult<()> {
-    match session.principal().is_superuser() {
-        true => Ok(()),
-        false => Err(SqlError::permission_denied(format!("permission denied for function {name}"))),
-    }
+/// These functions affect every node, so they do not rely on the check of whichever statement or expression calls them.
+fn require_execute(session: &Functions, function: FunctionId) -> SqlResult<()> {
+    session.principal().require(&Securable::Routine(Oid(function.0)), Privileges::EXECUTE)
 }
