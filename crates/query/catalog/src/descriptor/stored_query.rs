@@ -148,6 +148,12 @@ impl StoredQuery {
         StoredQuery::second_position(at)
     }
 
+    /// The position of a [`Referent::Star`] with the fields of the whole row at `at`, if that row has no named type. It is
+    /// needed only to print the query.
+    pub fn whole_row_position(at: At) -> At {
+        StoredQuery::second_position(at)
+    }
+
     /// Stands for the join at `at`, which has no name. It is longer than any identifier.
     pub fn join_qualifier(at: At) -> String {
         format!("{at:0JOIN_QUALIFIER_BYTES$}")

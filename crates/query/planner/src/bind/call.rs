@@ -14,7 +14,7 @@ use super::Binder;
 use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
-use super::row::holds_records;
+use super::row::{holds_records, is_record};
 use super::scope::Clause;
 use crate::plan::{Callee, SetCall};
 
@@ -145,14 +145,16 @@ impl Binder<'_> {
         self.plain_call(found, call.variadic, args, at)
     }
 
-    /// Converts the row constructors among the arguments of a stored query's call. Each is converted at its own position,
+    /// Converts the anonymous rows among the arguments of a stored query's call. Each is converted at its own position,
     /// because the query keeps the attributes of only one composite type for a position.
     fn convert_stored_rows(&mut self, call: &ast::Call, found: &FunctionMatch, args: &mut [Expr]) -> SqlResult<()> {
         for (source, wanted) in found.args.iter().zip(&found.arg_types) {
             let ArgSource::Given(position) = *source else { continue };
             let Some((written, arg)) = call.args.get(position).zip(args.get_mut(position)) else { continue };
             let wanted = SqlType::from(*wanted);
-            if matches!(written.kind, ast::ExprKind::Row(_)) && self.tracked_composite(wanted).is_some() {
+            let is_row =
+                matches!(written.kind, ast::ExprKind::Row(_) | ast::ExprKind::Column(_) | ast::ExprKind::Star(_));
+            if is_row && is_record(arg.ty()) && self.tracked_composite(wanted).is_some() {
                 *arg = self.argument(arg.clone(), wanted, written.at)?;
             }
         }

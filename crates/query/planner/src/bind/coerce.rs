@@ -171,7 +171,13 @@ impl Binder<'_> {
         let Some(given) = self.row_columns_of(from) else { return Ok(cast(row, CastMethod::InOut, to, context)) };
         let sources: Vec<Option<usize>> = match self.fields_of_ancestor(from, to) {
             Some(sources) => sources.into_iter().map(Some).collect(),
-            None => self.field_sources(given.len(), to, at),
+            None => {
+                // Only a row whose fields can be named is printed without the value of a dropped attribute.
+                if !matches!(row, Expr::Row { .. }) {
+                    self.depend_on_attributes(to);
+                }
+                self.field_sources(given.len(), to, at)
+            }
         };
         if sources.len() != wanted.len() {
             let amount = if given.len() < wanted.len() { "few" } else { "many" };

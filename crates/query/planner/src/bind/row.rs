@@ -81,6 +81,8 @@ impl Binder<'_> {
             let witness = Expr::Column { index, ty: column.map_or(SqlType::BOOL, |column| column.ty) };
             let exists = Expr::IsNull { arg: Box::new(witness), negated: true };
             row = Expr::Case { whens: vec![(exists, row)], otherwise: None, ty };
+        } else if is_record(ty) {
+            self.record_whole_row(&relation, at);
         }
         Ok(self.reach(depth, row, at))
     }

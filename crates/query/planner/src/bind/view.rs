@@ -13,7 +13,7 @@ use syntax::ast::{self, Statement};
 use types::{Oid, SqlType};
 
 use super::privileges::role_within;
-use super::scope::Column;
+use super::scope::{Column, Relation};
 use super::{Binder, Bound, Environment};
 use crate::plan::Plan;
 
@@ -211,9 +211,15 @@ impl<'a> Binder<'a> {
             });
             return Ok(kept.collect());
         }
-        self.depend_on(table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id }));
+        self.depend_on_attributes(row.ty());
         self.record_relation(table, key);
         Ok(fields)
+    }
+
+    /// Records a dependency on each attribute of `ty`, if it is a composite type.
+    pub(super) fn depend_on_attributes(&mut self, ty: SqlType) {
+        let Some(table) = self.tracked_composite(ty) else { return };
+        self.depend_on(table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id }));
     }
 
     /// For each attribute of `to`, the position of its value in an anonymous row of `width` fields that is converted at `at`.
@@ -262,6 +268,17 @@ impl<'a> Binder<'a> {
             }
             self.record(at, None, || Referent::Star(uses));
         }
+    }
+
+    /// Records the fields of the whole row of `relation` at `at`.
+    pub(super) fn record_whole_row(&mut self, relation: &Relation, at: ast::At) {
+        let field = |column: &Column| ColumnUse {
+            qualifier: Some(relation.name.clone()),
+            name: column.name.clone(),
+            relation: relation.table,
+        };
+        let shown = relation.columns.iter().filter(|column| !column.hidden);
+        self.record(StoredQuery::whole_row_position(at), None, || Referent::Star(shown.map(field).collect()));
     }
 
     /// Records the columns of the FROM item that is named at `at`, if some of them share a name.

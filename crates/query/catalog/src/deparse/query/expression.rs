@@ -64,10 +64,12 @@ impl QueryWriter<'_> {
         let quantifier = |all: bool| if all { "ALL" } else { "ANY" };
         match &expr.kind {
             ExprKind::Prefix(operator, arg) => {
+                self.expect_operands(expr.at, None, arg);
                 self.push(self.operator(&operator.symbol, expr.at) + " ");
                 self.operand(arg, Parent::Other);
             }
             ExprKind::Binary(binary) => {
+                self.expect_operands(expr.at, Some(&binary.left), &binary.right);
                 self.binary(&binary.left, &self.operator(&binary.operator.symbol, expr.at), &binary.right)
             }
             ExprKind::And(list) => self.separated(list, " AND ", |writer, arg| writer.operand(arg, Parent::And)),
@@ -241,11 +243,13 @@ impl QueryWriter<'_> {
             {
                 self.separated(columns, ", ", Self::qualified_column);
             }
+            ExprKind::Star(_) if let Some(row) = self.former_whole_row(expr.at) => self.push(row),
             ExprKind::Star(names) => {
                 let range = self.range_name(names);
                 self.push(if range.is_empty() { "*".to_owned() } else { range + ".*" });
             }
             ExprKind::Field(arg, name) if let Some(function) = self.called_as_field(name) => {
+                self.expect_arguments(name.at, std::slice::from_ref(&**arg), &[]);
                 self.list(&format!("{function}("), [&**arg], ")");
             }
             // `(t).a` is a column.
@@ -337,11 +341,12 @@ impl QueryWriter<'_> {
             (_, [name]) if let Some(number) = self.hidden_argument(name) => self.push(format!("${number}")),
             // A whole row, or an argument of a function.
             (_, [_]) => {
-                let row = self.whole_row(names);
+                let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(names));
                 self.push(row);
             }
             (_, [row @ .., name]) if let Some(function) = self.called_as_field(name) => {
-                let row = self.whole_row(row);
+                self.expect_arguments(name.at, std::slice::from_ref(expr), &[]);
+                let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(row));
                 self.push(format!("{function}({row})"));
             }
             // A field of a function's argument.
@@ -448,8 +453,9 @@ impl QueryWriter<'_> {
     }
 
     fn cast(&mut self, arg: &Expr, ty: &TypeName) {
+        self.expect_cast(arg, ty);
         match &arg.kind {
-            ExprKind::Row(fields) => self.cast_row(fields, ty),
+            ExprKind::Row(fields) => self.row(fields, arg.at),
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
             ExprKind::Array(_) | ExprKind::Star(_) => self.expr(arg),
             ExprKind::Number(digits)
@@ -486,6 +492,7 @@ impl QueryWriter<'_> {
 
     fn call(&mut self, call: &Call, at: At) {
         let written = call.name.last().map_or("", Name::as_str);
+        self.expect_arguments(at, &call.args, &call.arg_names);
         match (written, &call.args[..], self.referent(at)) {
             (_, [row], Some(Referent::Field { .. })) => {
                 self.list("(", [row], &format!(").{}", self.field_name(&call.name[0])))

@@ -12,9 +12,10 @@ mod rows;
 mod select;
 mod write;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use syntax::ast::{self, At, Name, QueryBody, Statement};
+use types::Oid;
 
 use self::naming::{Naming, Range};
 use super::Deparser;
@@ -41,6 +42,8 @@ struct QueryWriter<'a> {
     has_implicit_range: bool,
     /// The position of the expression whose implicit cast is being printed.
     converted: Option<At>,
+    /// The types that casts, parameters and attributes demand of the rows at these positions.
+    row_types: BTreeMap<At, Oid>,
     indent: isize,
     out: String,
 }
@@ -84,6 +87,7 @@ impl Deparser<'_> {
             keys: BTreeSet::new(),
             has_implicit_range: false,
             converted: None,
+            row_types: BTreeMap::new(),
             indent: 0,
             out: String::new(),
         };

@@ -5,7 +5,7 @@ use types::{Oid, SqlType};
 
 use super::QueryWriter;
 use super::naming::Range;
-use crate::descriptor::{Referent, StoredQuery};
+use crate::descriptor::{ColumnId, Referent, StoredQuery, TableDescriptor};
 
 /// One field of a row constructor.
 enum Field<'e> {
@@ -37,40 +37,105 @@ impl QueryWriter<'_> {
         self.ranges.iter().rev().find(|range| range.0 == name).cloned().or_else(of_target)
     }
 
-    /// A row constructor. If it was converted at `at`, it gets a field for each attribute that its type has now.
-    pub(super) fn row(&mut self, entries: &[Expr], at: At) {
-        let relation = match self.referent(StoredQuery::row_position(at)) {
-            Some(Referent::Relation(then)) => Some(then.oid),
-            _ => None,
-        };
-        self.row_of_type(entries, relation);
+    /// Notes that `value` is converted to the type `ty`, which matters only if it is a row.
+    fn expect_row(&mut self, value: &Expr, ty: Oid) {
+        if matches!(value.kind, ExprKind::Row(_) | ExprKind::Column(_) | ExprKind::Star(_)) {
+            self.row_types.insert(value.at, ty);
+        }
     }
 
-    /// The same for a row with a written cast, for which earlier releases recorded only the name of the type.
-    pub(super) fn cast_row(&mut self, entries: &[Expr], ty: &TypeName) {
+    /// The same for the operand of a written cast, or for its elements.
+    pub(super) fn expect_cast(&mut self, value: &Expr, ty: &TypeName) {
+        let Some(Referent::Type(oid)) = self.referent(ty.at) else { return };
+        let mut pending = vec![value];
+        while let Some(value) = pending.pop() {
+            match &value.kind {
+                ExprKind::Array(elements) => pending.extend(elements),
+                _ => self.expect_row(value, *oid),
+            }
+        }
+    }
+
+    /// The same for the arguments of a user's function that is named at `at`. The last of them have the `names`.
+    pub(super) fn expect_arguments(&mut self, at: At, args: &[Expr], names: &[Name]) {
         let catalog = self.deparser.catalog;
-        let table = match self.referent(ty.at) {
-            Some(Referent::Type(oid)) => catalog.relation_of_type(catalog.base_type(SqlType::from(*oid)).oid),
-            _ => None,
-        };
-        self.row_of_type(entries, table.map(|table| table.oid));
+        let Some(Referent::Routine(oid)) = self.referent(at) else { return };
+        let Some(routine) = catalog.routine(*oid) else { return };
+        let positional = args.len() - names.len();
+        for (position, arg) in args.iter().enumerate() {
+            let parameter = match position.checked_sub(positional) {
+                Some(named) => routine.inputs().find(|it| it.name.as_ref() == Some(&names[named].text)),
+                None => routine.inputs().take(position + 1).last(),
+            };
+            if let Some(parameter) = parameter {
+                // A row for an array is one of the values of a VARIADIC parameter.
+                self.expect_row(arg, SqlType::from(parameter.ty).element().map_or(parameter.ty, |it| it.oid));
+            }
+        }
     }
 
-    fn row_of_type(&mut self, entries: &[Expr], relation: Option<Oid>) {
+    /// The same for the operands of a user's operator at `at`. Two row constructors are compared field by field instead.
+    pub(super) fn expect_operands(&mut self, at: At, left: Option<&Expr>, right: &Expr) {
+        let catalog = self.deparser.catalog;
+        let Some(Referent::Operator(oid)) = self.referent(at) else { return };
+        let Some(operator) = catalog.operator(*oid) else { return };
+        let is_row = |operand: &Expr| matches!(operand.kind, ExprKind::Row(_));
+        if left.is_some_and(is_row) && is_row(right) {
+            return;
+        }
+        if let Some((left, ty)) = left.zip(operator.left) {
+            self.expect_row(left, ty);
+        }
+        self.expect_row(right, operator.right);
+    }
+
+    /// The relation of the composite type to which the row at `at` is converted. The binder records that at the row's own
+    /// position only where no cast, call or operator tells it, and earlier releases never do.
+    fn converted_to(&self, at: At) -> Option<Oid> {
+        let catalog = self.deparser.catalog;
+        let base = self.row_types.get(&at).map(|ty| catalog.base_type(SqlType::from(*ty)).oid);
+        match (base.and_then(|ty| catalog.relation_of_type(ty)), self.referent(StoredQuery::row_position(at))) {
+            (Some(table), _) => Some(table.oid),
+            (None, Some(Referent::Relation(then))) => Some(then.oid),
+            (None, _) => None,
+        }
+    }
+
+    /// A row constructor. If it is converted, it gets a field for each attribute that its type has now.
+    pub(super) fn row(&mut self, entries: &[Expr], at: At) {
         let (stored, catalog) = (self.stored, self.deparser.catalog);
-        let converted = relation.and_then(|oid| {
+        let converted = self.converted_to(at).and_then(|oid| {
             let (now, fields) = (catalog.table(oid)?, self.row_fields(entries)?);
             Some((stored.row_attributes(now, fields.len())?, now, fields))
         });
-        let Some((then, now, fields)) = converted else { return self.list("ROW(", entries, ")") };
+        match converted {
+            Some((then, now, fields)) => self.current_row(now, &then, &fields),
+            None => self.list("ROW(", entries, ")"),
+        }
+    }
+
+    /// The whole row at `at` as a row constructor, if it is converted to a type whose attributes have changed.
+    pub(super) fn former_whole_row(&mut self, at: At) -> Option<String> {
+        let (stored, catalog) = (self.stored, self.deparser.catalog);
+        let Referent::Star(columns) = stored.referent(StoredQuery::whole_row_position(at))? else { return None };
+        let now = catalog.table(self.converted_to(at)?)?;
+        let then = stored.row_attributes(now, columns.len())?;
+        if now.visible_columns().map(|column| column.id).eq(then.iter().copied()) {
+            return None;
+        }
+        let fields: Vec<_> = self.star_outputs(columns).into_iter().map(|it| Field::Expanded(it.text)).collect();
+        Some(self.captured(|writer| writer.current_row(now, &then, &fields)))
+    }
+
+    /// A row with the attributes of `now`. The `fields` are the values of the attributes `then`.
+    fn current_row(&mut self, now: &TableDescriptor, then: &[ColumnId], fields: &[Field<'_>]) {
         self.push("ROW(");
         self.separated(now.visible_columns(), ", ", |writer, column| {
             match then.iter().position(|id| *id == column.id).map(|position| &fields[position]) {
-                Some(Field::Written(Expr { kind: ExprKind::Row(inner), .. })) => {
-                    let relation = catalog.relation_of_type(column.ty.oid).map(|table| table.oid);
-                    stacker::maybe_grow(64 << 10, 1 << 20, || writer.row_of_type(inner, relation));
+                Some(Field::Written(value)) => {
+                    writer.expect_row(value, column.ty.oid);
+                    writer.expr(value);
                 }
-                Some(Field::Written(value)) => writer.expr(value),
                 Some(Field::Expanded(text)) => writer.push(text),
                 None => writer.push("NULL"),
             }

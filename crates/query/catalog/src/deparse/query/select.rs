@@ -223,7 +223,7 @@ impl QueryWriter<'_> {
         outputs
     }
 
-    fn star_outputs(&mut self, columns: &[ColumnUse]) -> Vec<Output> {
+    pub(super) fn star_outputs(&mut self, columns: &[ColumnUse]) -> Vec<Output> {
         let mut earlier: BTreeMap<_, NameCounts> = BTreeMap::new();
         let mut outputs = Vec::with_capacity(columns.len());
         for column in columns {
