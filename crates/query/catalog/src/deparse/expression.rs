@@ -95,11 +95,12 @@ impl<'a> ExprWriter<'a> {
             Expr::Column { index, .. } => self.column(*index),
             Expr::Param { index, .. } => self.parameter(*index, show_implicit),
             Expr::Call { function, args, ty } if let Some(name) = self.constructor(*function, *ty) => {
-                let args = match &args[..] {
-                    [Expr::Array { elements, .. }] => &elements[..],
-                    bounds => bounds,
+                let (variadic, args) = match &args[..] {
+                    [Expr::Array { elements, .. }] => ("", &elements[..]),
+                    array @ [_] => ("VARIADIC ", array),
+                    bounds => ("", bounds),
                 };
-                self.list(&format!("{name}("), args, ")");
+                self.list(&format!("{name}({variadic}"), args, ")");
             }
             Expr::Call { function, args, .. } => self.call(*function, args),
             Expr::Routine { routine, args, .. } if routine.omitted != 0 => self.call_with_defaults(routine, args),

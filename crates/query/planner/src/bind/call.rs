@@ -125,7 +125,7 @@ impl Binder<'_> {
         }
         let overload = found.as_ref().ok().map(|found| &found.function);
         if overload.is_none_or(|function| matches!(function, Function::User(_)) && call.arg_names.is_empty())
-            && let Some(range) = self.range_constructor(name, &args, overload, at)?
+            && let Some(range) = self.range_constructor(name, &args, call.variadic, overload, at)?
         {
             return Ok(Called::Other(range));
         }

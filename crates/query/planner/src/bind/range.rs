@@ -23,6 +23,7 @@ impl Binder<'_> {
         &mut self,
         name: QualifiedName<'_>,
         args: &[Expr],
+        variadic: bool,
         overload: Option<&Function>,
         at: ast::At,
     ) -> SqlResult<Option<Expr>> {
@@ -32,11 +33,14 @@ impl Binder<'_> {
         };
         let Some(ty) = found.map(SqlType::from) else { return Ok(None) };
         let subtype = self.definitions().declared_subtype(ty);
+        let is_array = variadic && matches!(args, [only] if only.ty().element().is_some());
         let (function, wanted) = match (ty.user_id().filter(|id| !id.is_array), subtype, args.len()) {
             (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
             (Some(_), Some(subtype), 3) => (RANGE_WITH_BOUNDS, vec![subtype, subtype, SqlType::TEXT]),
             (Some(id), _, count) if id.kind == UserTypeKind::Multirange => {
-                (MULTIRANGE, vec![types::user_type(UserTypeKind::Range, id.object); count])
+                let range = types::user_type(UserTypeKind::Range, id.object);
+                let wanted = if is_array { self.array_type(range, at)? } else { range };
+                (MULTIRANGE, vec![wanted; count])
             }
             _ => return Ok(None),
         };
@@ -53,7 +57,7 @@ impl Binder<'_> {
             let Ok(arg) = self.try_coerce(arg.clone(), wanted, CastContext::Implicit, at)? else { return Ok(None) };
             converted.push(arg);
         }
-        if let Some(id) = ty.user_id().filter(|_| function == MULTIRANGE) {
+        if let Some(id) = ty.user_id().filter(|_| function == MULTIRANGE && !is_array) {
             let array = self.array_type(types::user_type(UserTypeKind::Range, id.object), at)?;
             converted = vec![Expr::Array { elements: converted, ty: array }];
         }

@@ -527,7 +527,8 @@ impl QueryWriter<'_> {
                 self.list("", [text], "))");
             }
             (_, args, Some(Referent::Type(ty))) if let Some(name) = self.deparser.constructor_name(*ty) => {
-                self.list(&format!("{name}("), args, ")")
+                let variadic = if call.variadic && args.len() == 1 { "VARIADIC " } else { "" };
+                self.list(&format!("{name}({variadic}"), args, ")")
             }
             (_, [arg], Some(Referent::Type(ty))) => {
                 self.list("(", [arg], &format!(")::{}", self.deparser.type_name((*ty).into())))
