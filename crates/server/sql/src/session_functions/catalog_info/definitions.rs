@@ -1,7 +1,7 @@
 //! `pg_get_expr`, `pg_get_indexdef` and the other functions that print an object's definition.
 
 use catalog::{Deparser, RoutineDescriptor};
-use functions::FunctionEntry;
+use functions::{ArgMode, FunctionEntry};
 use sqlstate::{SqlError, SqlResult};
 use system_views::{NodeTree, view_definition, view_of_rule};
 use types::{Datum, FunctionId, Oid};
@@ -37,10 +37,9 @@ impl Functions {
             "partition_constraintdef" => catalog.table(object).and_then(|table| deparser.partition_constraint(table)),
             "statisticsobjdef" => deparser.statistics_definition(object),
             "statisticsobjdef_columns" => deparser.statistics_keys(object),
-            "function_arg_default" => catalog.routine(object).and_then(|routine| {
-                let parameter = routine.parameters.get(usize::try_from(integer(args[1]) - 1).ok()?)?;
-                Some(deparser.default_expression(parameter.default.as_ref()?))
-            }),
+            "function_arg_default" => usize::try_from(integer(args[1]) - 1)
+                .ok()
+                .and_then(|position| argument_default(deparser, object, position)),
             function if function.starts_with("function") => {
                 match (catalog.routine(object), functions::by_id(FunctionId(object.0))) {
                     (Some(routine), _) => user_routine(deparser, function, routine)?,
@@ -62,6 +61,18 @@ fn index_definition(deparser: Deparser<'_>, index: Oid, column: i64) -> Option<S
             usize::try_from(column - 1).ok().and_then(|at| deparser.index_column(table, index, at)).unwrap_or_default()
         }
     })
+}
+
+/// `position` counts from 0, and includes the output arguments.
+fn argument_default(deparser: Deparser<'_>, function: Oid, position: usize) -> Option<String> {
+    if let Some(routine) = deparser.catalog.routine(function) {
+        return Some(deparser.default_expression(routine.parameters.get(position)?.default.as_ref()?));
+    }
+    let entry = functions::by_id(FunctionId(function.0))?;
+    let is_input = |at: &usize| !matches!(entry.arg_modes.get(*at), Some(ArgMode::Out | ArgMode::Table));
+    let inputs = (0..entry.args.len().max(entry.all_args.len())).filter(is_input);
+    let found = inputs.rev().zip(entry.defaults.iter().rev()).find(|(at, _)| *at == position);
+    found.map(|(_, default)| (*default).to_owned())
 }
 
 fn is_aggregate(name: &str) -> SqlError {
