@@ -38,7 +38,7 @@ mod updatable;
 mod view;
 mod visibility;
 
-use catalog::builtin::{CAIRN, INFORMATION_SCHEMA};
+use catalog::builtin::{CAIRN, INFORMATION_SCHEMA, PG_CATALOG};
 use catalog::virtual_relations;
 use catalog::{ColumnId, RelationKind};
 use env::BoxFuture;
@@ -93,7 +93,23 @@ pub fn rows<'a>(
     })
 }
 
+/// True if a system catalog of this database is asked for an object of another one, which a lookup by OID would find.
+fn asks_for_other_database(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> bool {
+    let is_other = |oid: u32| cx.catalog.is_in_other_database(cx.database(), Oid(oid));
+    let table = &equal.relation.table;
+    // The OID of a large object may equal that of any other object.
+    let has_large_objects = table.name.starts_with("pg_largeobject") || table.name == "pg_description";
+    equal.relation.relkind == 'r'
+        && table.schema == PG_CATALOG
+        && !equal.relation.is_shared
+        && !has_large_objects
+        && equal.pairs.iter().any(|(_, value)| matches!(value, Datum::Oid(oid) if is_other(*oid)))
+}
+
 async fn matching(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    if asks_for_other_database(cx, equal) {
+        return Ok(Vec::new());
+    }
     let mut rows = match access::rows(cx, equal) {
         Some(rows) => rows,
         None => make(cx, equal).await?,

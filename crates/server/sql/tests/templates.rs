@@ -65,6 +65,42 @@ fn a_copy_has_the_content_of_its_template_and_is_independent() {
 }
 
 #[test]
+fn an_oid_does_not_reach_an_object_of_another_database() {
+    block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let objects = "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (id int PRIMARY KEY);
+            CREATE VIEW v AS SELECT 'secret' AS a; CREATE FUNCTION f() RETURNS text RETURN 'secret';
+            CREATE TABLE o AS SELECT 's'::regclass::oid AS s, 'e'::regtype::oid AS e, 't'::regclass::oid AS t,
+                't_pkey'::regclass::oid AS i, 'v'::regclass::oid AS v, 'f'::regproc::oid AS f";
+        let probes = [
+            "t::regclass::text <> t::text",
+            "e::regtype::text <> e::text",
+            "f::regproc::text <> f::text",
+            "pg_get_viewdef(v) IS NOT NULL",
+            "pg_get_functiondef(f) IS NOT NULL",
+            "pg_get_indexdef(i) IS NOT NULL",
+            "pg_describe_object(1259, t, 0) IS NOT NULL",
+            "pg_relation_size(t) IS NOT NULL",
+            "has_table_privilege(t, 'SELECT') IS NOT NULL",
+            "EXISTS (SELECT FROM pg_attribute WHERE attrelid = t)",
+            "EXISTS (SELECT FROM pg_index WHERE indexrelid = i)",
+            "EXISTS (SELECT FROM pg_enum WHERE enumtypid = e)",
+        ];
+        cluster.run(objects).await;
+        cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
+        for (database, is_found) in [("cairn", "t"), ("copy", "f")] {
+            cluster.connect("root", database).await;
+            for probe in probes {
+                assert_eq!(cluster.run(&format!("SELECT {probe} FROM o")).await, is_found, "{database}: {probe}");
+            }
+        }
+        for call in ["nextval(s)", "setval(s, 5)", "currval(s)", "pg_sequence_last_value(s)"] {
+            assert!(cluster.fails(&format!("SELECT {call} FROM o")).await.starts_with("42P01"), "{call}");
+        }
+    });
+}
+
+#[test]
 fn a_restore_translates_the_types_of_large_values_and_the_owners_of_large_objects() {
     block_on(async {
         let files = ExternalDir::in_memory();

@@ -6,7 +6,9 @@ use types::Oid;
 
 use super::Catalog;
 use super::edges::edges_of;
-use crate::descriptor::{ColumnId, Dependency, DependencyKind, Descriptor, DescriptorId, ObjectId, Table};
+use crate::descriptor::{
+    ColumnId, Dependency, DependencyKind, Descriptor, DescriptorId, FIRST_USER_OID, ObjectId, Table,
+};
 
 /// The first and the last object in the order of [`ObjectId`].
 const FIRST: ObjectId = ObjectId::Schema(Oid(0));
@@ -155,6 +157,13 @@ impl Catalog {
     /// The database that contains a user object.
     pub fn database_of(&self, object: ObjectId) -> Option<Oid> {
         self.database_containing(&self.entry(object.descriptor())?.descriptor)
+    }
+
+    /// True if the OID names an object of another database. OIDs are unique in the cluster, and the lookups by OID find all
+    /// objects, so one that a user has supplied must pass this test first.
+    pub fn is_in_other_database(&self, database: Oid, oid: Oid) -> bool {
+        oid.0 >= FIRST_USER_OID
+            && self.object(oid).and_then(|it| self.database_of(it)).is_some_and(|it| it != database && it != Oid(0))
     }
 
     pub fn database_containing(&self, descriptor: &Descriptor) -> Option<Oid> {

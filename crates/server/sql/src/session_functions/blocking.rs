@@ -39,7 +39,7 @@ pub fn call<'a>(
         "setval_oid" | "setval3_oid" => Box::pin(setval(session, ctx, args)),
         "pg_sequence_last_value" => Box::pin(last_value(session, args)),
         "pg_sleep" | SLEEP_FOR | SLEEP_UNTIL => Box::pin(sleep(session, &args[0])),
-        "materialized_view_timestamp" => Box::pin(view_timestamp(ctx, Oid(oid(&args[0])))),
+        "materialized_view_timestamp" => Box::pin(view_timestamp(ctx, session.object_in(&args[0]))),
         "pg_export_snapshot" => Box::pin(async move { export_snapshot(session, ctx) }),
         "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" => Box::pin(blockers(session, args)),
         "pg_available_extensions" => Box::pin(async move { session.server.available_extensions().await.map(records) }),

@@ -25,7 +25,9 @@ impl Functions {
     /// Calls the function whose `prosrc` is `source`; `None` if it is not one of these. The arguments of a strict function
     /// are not NULL.
     pub(crate) fn call_catalog(&self, source: &str, args: &[&Datum]) -> SqlResult<Option<Datum>> {
-        let first = Oid(args.first().map_or(0, |arg| oid(arg)));
+        // The OID of a large object may equal that of any other object, so comments are looked up by the given one.
+        let given = Oid(args.first().map_or(0, |arg| oid(arg)));
+        let first = self.local(given).unwrap_or_default();
         if let Some(kind) = source.strip_prefix("pg_").and_then(|rest| rest.strip_suffix("_is_visible")) {
             return Ok(Some(present(self.is_visible(kind, first), Datum::Bool)));
         }
@@ -36,16 +38,19 @@ impl Functions {
             return Ok(Some(value));
         }
         Ok(Some(match source {
-            "pg_get_userbyid" => self.role_name(first),
+            "pg_get_userbyid" => self.role_name(given),
             // obj_description with and without the system catalog's name, shobj_description, col_description.
-            "sql1215" => self.comment(self.description(first, 0), Some(text(args[1]))),
-            "sql1348" => self.comment(self.description(first, 0), None),
-            "sql1993" => self.comment(system_views::shared_description(&self.catalog, first), Some(text(args[1]))),
+            "sql1215" => self.comment(self.description(given, 0), Some(text(args[1]))),
+            "sql1348" => self.comment(self.description(given, 0), None),
+            "sql1993" => self.comment(system_views::shared_description(&self.catalog, given), Some(text(args[1]))),
             "sql1216" => {
                 let found = i16::try_from(integer(args[1])).ok().and_then(|sub| self.description(first, sub));
                 self.comment(found, Some("pg_class"))
             }
-            "pg_describe_object" => present(addresses::in_arguments(args).describe(self.deparser()), Datum::text),
+            "pg_describe_object" => {
+                let address = Some(addresses::in_arguments(args)).filter(|it| self.local(it.object).is_some());
+                present(address.and_then(|it| it.describe(self.deparser())), Datum::text)
+            }
             "pg_identify_object" => self.identify_object(addresses::in_arguments(args)),
             "pg_identify_object_as_address" => self.identify_as_address(addresses::in_arguments(args)),
             "pg_get_object_address" => self.object_address(text(args[0]), args[1], args[2])?,
@@ -53,7 +58,7 @@ impl Functions {
             "pg_basetype" => present(self.catalog.type_identity(self.path().database, first), |_| {
                 Datum::Oid(self.catalog.base_type(first.into()).oid.0)
             }),
-            "pg_get_acl" => self.acl(first, Oid(oid(args[1])), integer(args[2])).unwrap_or_default(),
+            "pg_get_acl" => self.acl(first, self.object_in(args[1]), integer(args[2])).unwrap_or_default(),
             "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
             "pg_sequence_parameters" => self.sequence_parameters(first)?,
             "pg_partition_root" => present(self.partition_ancestors(first).last(), |root| Datum::Oid(root.0)),

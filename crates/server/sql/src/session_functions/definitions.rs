@@ -27,6 +27,6 @@ impl Definitions for Functions {
     }
 
     fn type_name(&self, oid: Oid) -> Option<String> {
-        self.scoped().type_name(oid)
+        self.scoped().type_name(self.local(oid)?)
     }
 }

@@ -140,6 +140,16 @@ impl Functions {
         self.catalog.principal(self.state.database.oid, self.state.role().oid)
     }
 
+    /// `None` for an object of another database, which does not exist for this session.
+    fn local(&self, oid: Oid) -> Option<Oid> {
+        (!self.catalog.is_in_other_database(self.state.database.oid, oid)).then_some(oid)
+    }
+
+    /// The OID of an object in an argument, or the invalid OID if the object is in another database.
+    fn object_in(&self, argument: &Datum) -> Oid {
+        self.local(Oid(oid(argument))).unwrap_or_default()
+    }
+
     /// The rows of a set-returning function that only a session can answer.
     pub fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<types::Row>> {
         let entry = builtin(function)?;

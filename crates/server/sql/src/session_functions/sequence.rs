@@ -57,7 +57,7 @@ impl Functions {
     }
 
     pub(crate) async fn setval(&self, ctx: &Context, oid: Oid, state: SequenceState) -> SqlResult<()> {
-        find(&self.catalog, oid)?;
+        self.find_local(oid)?;
         self.require_on_sequence(oid, Privileges::UPDATE)?;
         self.lock_sequence(ctx, oid).await?;
         let catalog = self.current_catalog(ctx, oid).await?;
@@ -74,13 +74,13 @@ impl Functions {
     }
 
     pub(super) async fn sequence_state(&self, oid: Oid) -> SqlResult<SequenceState> {
-        let (_, sequence) = find(&self.catalog, oid)?;
+        let (_, sequence) = self.find_local(oid)?;
         self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
         self.server.sequence_state(sequence).await
     }
 
     pub(super) fn currval(&self, oid: Oid) -> SqlResult<i64> {
-        let (name, _) = find(&self.catalog, oid)?;
+        let (name, _) = self.find_local(oid)?;
         self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
         self.state.sequences(|sequences| sequences.currval(oid)).ok_or_else(|| {
             let message = format!("currval of sequence \"{name}\" is not yet defined in this session");
@@ -100,6 +100,11 @@ impl Functions {
         }
     }
 
+    /// Like [`find`], for an OID that the user has supplied.
+    fn find_local(&self, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
+        find(&self.catalog, self.local(oid).ok_or_else(|| missing(oid))?)
+    }
+
     fn require_on_sequence(&self, oid: Oid, one_of: Privileges) -> SqlResult<()> {
         self.principal().require(&Securable::Relation(oid), one_of)
     }
@@ -108,7 +113,7 @@ impl Functions {
         if self.sequences.lock().authorized.contains(&oid) {
             return Ok(());
         }
-        find(&self.catalog, oid)?;
+        self.find_local(oid)?;
         self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
         self.sequences.lock().authorized.push(oid);
         Ok(())
@@ -157,8 +162,12 @@ fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
             RelationKind::Sequence(sequence) => Ok((&table.name, sequence)),
             _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name))),
         },
-        None => Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation with OID {oid} does not exist"))),
+        None => Err(missing(oid)),
     }
+}
+
+fn missing(oid: Oid) -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation with OID {oid} does not exist"))
 }
 
 fn exhausted(name: &str, sequence: &SequenceDescriptor) -> SqlError {

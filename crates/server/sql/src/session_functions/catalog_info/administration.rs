@@ -1,11 +1,11 @@
 //! The functions that administration and monitoring tools call to learn the state of a PostgreSQL server.
 
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Oid, Row};
+use types::{Datum, Row};
 
 use super::present;
 use crate::server_views;
-use crate::session_functions::{Functions, oid};
+use crate::session_functions::Functions;
 
 /// The counters of `pg_stat_user_tables` and its relatives, as the suffixes of their functions. They are all 0.
 const COUNTERS: [&str; 11] = [
@@ -57,7 +57,7 @@ impl Functions {
 
     /// `pg_class.relfilenode`, which equals the OID of a relation that has storage.
     fn file_node(&self, relation: &Datum) -> Option<u32> {
-        let relation = Oid(oid(relation));
+        let relation = self.object_in(relation);
         let table = self.catalog.table(relation).or_else(|| self.catalog.index(relation).map(|(table, _)| table));
         table?.storage().map(|_| relation.0)
     }

@@ -6,16 +6,16 @@ use sqlstate::{SqlError, SqlResult};
 use system_views::{NodeTree, view_definition, view_of_rule};
 use types::{Datum, FunctionId, Oid};
 
-use crate::session_functions::{Functions, flag, integer, oid, text};
+use crate::session_functions::{Functions, flag, integer, text};
 
 impl Functions {
     /// The outer `None` means that `source` is another function, the inner that the object does not exist.
     pub(super) fn definition(&self, source: &str, args: &[&Datum]) -> SqlResult<Option<Option<String>>> {
         let Some(function) = source.strip_prefix("pg_get_") else { return Ok(None) };
-        let (catalog, object) = (&self.catalog, Oid(args.first().map_or(0, |arg| oid(arg))));
+        let (catalog, object) = (&self.catalog, args.first().map_or(Oid(0), |arg| self.object_in(arg)));
         // The last argument of the `_ext` variants is `pretty`.
         let deparser = self.deparser().pretty(function == "viewdef_wrap" || flag(args.last(), false));
-        let view = |oid: Oid| catalog.table(oid).and_then(|view| view_definition(deparser, view));
+        let view = |oid: Oid| catalog.table(self.local(oid)?).and_then(|view| view_definition(deparser, view));
         Ok(Some(match function.trim_end_matches("_ext") {
             // The defaults of built-in functions are plain text.
             "expr" => NodeTree::parse(text(args[0]))

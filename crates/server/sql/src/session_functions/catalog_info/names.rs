@@ -25,7 +25,7 @@ impl Functions {
 
     /// The text of an OID as a value of the type `kind`; `None` if there is no such object.
     pub(crate) fn name_of(&self, kind: SqlType, oid: u32) -> Option<String> {
-        let name = self.deparser().registered_name(kind, Oid(oid))?;
+        let name = self.deparser().registered_name(kind, self.local(Oid(oid))?)?;
         if !self.quotes_all_identifiers() {
             return Some(name);
         }

@@ -2,12 +2,12 @@
 
 use types::{Datum, Oid, Row};
 
-use crate::session_functions::{Functions, oid};
+use crate::session_functions::Functions;
 
 impl Functions {
     /// `None` if `source` is another function.
     pub(super) fn call_partition_set(&self, source: &str, args: &[&Datum]) -> Option<Vec<Row>> {
-        let relation = Oid(oid(args.first()?));
+        let relation = self.object_in(args.first()?);
         match source {
             "pg_partition_ancestors" => {
                 Some(self.partition_ancestors(relation).into_iter().map(|it| vec![Datum::Oid(it.0)]).collect())

@@ -83,6 +83,7 @@ impl Functions {
         let principal =
             self.principal_named(role.first().copied().filter(|role| text(role) != "public"), !role.is_empty())?;
         let (class, object) = self.securable(kind, args[0])?;
+        let object = object.filter(|_| self.local(Oid(oid(args[0]))).is_some());
         let table = match object {
             Some(Securable::Relation(oid)) if class == AclClass::Column => self.catalog.table(oid),
             _ => None,
@@ -183,6 +184,7 @@ impl Functions {
     /// `row_security_active(table)`.
     pub(super) fn is_row_security_active(&self, table: &Datum) -> SqlResult<Datum> {
         let table = self.catalog.table(resolve(table, |name| self.relation(name))?);
+        let table = table.filter(|table| self.local(table.oid).is_some());
         Ok(Datum::Bool(table.is_some_and(|table| self.principal().is_subject_to_policies(table))))
     }
 
@@ -250,7 +252,7 @@ impl Functions {
 
     /// An index has the privileges of its table here. In PostgreSQL only its owner has any.
     fn relation_securable(&self, object: &Datum, wants_sequence: bool) -> SqlResult<Option<Securable>> {
-        let relation = resolve(object, |name| self.relation(name))?;
+        let relation = self.local(resolve(object, |name| self.relation(name))?).unwrap_or_default();
         let of_index = || self.catalog.index(relation).map(|(table, index)| (table, &index.name));
         match self.catalog.table(relation).map(|table| (table, &table.name)).or_else(of_index) {
             Some((table, name)) if wants_sequence && table.acl_class() != AclClass::Sequence => {

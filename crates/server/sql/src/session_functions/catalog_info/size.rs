@@ -19,7 +19,7 @@ use types::{Datum, Oid};
 
 use crate::services::Server;
 use crate::services::providers::RangeRow;
-use crate::session_functions::{Functions, oid, text};
+use crate::session_functions::{Functions, text};
 
 /// An index is scanned up to this size. Beyond it, ranges that hold nothing else are taken at the size they last
 /// reported, which lags a little and includes old versions.
@@ -75,7 +75,7 @@ pub(crate) fn call<'a>(
     source: &str,
     args: &'a [Datum],
 ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
-    let (catalog, object) = (&*functions.catalog, Oid(oid(args.first()?)));
+    let (catalog, object) = (&*functions.catalog, functions.object_in(args.first()?));
     let request = match source {
         "sql2325" | "pg_table_size" => Ok(of_relation(catalog, object, Parts::Own)),
         "pg_relation_size" => of_fork(catalog, object, text(&args[1])),
