@@ -343,6 +343,32 @@ fn the_oids_in_a_restored_table_name_the_same_objects() {
 }
 
 #[test]
+fn the_oid_of_a_missing_object_does_not_pass_to_another_one() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        source.run("CREATE ROLE alice; CREATE TABLE gone (); CREATE TABLE t (r regrole PRIMARY KEY, c regclass)").await;
+        source.run("INSERT INTO t VALUES ('alice', 'gone')").await;
+        source.run("BACKUP TO 'file:a'").await;
+        target.run("CREATE ROLE eve; CREATE TABLE other ()").await;
+        let oids = target.run("SELECT 'eve'::regrole::oid, 'other'::regclass::oid").await;
+        assert_eq!(source.run("SELECT r::oid, c::oid FROM t").await, oids, "both clusters count from the same OID");
+        let names =
+            "SELECT (SELECT rolname FROM pg_roles WHERE oid = r), (SELECT relname FROM pg_class WHERE oid = c) FROM t";
+        target.run("RESTORE TABLE t FROM 'file:a'").await;
+        assert_eq!(target.run(names).await, "|");
+        target.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
+        target.connect("root", "copy").await;
+        assert_eq!(target.run(names).await, "|gone");
+        target.run("CHECK TABLE t").await;
+
+        // Within one cluster, an OID follows its object through a change of its name.
+        source.run("ALTER ROLE alice RENAME TO alicia; ALTER TABLE gone RENAME TO moved; DROP TABLE t").await;
+        source.run("RESTORE TABLE t FROM 'file:a'").await;
+        assert_eq!(source.run(names).await, "alicia|moved");
+    });
+}
+
+#[test]
 fn every_moment_between_backups_can_be_restored() {
     support::block_on(async {
         let (mut cluster, _) = two_clusters().await;

@@ -52,6 +52,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
     let roles = namesakes::roles(oids.source, oids.target);
     let mut objects = if oids.is_same_cluster { BTreeMap::new() } else { roles.clone() };
     objects.extend(oids.objects());
+    oids.retire_missing(&mut objects, namesakes::all_roles(oids.source));
     let stored_oids = StoredOids::find(oids.source, &members, objects);
     Ok(Restored { omissions, roles, stored_oids, ..oids.finish(&members) })
 }

@@ -27,10 +27,17 @@ use self::oids::Renumbering;
 pub(crate) use self::oids::{highest_oid, translate};
 use self::scope::Scope;
 
-/// New OIDs are consecutive from `first_oid` on.
-pub(crate) fn select(source: &Catalog, target: &Catalog, scope: &Scope, first_oid: u32) -> SqlResult<Restored> {
+/// New OIDs are consecutive from `first_oid` on. `is_foreign` is true for the backup of another cluster.
+pub(crate) fn select(
+    source: &Catalog,
+    target: &Catalog,
+    scope: &Scope,
+    is_foreign: bool,
+    first_oid: u32,
+) -> SqlResult<Restored> {
     let source = &without_rewrites(source);
-    let oids = Renumbering::new(source, target, first_oid);
+    let mut oids = Renumbering::new(source, target, first_oid);
+    oids.is_foreign = is_foreign;
     let mut restored = match (&scope.database, &scope.table) {
         (Some(database), _) => database::select(oids, database),
         (_, Some(table)) => table::select(oids, table),

@@ -1,6 +1,6 @@
 //! Pairs the objects of a backup with those of the same names in the cluster, for the values that name them by OID.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::builtin::ROOT;
 use catalog::{Catalog, DescriptorKind, NameClass};
@@ -22,6 +22,16 @@ pub(super) fn roles(source: &Catalog, target: &Catalog) -> BTreeMap<u32, u32> {
 pub(super) fn objects(source: (&Catalog, Oid), target: (&Catalog, Oid)) -> BTreeMap<u32, u32> {
     let existing = by_identity(target.0, target.1);
     by_identity(source.0, source.1).into_iter().filter_map(|(it, old)| Some((old, *existing.get(&it)?))).collect()
+}
+
+/// The OIDs of all roles.
+pub(super) fn all_roles(catalog: &Catalog) -> BTreeSet<u32> {
+    catalog.roles().into_iter().map(|role| role.oid.0).collect()
+}
+
+/// The OIDs of all roles, and of the objects of a database that a value can name.
+pub(super) fn all_objects(catalog: &Catalog, database: Oid) -> BTreeSet<u32> {
+    by_identity(catalog, database).into_values().chain(all_roles(catalog)).collect()
 }
 
 /// The name of a type with its schema.

@@ -41,6 +41,8 @@ pub(super) struct Renumbering<'c> {
     pub target: &'c Catalog,
     /// Both catalogs are of one cluster, so an OID means the same role in both.
     pub is_same_cluster: bool,
+    /// The backup is of another cluster, so any of its OIDs may name an unrelated object here, now or later.
+    pub is_foreign: bool,
     objects: BTreeMap<u32, u32>,
     /// The keys of `objects` that were used as types.
     types: BTreeSet<u32>,
@@ -51,7 +53,7 @@ pub(super) struct Renumbering<'c> {
 impl<'c> Renumbering<'c> {
     pub fn new(source: &'c Catalog, target: &'c Catalog, first_oid: u32) -> Renumbering<'c> {
         let (objects, types, restored) = Default::default();
-        Renumbering { source, target, is_same_cluster: false, objects, types, first_oid, restored }
+        Renumbering { source, target, is_same_cluster: false, is_foreign: false, objects, types, first_oid, restored }
     }
 
     /// True unless the OID is built in or already mapped.
@@ -71,11 +73,24 @@ impl<'c> Renumbering<'c> {
             return;
         }
         let new = self.source.collation(oid).and_then(|collation| self.free_collation_oid(collation));
-        let new = new.unwrap_or_else(|| {
-            self.restored.oid_count += 1;
-            Oid(self.first_oid + self.restored.oid_count - 1)
-        });
+        let new = new.unwrap_or_else(|| self.allocate());
         self.objects.insert(defining_object(oid).0, new.0);
+    }
+
+    fn allocate(&mut self) -> Oid {
+        self.restored.oid_count += 1;
+        Oid(self.first_oid + self.restored.oid_count - 1)
+    }
+
+    /// Completes the new OIDs for the values in rows. Each of the backup's `objects` that has no counterpart here gets an OID
+    /// that no object will ever have. Otherwise the rows of a missing role could pass to the role that has its OID.
+    pub fn retire_missing(&mut self, named: &mut BTreeMap<u32, u32>, objects: BTreeSet<u32>) {
+        if !self.is_foreign {
+            return;
+        }
+        for old in objects.into_iter().filter(|old| *old >= FIRST_USER_OID) {
+            named.entry(old).or_insert_with(|| self.allocate().0);
+        }
     }
 
     /// The OID of a linguistic collation encodes its rules.

@@ -47,9 +47,9 @@ impl Checkpoint {
         protocol::decode(job.checkpoint.clone())
     }
 
-    /// What the restore creates, under the ids that it has allocated.
-    fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Restored> {
-        let mut restored = select(source, target, &selection.scope, self.first_oid)?;
+    /// What the restore creates, under the ids that it has allocated in `cluster`.
+    fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection, cluster: u64) -> SqlResult<Restored> {
+        let mut restored = select(source, target, &selection.scope, selection.cluster != cluster, self.first_oid)?;
         if checksum(&restored.types) != self.types
             || relocations_for(&restored, selection, 0).len() != self.storage_count as usize
         {
@@ -95,7 +95,7 @@ impl Service {
                 update.job.checkpoint = self.allocate(source, &target, selection).await?.encode_to_vec().into();
             }
             let checkpoint = Checkpoint::of(&update.job)?;
-            let restored = checkpoint.select(source, &target, selection)?;
+            let restored = checkpoint.select(source, &target, selection, self.cluster)?;
             update.commit().await?;
             let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
             let (types, objects) = (restored.types, restored.stored_oids.objects);
@@ -105,11 +105,12 @@ impl Service {
     }
 
     async fn allocate(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Checkpoint> {
-        let trial = select(source, target, &selection.scope, FIRST_USER_OID)?;
+        let is_foreign = selection.cluster != self.cluster;
+        let trial = select(source, target, &selection.scope, is_foreign, FIRST_USER_OID)?;
         let storage_count = relocations_for(&trial, selection, 0).len() as u32;
         let first_storage = self.txn.oracle().allocate_ids(IdKind::Storage, storage_count).await?;
         let first_oid = allocate_oids(&self.txn, trial.oid_count).await?;
-        let restored = select(source, target, &selection.scope, first_oid)?;
+        let restored = select(source, target, &selection.scope, is_foreign, first_oid)?;
         let types = checksum(&restored.types);
         let objects = (self.peers.cluster_version() >= V8).then(|| checksum(&restored.stored_oids.objects));
         Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position: Position::default() })
@@ -128,7 +129,7 @@ impl Service {
         let mut update = self.jobs.begin_update(lease).await?;
         let target = self.catalogs.at(update.txn.timestamp(), None).await?;
         let checkpoint = Checkpoint::of(&update.job)?;
-        let mut restored = checkpoint.select(&source.catalog, &target, selection)?;
+        let mut restored = checkpoint.select(&source.catalog, &target, selection, self.cluster)?;
         let mut omissions = std::mem::take(&mut restored.omissions);
         omissions.extend(restored.stored_oids.omissions());
         let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
