@@ -35,4 +35,5 @@ mod system_time;
 mod templates;
 mod timestamps;
 mod ttl;
+mod warnings;
 mod ways;

@@ -44,8 +44,8 @@ impl Editor<'_> {
         change_notes::write(txn, database, sequence, txn.snapshot().command, Kind::Departure(departure))
     }
 
-    /// The tables, as the statement found them, that it may have taken out of a stream.
-    fn tables_with_edited_membership(&self) -> Vec<&Table> {
+    /// The tables, as the statement found them, that it may have moved into or out of a stream.
+    pub(super) fn tables_with_edited_membership(&self) -> Vec<&Table> {
         let before = self.cx.catalog;
         if self.edited.iter().any(|(kind, _)| *kind == DescriptorKind::Publication) {
             return before.relations(self.database());
@@ -73,7 +73,7 @@ impl Editor<'_> {
     }
 
     /// A truncation or a rewrite counts, and leaves the transaction as the owner of the storage.
-    fn has_written(&self, table: &Table) -> bool {
+    pub(super) fn has_written(&self, table: &Table) -> bool {
         let (txn, rows) = (self.cx.txn, table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)));
         rows.is_some_and(|rows| txn.owns(&rows) || txn.has_own_writes(txn.snapshot().with_own_writes(), &rows))
     }

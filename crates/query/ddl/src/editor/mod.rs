@@ -9,6 +9,7 @@ pub mod kinds;
 pub mod lookup;
 mod nested;
 mod presplit;
+mod publication_changes;
 pub mod rewrite_uses;
 pub mod rewrites;
 pub mod roles;
@@ -536,6 +537,7 @@ impl<'a> Editor<'a> {
         self.flush().await?;
         self.check_other_sessions().await?;
         self.note_departures().await?;
+        self.warn_of_earlier_writes().await?;
         let (mut locks, mut replaces_definitions) = (Vec::new(), false);
         for old in self.replaced() {
             if let Descriptor::Relation(old) = old {
