@@ -8,7 +8,7 @@ use catalog::locale::Locale;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, builtin, public_schema};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
-use types::Oid;
+use types::{Oid, SqlType};
 
 use crate::editor::roles;
 use crate::removal::remove;
@@ -101,7 +101,29 @@ async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: Databa
     members.retain(|member| !left_out.contains(&member.oid()));
     save(editor, new).await?;
     editor.save_copies(&members);
+    notice_of_plain_oids(editor, &members);
     Ok(())
+}
+
+/// In PostgreSQL a copy keeps the OIDs of its objects. Values of type `oid` cannot follow the new ones, because they may
+/// also identify large objects or be mere numbers.
+fn notice_of_plain_oids(editor: &Editor<'_>, members: &[Descriptor]) {
+    let mut names = Vec::new();
+    for member in members {
+        if let Descriptor::Relation(table) = member
+            && table.stores_rows()
+        {
+            let columns = table.visible_columns().filter(|it| it.ty.element().unwrap_or(it.ty).base() == SqlType::OID);
+            names.extend(columns.map(|column| format!("column \"{}\" of \"{}\"", column.name, table.name)));
+        }
+    }
+    let Some(first) = names.first() else { return };
+    let others = if names.len() > 1 { format!(" and {} more", names.len() - 1) } else { String::new() };
+    let message = format!("values of type oid are copied unchanged in {first}{others}");
+    let notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message)
+        .with_detail("Large objects and roles keep their OIDs, but the other objects of the new database get new ones.")
+        .with_hint("Use regclass or a similar type for values that must follow their objects.");
+    editor.notice_error(notice);
 }
 
 pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
