@@ -37,7 +37,7 @@ impl Binder<'_> {
             return self.ordered_set(call, name, overloads, at);
         }
         let known_slots = self.known_slots();
-        let args = self.in_clause(Clause::AggregateArguments, |binder| binder.exprs(&call.args))?;
+        let args = self.in_clause(Clause::AggregateArguments, |binder| binder.written_arguments(call, overloads))?;
         let found = self.resolve_call(call, name, overloads, &args, at)?;
         if found.function.kind() == FunctionKind::Window {
             let message = format!("window function {} requires an OVER clause", name.name);

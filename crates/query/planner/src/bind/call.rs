@@ -106,7 +106,7 @@ impl Binder<'_> {
         if !overloads.is_empty() && !overloads.iter().any(is_plain) {
             return self.aggregate(call, name, &overloads, at).map(Called::Other);
         }
-        let mut args = self.exprs(&call.args)?;
+        let mut args = self.written_arguments(call, &overloads)?;
         // JDBC passes a parameter of type void for each OUT argument, which PostgreSQL ignores.
         if call.arg_names.is_empty() {
             args.retain(|arg| !matches!(arg, Expr::Param { ty: SqlType::VOID, .. }));
@@ -143,6 +143,12 @@ impl Binder<'_> {
         self.record_argument_casts(call, &found, &args);
         self.convert_stored_rows(call, &found, &mut args)?;
         self.plain_call(found, call.variadic, args, at)
+    }
+
+    /// Binds the arguments of a call before one of `overloads` is chosen.
+    pub(super) fn written_arguments(&mut self, call: &ast::Call, overloads: &[Function]) -> SqlResult<Vec<Expr>> {
+        let for_json = !call.distinct && !overloads.is_empty() && overloads.iter().all(converts_to_json);
+        call.args.iter().map(|arg| self.expr_for(arg, for_json)).collect()
     }
 
     /// Converts the anonymous rows among the arguments of a stored query's call. Each is converted at its own position,

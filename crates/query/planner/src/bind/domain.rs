@@ -87,15 +87,18 @@ impl Binder<'_> {
         tracer.subquery(kind, inner, ty)
     }
 
-    /// Refuses to collect arrays with these declarations if they share a domain. The result would be an array of that
-    /// domain, which has no type at run time. A query that an earlier release has stored keeps its additional dimension.
-    pub(super) fn check_subarrays(
-        &self,
-        declarations: impl IntoIterator<Item = Option<SqlType>>,
-        at: At,
-    ) -> SqlResult<()> {
-        let domain = shared(declarations).filter(|it| it.is_domain() && !self.is_of_earlier_release());
-        let Some(domain) = domain else { return Ok(()) };
+    /// The domain that arrays with these declarations share. Each is then one element of an array that collects them, except
+    /// in a query that an earlier release has stored.
+    pub(super) fn element_domain(&self, declarations: impl IntoIterator<Item = Option<SqlType>>) -> Option<SqlType> {
+        shared(declarations).filter(|it| it.is_domain() && !self.is_of_earlier_release())
+    }
+
+    /// An array of a domain over an array has no type at run time, so it is refused. If it is built only to be converted
+    /// to JSON, its elements are converted first.
+    pub(super) fn domain_element(&mut self, value: Expr, domain: SqlType, for_json: bool, at: At) -> SqlResult<Expr> {
+        if for_json {
+            return self.json_value_of(value, at);
+        }
         let message = format!("arrays of domain {} are not supported, because it is an array", self.type_text(domain));
         let hint = "Cast the values to the domain's base type to build a multidimensional array.";
         Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint))

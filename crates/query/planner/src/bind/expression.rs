@@ -15,9 +15,14 @@ use syntax::ast::{self, ExprKind, SpecialValue};
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+        self.expr_for(written, false)
+    }
+
+    /// `for_json` says that the value is only converted to JSON.
+    pub(super) fn expr_for(&mut self, written: &ast::Expr, for_json: bool) -> SqlResult<Expr> {
         interrupt::checkpoint();
         // A tree is at most `syntax::DEPTH_MAX` high, and each level takes a few frames.
-        let bound = stacker::maybe_grow(64 << 10, 2 << 20, || self.expr_here(written))?;
+        let bound = stacker::maybe_grow(64 << 10, 2 << 20, || self.expr_here(written, for_json))?;
         if matches!(written.kind, ExprKind::Number(_) | ExprKind::Text(_)) {
             self.count_copies(written, 1);
         }
@@ -29,7 +34,7 @@ impl Binder<'_> {
         written.iter().map(|expr| self.expr(expr)).collect()
     }
 
-    fn expr_here(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+    fn expr_here(&mut self, written: &ast::Expr, for_json: bool) -> SqlResult<Expr> {
         let at = written.at;
         match &written.kind {
             ExprKind::Null => Ok(literal::null()),
@@ -88,7 +93,7 @@ impl Binder<'_> {
             ExprKind::AnyQuery { left, operator, query, all } => self.any_query(left, operator, query, *all, at),
             ExprKind::Exists(query) => self.exists(query),
             ExprKind::Subquery(query) => self.scalar_query(query, at),
-            ExprKind::ArrayQuery(query) => self.array_query(query, at),
+            ExprKind::ArrayQuery(query) => self.array_query(query, for_json, at),
             ExprKind::Case(case) => self.without_sets("CASE", |binder| binder.case(case)),
             ExprKind::Cast(arg, ty) => self.explicit_cast(arg, ty, at),
             ExprKind::Collate(arg, name) => self.collate(arg, name, at),
@@ -107,7 +112,7 @@ impl Binder<'_> {
             ExprKind::Greatest(args) => self.extreme(args, true, at),
             ExprKind::Least(args) => self.extreme(args, false, at),
             ExprKind::Row(fields) => self.row_fields(fields).map(anonymous_row),
-            ExprKind::Array(elements) => self.array(elements, None, at),
+            ExprKind::Array(elements) => self.array(elements, None, for_json, at),
             ExprKind::Grouping(args) => self.grouping(args, at),
             ExprKind::Default => {
                 Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "DEFAULT is not allowed in this context"))
@@ -122,7 +127,7 @@ impl Binder<'_> {
         let to = self.type_name(ty)?;
         // ARRAY[] has no type of its own: the cast gives it one.
         let bound = match (&arg.kind, self.erase_domain(to).element()) {
-            (ExprKind::Array(elements), element @ Some(_)) => self.array(elements, element, arg.at)?,
+            (ExprKind::Array(elements), element @ Some(_)) => self.array(elements, element, false, arg.at)?,
             _ => self.expr(arg)?,
         };
         let (definitions, from) = (self.definitions(), bound.ty());
@@ -248,18 +253,29 @@ impl Binder<'_> {
     }
 
     /// Binds `ARRAY[…]`. `element` is set if an enclosing cast gives the element type.
-    fn array(&mut self, elements: &[ast::Expr], element: Option<SqlType>, at: ast::At) -> SqlResult<Expr> {
+    fn array(
+        &mut self,
+        elements: &[ast::Expr],
+        element: Option<SqlType>,
+        for_json: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
         let mut bound = Vec::with_capacity(elements.len());
         for written in elements {
             let expr = match &written.kind {
-                ExprKind::Array(inner) => self.array(inner, element, written.at)?,
+                ExprKind::Array(inner) => self.array(inner, element, for_json, written.at)?,
                 _ => self.expr(written)?,
             };
             bound.push((expr, written.at));
         }
         let inner_arrays = bound.iter().any(|(expr, _)| self.is_subarray(expr, element));
-        if inner_arrays && element.is_none() {
-            self.check_subarrays(bound.iter().map(|(expr, _)| self.declaration(expr)), at)?;
+        if inner_arrays
+            && element.is_none()
+            && let Some(domain) = self.element_domain(bound.iter().map(|(expr, _)| self.declaration(expr)))
+        {
+            let converted = bound.into_iter().map(|(expr, _)| self.domain_element(expr, domain, for_json, at));
+            let elements = converted.collect::<SqlResult<Vec<_>>>()?;
+            return Ok(Expr::Array { elements, ty: self.array_type(SqlType::JSON, at)? });
         }
         let (elements, ty) = match element {
             Some(element) => {

@@ -12,6 +12,9 @@ use types::{FunctionId, SqlType};
 use super::row::field_of;
 use super::{Binder, literal};
 
+/// `to_json(anyelement)` in `pg_proc`.
+const TO_JSON: FunctionId = FunctionId(3176);
+
 /// Whether a function converts arguments of any type to JSON.
 pub(super) fn converts_to_json(function: &Function) -> bool {
     let Function::BuiltIn(entry) = function else { return false };
@@ -24,6 +27,10 @@ pub(super) fn converts_to_json(function: &Function) -> bool {
 impl Binder<'_> {
     pub(super) fn with_json_casts(&mut self, values: Vec<Expr>, at: ast::At) -> SqlResult<Vec<Expr>> {
         values.into_iter().map(|value| self.with_json_cast(value, at)).collect()
+    }
+
+    pub(super) fn json_value_of(&mut self, value: Expr, at: ast::At) -> SqlResult<Expr> {
+        Ok(Expr::Call { function: TO_JSON, args: vec![self.with_json_cast(value, at)?], ty: SqlType::JSON })
     }
 
     /// Whether the type, or a type within it, has such a cast.

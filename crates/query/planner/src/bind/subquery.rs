@@ -143,15 +143,18 @@ impl Binder<'_> {
         Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Exists, SqlType::BOOL))
     }
 
-    pub(super) fn array_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
-        let (inner, bindings) = self.inner_query(query)?;
-        let element = self.single_column(&inner, at)?;
-        let ty = if element.nested_element().is_some() {
-            self.check_subarrays([self.subquery_declaration(&ApplyKind::Scalar, &inner, &bindings, element)], at)?;
-            element
-        } else {
-            self.array_type(element, at)?
-        };
+    pub(super) fn array_query(&mut self, query: &ast::Subquery, for_json: bool, at: ast::At) -> SqlResult<Expr> {
+        let (mut inner, bindings) = self.inner_query(query)?;
+        let mut element = self.single_column(&inner, at)?;
+        if element.nested_element().is_some()
+            && let Some(domain) =
+                self.element_domain([self.subquery_declaration(&ApplyKind::Scalar, &inner, &bindings, element)])
+        {
+            let value = self.domain_element(inner.row_exprs().remove(0), domain, for_json, at)?;
+            element = value.ty();
+            inner = self.ids.project(inner, vec![value]);
+        }
+        let ty = if element.nested_element().is_some() { element } else { self.array_type(element, at)? };
         Ok(self.pend(
             query.fingerprint,
             inner,

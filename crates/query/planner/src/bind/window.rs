@@ -22,7 +22,7 @@ impl Binder<'_> {
     ) -> SqlResult<Expr> {
         let clause = self.level().clause;
         self.check_window_call(call, name.name, clause, at)?;
-        let args = self.in_clause(Clause::WindowArguments, |binder| binder.exprs(&call.args))?;
+        let args = self.in_clause(Clause::WindowArguments, |binder| binder.written_arguments(call, overloads))?;
         let found = self.resolve_call(call, name, overloads, &args, at)?;
         let (mut function, args, ty) = match found.function.kind() {
             FunctionKind::Aggregate => {
