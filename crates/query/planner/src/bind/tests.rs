@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
-use types::{Datum, EvalContext, Oid, SqlType};
+use keyspace::Timestamp;
+use types::{Datum, EvalContext, Oid, SqlType, UserTypeKind};
 
 use super::{Bound, Environment, TextConverter, bind, bind_stored_query, bind_view};
-use catalog::{Deparser, Referent, RelationKind, StoredQuery, TableDescriptor, testing};
+use catalog::{
+    Deparser, DomainDefinition, Referent, RelationKind, StoredQuery, TableDescriptor, TypeDefinition, TypeDescriptor,
+    testing,
+};
 use sqlstate::SqlResult;
 
 const DATABASE: Oid = Oid(16_384);
@@ -165,4 +169,33 @@ fn a_row_in_a_view_of_version_7_keeps_its_attributes() {
     assert!(printed.contains("ROW(1, NULL)::t"), "{printed}");
     // By position, the integer would have to become a date.
     bind_stored_query(&Arc::new(old), Environment::new(&now, &path, "")).unwrap();
+}
+
+#[test]
+fn a_view_of_version_7_may_collect_values_of_a_domain_over_an_array() {
+    // Such a view can no longer be created, so it is bound before its column gets the domain.
+    let mut table = testing::table(Oid(16_400), PUBLIC, "t", &[("a", SqlType::INT4_ARRAY)]);
+    let then = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table.clone()]);
+    let path = then.search_path(DATABASE, "root", &["public"]);
+
+    let oid = types::user_type(UserTypeKind::Domain, Oid(16_420)).oid;
+    let domain = DomainDefinition {
+        base: SqlType::INT4_ARRAY,
+        not_null: false,
+        default: None,
+        checks: Vec::new(),
+        collation: None,
+    };
+    table.columns[0].domain = Some(oid);
+    let mut now = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
+    now.put(Timestamp(1), TypeDescriptor::new(oid, DATABASE, PUBLIC, "list", TypeDefinition::Domain(domain)).into());
+
+    for source in ["select array[a, a] from t", "select array(select a from t)"] {
+        let (_, new) = bind_view(Environment::new(&then, &path, source)).unwrap();
+        let mut old = new.clone();
+        old.choices = None;
+        let bind_now = |query: StoredQuery| bind_stored_query(&Arc::new(query), Environment::new(&now, &path, ""));
+        assert!(bind_now(new).is_err_and(|error| error.state() == sqlstate::FEATURE_NOT_SUPPORTED), "{source}");
+        assert_eq!(bind_now(old).unwrap().plan.result_fields()[0].ty.oid, SqlType::INT4_ARRAY.oid, "{source}");
+    }
 }
