@@ -243,6 +243,26 @@ fn the_unnamed_statement_lasts_until_the_next_parse_of_it() {
 }
 
 #[test]
+fn time_literals_have_the_meaning_that_they_had_at_parse() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    let parse_as = |name: &str, text: &str| message(b'P', format!("{name}\0{text}\0\0\0").as_bytes());
+    let run = |name: &str| [message(b'B', format!("\0{name}\0\0\0\0\0\0\0").as_bytes()), execute()].concat();
+    wire.exchange(&[parse_as("dmy", "set datestyle = dmy"), parse_as("mdy", "set datestyle = mdy"), sync()]);
+    let mut day = |messages: &[Vec<u8>]| {
+        let summaries = wire.exchange(&[messages.concat(), sync()]);
+        summaries.rsplit(' ').find_map(|summary| summary.strip_prefix("D:")).expect("a row").to_owned()
+    };
+    let text = "select date '01/02/2020'";
+    // An unnamed statement that runs at once is shared, so it must not keep the settings of an earlier Parse.
+    assert_eq!(day(&[parse_as("", text), run("")]), "2020-01-02");
+    assert_eq!(day(&[run("dmy"), parse_as("", text), run("")]), "2020-02-01");
+    // Any other statement keeps its own settings.
+    assert_eq!(day(&[parse_as("", text), parse_as("other", ""), run("mdy"), run("")]), "2020-02-01");
+    assert_eq!(day(&[parse_as("day", text), run("day"), run("dmy"), run("day")]), "2020-01-02");
+}
+
+#[test]
 fn a_commit_that_fails_at_sync_restores_the_client_encoding() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);
