@@ -244,9 +244,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let statement = self.single_statement(query).await?;
         let mut query = self.start(statement).await?;
         let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_rows)?, query.rows.declarations())?;
+        let (first, later) = if self.runtime.may_fetch_ahead(&query.rows) { PREFETCH } else { (1, 1) };
         let (mut outcome, mut has_iterated) = (Continue(()), false);
         while outcome.is_continue()
-            && let Some(rows) = self.next_rows(&mut query, if has_iterated { PREFETCH.1 } else { PREFETCH.0 }).await?
+            && let Some(rows) = self.next_rows(&mut query, if has_iterated { later } else { first }).await?
         {
             has_iterated = true;
             let (suspended, origin) = (self.runtime.suspend(query.rows), query.origin);

@@ -133,6 +133,12 @@ impl Runtime for StatementRuntime {
         Box::pin(async move { self.cx.start(statement, params).await.map(StatementRows) })
     }
 
+    /// PostgreSQL never fetches ahead in a routine that may commit. Here that would cost a join its batches of lookups, so
+    /// it applies only to a query that locks rows or may write.
+    fn may_fetch_ahead(&self, rows: &StatementRows) -> bool {
+        !self.cx.may_commit() || rows.0.planned().is_none_or(|it| !it.locks && !it.calls_volatile_routine)
+    }
+
     fn suspend(&self, rows: StatementRows) -> SuspendedQuery {
         SuspendedQuery::new(&self.cx, rows.0)
     }

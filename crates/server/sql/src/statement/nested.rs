@@ -114,6 +114,11 @@ impl StatementContext {
         Ok(Subtransaction { session: self.session.clone(), depth })
     }
 
+    /// Whether the running routine may end the transaction. PostgreSQL calls this a non-atomic context.
+    pub fn may_commit(&self) -> bool {
+        self.may_commit
+    }
+
     /// COMMIT in a procedure. The only executions that outlive it are those of [`loops`].
     pub async fn commit(&self, chain: bool) -> SqlResult<()> {
         self.end_transaction(true, chain).await
