@@ -12,7 +12,7 @@ use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType}
 
 use super::collation::{is_explicit, under_collation};
 use super::pending::Pending;
-use super::row::{field_of, holds_records};
+use super::row::{field_of, holds_records, is_record};
 use super::sets::needs_sets;
 use super::{Binder, literal};
 
@@ -163,6 +163,9 @@ impl Binder<'_> {
     /// Converts between `record` and other row types, or to the row type of an ancestor, field by field.
     fn coerce_row(&mut self, row: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
         let from = row.ty();
+        // PostgreSQL converts the whole row of a subquery column by column, so a missing row becomes a row of NULLs.
+        let by_columns = is_record(from) && to.is_composite() && !self.is_of_earlier_release();
+        let row = if by_columns { self.without_witness(row) } else { row };
         let wanted: Vec<SqlType> = match (self.definitions().user_type(to.oid), to.record_columns()) {
             (Some(composite), _) => composite.attributes().iter().map(|attribute| attribute.ty).collect(),
             (None, Some(columns)) => columns.iter().map(|(_, ty)| *ty).collect(),

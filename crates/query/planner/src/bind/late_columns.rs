@@ -4,7 +4,7 @@
 //! [`LateColumns::supply`] then adds the column to that plan. The place is found by following an *anchor*, which is an
 //! ordinary column of the same item, down the plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::SystemColumn;
 
@@ -21,6 +21,8 @@ pub(super) struct LateColumns {
     system: BTreeMap<(usize, i16), usize>,
     /// The ids that are referred to, and that no plan has yet.
     missing: Vec<usize>,
+    /// The ids of all witnesses.
+    witnesses: BTreeSet<usize>,
 }
 
 struct LateColumn {
@@ -58,7 +60,12 @@ impl LateColumns {
             }
             None => add_witness(rows, id),
         }
+        self.witnesses.insert(id);
         id
+    }
+
+    pub fn is_witness(&self, id: usize) -> bool {
+        self.witnesses.contains(&id)
     }
 
     /// Notes a reference to a column, which may be an ordinary one.

@@ -81,10 +81,21 @@ impl Binder<'_> {
             let witness = Expr::Column { index, ty: column.map_or(SqlType::BOOL, |column| column.ty) };
             let exists = Expr::IsNull { arg: Box::new(witness), negated: true };
             row = Expr::Case { whens: vec![(exists, row)], otherwise: None, ty };
-        } else if is_record(ty) {
+        }
+        if is_record(ty) {
             self.record_whole_row(&relation, at);
         }
         Ok(self.reach(depth, row, at))
+    }
+
+    /// Removes the test for a missing row from the result of [`Binder::whole_row_of`], and leaves any other value as it is.
+    pub(super) fn without_witness(&self, row: Expr) -> Expr {
+        match row {
+            Expr::Case { mut whens, .. } if matches!(&whens[..], [(Expr::IsNull { arg, .. }, _)] if self.is_witness(arg)) => {
+                whens.remove(0).1
+            }
+            other => other,
+        }
     }
 
     /// False while DDL binds an expression for a new version of the table, which the catalog does not have yet.

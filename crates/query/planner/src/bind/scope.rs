@@ -373,6 +373,14 @@ impl Binder<'_> {
         expr
     }
 
+    /// Whether `expr` is a witness that an outer join has offered, or the slot that [`Binder::reach`] has made for one.
+    pub(super) fn is_witness(&self, expr: &Expr) -> bool {
+        let is_column = |expr: &Expr| matches!(expr, Expr::Column { index, .. } if self.late.is_witness(*index));
+        let Expr::Param { index, .. } = expr else { return is_column(expr) };
+        let mut bindings = self.scopes.levels.iter().flat_map(|level| &level.bindings);
+        bindings.any(|(slot, bound)| slot == index && is_column(bound))
+    }
+
     fn slot_for(&mut self, depth: usize, index: usize, ty: SqlType) -> usize {
         let mut bindings = self.scopes.levels[depth].bindings.iter();
         let known = bindings.find(|(_, bound)| matches!(bound, Expr::Column { index: other, .. } if *other == index));
