@@ -43,7 +43,7 @@ impl<'a> Deparser<'a> {
         let is_range = matches!(SqlType::from(ty).user_kind(), Some(UserTypeKind::Range | UserTypeKind::Multirange));
         let (schema, name) = is_range.then(|| self.catalog.type_identity(self.path.database, ty)).flatten()?;
         let is_visible = self.catalog.resolve_called_type(self.path, None, &name) == Some(ty)
-            && self.catalog.resolve_constructor(self.path, None, &name) == Some(ty);
+            && self.catalog.resolve_constructors(self.path, None, &name).first() == Some(&ty);
         Some(if is_visible { quote_ident(&name) } else { self.catalog.qualified_name(schema, &name) })
     }
 

@@ -56,16 +56,20 @@ impl Catalog {
         }
     }
 
-    /// The user's range or multirange type that a function of this name constructs. The current name of a type serves too,
-    /// because definitions are printed with it.
-    pub fn resolve_constructor(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
+    /// The user's range and multirange types that functions of this name construct, in the order of the search path. The
+    /// current name of a type serves too, and comes first in its schema, because definitions are printed with it.
+    pub fn resolve_constructors(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Vec<Oid> {
         let is_range =
             |ty: &Oid| matches!(SqlType::from(*ty).user_kind(), Some(UserTypeKind::Range | UserTypeKind::Multirange));
         let schemas = if schema.is_some() { self.searched(path, schema) } else { path.permanent().collect() };
-        schemas.into_iter().find_map(|schema| {
-            let kept = || self.named(NameClass::RangeConstructor, schema, name).iter().copied().max();
-            self.type_in(schema, name).filter(is_range).or_else(kept)
-        })
+        let mut found = Vec::new();
+        for schema in schemas {
+            let mut kept = self.named(NameClass::RangeConstructor, schema, name).to_vec();
+            kept.sort_unstable();
+            found.extend(self.type_in(schema, name).filter(is_range));
+            found.extend(kept.into_iter().rev());
+        }
+        found
     }
 
     /// A built-in or user type by its name in one schema.

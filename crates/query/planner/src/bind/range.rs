@@ -1,12 +1,15 @@
 //! The constructors of user-defined range and multirange types. They have no catalog entries of their own: the built-in
 //! constructors work for any subtype.
 
+use std::cmp::Reverse;
+
 use catalog::{ObjectId, Referent};
+use functions::resolve::Resolver;
 use functions::{Expr, Function};
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
-use types::{Definitions, FunctionId, SqlType, UserTypeKind};
+use types::{Definitions, FunctionId, Oid, SqlType, UserTypeKind};
 
 use super::Binder;
 use super::lookup::QualifiedName;
@@ -15,6 +18,13 @@ use super::lookup::QualifiedName;
 const RANGE: FunctionId = FunctionId(3840);
 const RANGE_WITH_BOUNDS: FunctionId = FunctionId(3841);
 const MULTIRANGE: FunctionId = FunctionId(4282);
+
+struct Constructor {
+    ty: SqlType,
+    function: FunctionId,
+    /// The types of its arguments.
+    wanted: Vec<SqlType>,
+}
 
 impl Binder<'_> {
     /// Returns `None` unless `name` is such a constructor and the arguments fit it. If a function `overload` accepts them
@@ -27,23 +37,15 @@ impl Binder<'_> {
         overload: Option<&Function>,
         at: ast::At,
     ) -> SqlResult<Option<Expr>> {
-        let found = match self.expansion.stored {
-            Some(_) => self.find_called_type(name, at),
-            None => self.catalog().resolve_constructor(self.environment.path, name.schema, name.name),
+        let types: Vec<Oid> = match self.expansion.stored {
+            Some(_) => self.find_called_type(name, at).into_iter().collect(),
+            None => self.catalog().resolve_constructors(self.environment.path, name.schema, name.name),
         };
-        let Some(ty) = found.map(SqlType::from) else { return Ok(None) };
-        let subtype = self.definitions().declared_subtype(ty);
         let is_array = variadic && matches!(args, [only] if only.ty().element().is_some());
-        let (function, wanted) = match (ty.user_id().filter(|id| !id.is_array), subtype, args.len()) {
-            (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
-            (Some(_), Some(subtype), 3) => (RANGE_WITH_BOUNDS, vec![subtype, subtype, SqlType::TEXT]),
-            (Some(id), _, count) if id.kind == UserTypeKind::Multirange => {
-                let range = types::user_type(UserTypeKind::Range, id.object);
-                let wanted = if is_array { self.array_type(range, at)? } else { range };
-                (MULTIRANGE, vec![wanted; count])
-            }
-            _ => return Ok(None),
-        };
+        let candidates = types.into_iter().filter_map(|ty| self.constructor_of(ty.into(), args.len(), is_array));
+        // Of equally good constructors, the first hides the others.
+        let best = candidates.min_by_key(|it| Reverse(self.fit_of_constructor(args, &it.wanted)));
+        let Some(Constructor { ty, function, wanted }) = best else { return Ok(None) };
         if let Some(overload) = overload {
             let given = || args.iter().map(|arg| self.declared_type(arg).oid);
             let own = given().zip(&wanted).filter(|(given, wanted)| *given == wanted.oid).count();
@@ -63,5 +65,34 @@ impl Binder<'_> {
         }
         self.record(at, ObjectId::of_type(ty.oid), || Referent::Type(ty.oid));
         Ok(Some(Expr::Call { function, args: converted, ty }))
+    }
+
+    /// The constructor of `ty` for `count` arguments. `is_array` says that the only one is a VARIADIC array.
+    fn constructor_of(&self, ty: SqlType, count: usize, is_array: bool) -> Option<Constructor> {
+        let id = ty.user_id().filter(|id| !id.is_array)?;
+        let (function, wanted) = match (self.definitions().declared_subtype(ty), count) {
+            (Some(subtype), 2) => (RANGE, vec![subtype; 2]),
+            (Some(subtype), 3) => (RANGE_WITH_BOUNDS, vec![subtype, subtype, SqlType::TEXT]),
+            _ if id.kind == UserTypeKind::Multirange => {
+                let range = types::user_type(UserTypeKind::Range, id.object);
+                let wanted = if is_array { range.array()? } else { range };
+                (MULTIRANGE, vec![wanted; count])
+            }
+            _ => return None,
+        };
+        Some(Constructor { ty, function, wanted })
+    }
+
+    /// Ranks a constructor: by whether it accepts the arguments, then by its exact matches, and then by the untyped
+    /// arguments that it takes as strings.
+    fn fit_of_constructor(&self, args: &[Expr], wanted: &[SqlType]) -> (bool, usize, usize) {
+        let (mut accepts, mut exact, mut strings) = (true, 0, 0);
+        for (arg, wanted) in args.iter().zip(wanted) {
+            let given = self.declared_type(arg).oid;
+            accepts &= Resolver::new(&self.casts()).can_coerce(given, wanted.oid, CastContext::Implicit);
+            exact += usize::from(given == wanted.oid);
+            strings += usize::from(given == SqlType::UNKNOWN.oid && wanted.is_string());
+        }
+        (accepts, exact, strings)
     }
 }
