@@ -8,7 +8,7 @@ use functions::{Domain, Expr, ExprDefinitions};
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
-use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType};
+use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType, UserTypeKind};
 
 use super::collation::{is_explicit, under_collation};
 use super::pending::Pending;
@@ -18,6 +18,14 @@ use super::{Binder, literal};
 
 /// The result of a conversion that may be impossible. `Err` returns the expression unchanged.
 pub(super) type Converted = Result<Expr, Expr>;
+
+/// `multirange(anyrange)` in `pg_proc`.
+const MULTIRANGE_OF_RANGE: FunctionId = FunctionId(4298);
+
+/// Whether `ty` is the multirange type of the user's type `range`.
+fn is_multirange_of(ty: SqlType, range: SqlType) -> bool {
+    ty.user_kind() == Some(UserTypeKind::Multirange) && ty.member_range().is_some_and(|member| member.oid == range.oid)
+}
 
 impl Binder<'_> {
     /// Converts `expr` to the type `to`, which may be a domain. Fails if the context does not allow that.
@@ -116,6 +124,10 @@ impl Binder<'_> {
             }
             Some(Coercion::Cast(method)) => Ok(self.fold_object_name(cast(expr, method, to, context))),
             Some(Coercion::Call(function)) => Ok(self.user_cast(function, expr, to, context, at)?),
+            // PostgreSQL creates this cast with each range type.
+            None if context == CastContext::Explicit && is_multirange_of(to, from) => {
+                Ok(Expr::Call { function: MULTIRANGE_OF_RANGE, args: vec![expr], ty: to })
+            }
             None => Err(expr),
         })
     }
