@@ -51,6 +51,11 @@ pub fn relation(oid: Oid) -> Option<&'static Table> {
     virtual_relations::by_oid(oid).map(|relation| &relation.table)
 }
 
+/// The extension to which a built-in view of this name belongs.
+pub fn extension_of_view(name: &str) -> Option<&'static str> {
+    name.starts_with("pg_stat_statements").then_some("pg_stat_statements")
+}
+
 pub fn relation_named(schema: Oid, name: &str) -> Option<&'static Table> {
     virtual_relations::by_name(schema, name).map(|relation| &relation.table)
 }

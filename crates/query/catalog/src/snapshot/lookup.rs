@@ -116,7 +116,7 @@ impl Catalog {
 
     /// The views of an extension are in `pg_catalog`, and are also found in the schema in which it was created.
     fn extension_view(&self, schema: Oid, name: &str) -> Option<&'static Table> {
-        let extension = name.starts_with("pg_stat_statements").then_some("pg_stat_statements")?;
+        let extension = builtin::extension_of_view(name)?;
         let created_in = self.extension(self.schema_by_oid(schema)?.database, extension)?.schema;
         builtin::relation_named(builtin::PG_CATALOG, name).filter(|_| created_in == schema)
     }

@@ -1,11 +1,12 @@
 //! Takes dropped objects out of the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use catalog::cluster_version::V8;
 use catalog::{
     ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, ExtensionDescriptor, IndexDescriptor,
-    ObjectId, PublicationDescriptor, Table, TableDescriptor, TypeDefinition, TypeDescriptor,
+    ObjectId, PublicationDescriptor, Securable, Table, TableDescriptor, TypeDefinition, TypeDescriptor, builtin,
 };
 use keyspace::IndexId;
 use types::Oid;
@@ -49,10 +50,33 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
         }
     }
     for id in whole {
-        if let Some(Descriptor::Relation(table)) = editor.descriptor(id) {
-            unlink(editor, &table, |other| !dropped.contains(&(DescriptorKind::Relation, other)));
+        match editor.descriptor(id) {
+            Some(Descriptor::Relation(table)) => {
+                unlink(editor, &table, |other| !dropped.contains(&(DescriptorKind::Relation, other)))
+            }
+            Some(Descriptor::Extension(extension)) => builtin_privileges(editor, &extension),
+            _ => {}
         }
         descriptor(editor, id);
+    }
+}
+
+/// Removes the changed privileges of an extension's built-in members, which the database stores.
+fn builtin_privileges(editor: &mut Editor<'_>, extension: &ExtensionDescriptor) {
+    let is_member = |object: &Securable| {
+        let owner = match *object {
+            Securable::Routine(oid) => ObjectId::Routine(oid).extension(),
+            Securable::Type(oid) => ObjectId::Type(oid).extension(),
+            Securable::Relation(oid) => builtin::relation(oid).and_then(|view| builtin::extension_of_view(&view.name)),
+            _ => None,
+        };
+        owner == Some(extension.name.as_str())
+    };
+    if let Some(Descriptor::Database(mut database)) = editor.descriptor((DescriptorKind::Database, extension.database))
+        && database.builtin_acls.iter().any(|(object, _)| is_member(object))
+    {
+        Arc::make_mut(&mut database).builtin_acls.retain(|(object, _)| !is_member(object));
+        editor.save(Descriptor::Database(database));
     }
 }
 
