@@ -7,7 +7,7 @@ use syntax::ast::{CreateTableAs, Ddl, PreparedQuery, SourceQuery, Statement};
 
 use super::prepare;
 use super::schema_change::{self, Change};
-use crate::statement::{Command, Prepared, StatementContext, history};
+use crate::statement::{Command, Prepared, StatementContext, history, planning};
 
 /// Runs CREATE TABLE AS with the prepared query and its parameters. Returns the command tag.
 pub async fn run(
@@ -26,7 +26,9 @@ pub async fn run(
     let query = SourceQuery { query: (**query).clone(), text: source.to_string() };
     let statement = Ddl::CreateTableAs(create.clone().with_query(query));
     let types = named.param_types().iter().map(|ty| ty.oid).collect();
-    let prepared = &Arc::new(Prepared::new(source, Statement::Ddl(Box::new(statement.clone())), types));
+    let mut prepared = Prepared::new(source, Statement::Ddl(Box::new(statement.clone())), types);
+    prepared.query_time_settings = planning::time_settings(cx, &named.prepared, &snapshot.catalog).map(Box::new);
+    let prepared = &Arc::new(prepared);
     let command = Command { prepared, params };
     Ok(schema_change::run(cx, Change::Statement(&statement), Some(command), None).await?.tag)
 }

@@ -403,9 +403,11 @@ impl DdlHost for Host<'_> {
     }
 
     fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
-        match self.prepared {
-            Some(prepared) => prepared.environment(catalog, path),
-            None => Environment::new(catalog, path, source),
+        let Some(prepared) = self.prepared else { return Environment::new(catalog, path, source) };
+        let environment = prepared.environment(catalog, path);
+        match prepared.query_time_settings.as_deref() {
+            Some(settings) => environment.read_times_in(EvalContext { settings, ..self.ctx.eval() }),
+            None => environment,
         }
     }
 

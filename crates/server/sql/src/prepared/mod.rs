@@ -58,6 +58,8 @@ pub struct Prepared {
     redeclared: RwLock<Option<Arc<Prepared>>>,
     /// Set by [`Prepared::fixing_times`]. It holds the first plan since the statement's names have last changed.
     analysis: Option<RwLock<Option<Arc<Planned>>>>,
+    /// For CREATE TABLE AS EXECUTE: the [`Prepared::time_settings`] of the statement that it executes.
+    pub query_time_settings: Option<Box<types::Settings>>,
     /// The newest is last.
     plans: RwLock<Vec<Arc<Planned>>>,
 }
@@ -85,6 +87,7 @@ impl Prepared {
             cursor: OnceLock::new(),
             redeclared: RwLock::default(),
             analysis: None,
+            query_time_settings: None,
             statement: None,
             declared: Vec::new(),
             parameter: None,

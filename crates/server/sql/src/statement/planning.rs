@@ -284,6 +284,13 @@ pub fn refuse_user_views(tables: &TableUses) -> SqlResult<()> {
     Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
 }
 
+/// The [`Prepared::time_settings`] of a statement that is bound as a part of another one.
+pub fn time_settings(cx: &StatementContext, prepared: &Prepared, catalog: &Catalog) -> Option<types::Settings> {
+    let settings = plan_settings(cx);
+    prepared.check_analysis(catalog, &settings);
+    prepared.time_settings(&settings)
+}
+
 /// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.
 pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
     let state = cx.state();
