@@ -260,6 +260,9 @@ fn time_literals_have_the_meaning_that_they_had_at_parse() {
     // Any other statement keeps its own settings.
     assert_eq!(day(&[parse_as("", text), parse_as("other", ""), run("mdy"), run("")]), "2020-02-01");
     assert_eq!(day(&[parse_as("day", text), run("day"), run("dmy"), run("day")]), "2020-01-02");
+    // So does the shared statement when it is bound again.
+    assert_eq!(day(&[parse_as("", text), run(""), run("mdy"), run("")]), "2020-02-01");
+    assert_eq!(day(&[run("")]), "2020-02-01");
 }
 
 #[test]

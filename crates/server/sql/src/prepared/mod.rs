@@ -145,7 +145,8 @@ impl Prepared {
     /// A copy for one session, whose date and time literals keep the meaning that they have under the settings of `planned`.
     /// As in PostgreSQL, that lasts until the statement is analysed again. A statement without such literals stays shared.
     pub fn fixing_times(self: Arc<Self>, planned: &Arc<Planned>) -> Arc<Prepared> {
-        let Some(statement) = self.statement.as_ref().filter(|_| planned.has_time_literals) else { return self };
+        let needs_copy = planned.has_time_literals && self.analysis.is_none();
+        let Some(statement) = self.statement.as_ref().filter(|_| needs_copy) else { return self };
         let (range, parameter) = (self.range.clone(), self.parameter);
         let analysis = Some(RwLock::new(Some(planned.clone())));
         let copy = Prepared { range, parameter, analysis, ..self.part(statement.clone()) };

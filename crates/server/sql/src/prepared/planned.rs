@@ -150,7 +150,7 @@ impl Planned {
         self.settings.search_path == settings.search_path && self.reads.is_valid(catalog)
     }
 
-    pub(super) fn eval_settings(&self) -> &types::Settings {
+    pub fn eval_settings(&self) -> &types::Settings {
         &self.settings.eval
     }
 

@@ -91,7 +91,15 @@ impl Session {
     ) -> SqlResult<()> {
         let context = &self.context;
         context.state.begin_message();
-        let named = context.statements.get(statement)?;
+        let mut named = context.statements.get(statement)?;
+        // Parse may have left the unnamed statement shared, which is right only until the settings change.
+        if statement.is_empty()
+            && let Some(planned) = named.described.as_ref().filter(|planned| planned.has_time_literals)
+            && *planned.eval_settings() != context.state.active().eval
+        {
+            named = named.fixing_times();
+            context.statements.insert(statement, named.clone(), &context.state.memory)?;
+        }
         self.check_block(&named.prepared)?;
         context.portals.check_unused(portal)?;
         let read = || read_parameters(context, statement, named.param_types(), &params, param_formats);
