@@ -71,7 +71,8 @@ fn an_oid_does_not_reach_an_object_of_another_database() {
         let objects = "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (id int PRIMARY KEY);
             CREATE VIEW v AS SELECT 'secret' AS a; CREATE FUNCTION f() RETURNS text RETURN 'secret';
             CREATE TABLE o AS SELECT 's'::regclass::oid AS s, 'e'::regtype::oid AS e, 't'::regclass::oid AS t,
-                't_pkey'::regclass::oid AS i, 'v'::regclass::oid AS v, 'f'::regproc::oid AS f";
+                't_pkey'::regclass::oid AS i, 'v'::regclass::oid AS v, 'f'::regproc::oid AS f,
+                (SELECT oid FROM pg_rewrite WHERE ev_class = 'v'::regclass) AS r";
         let probes = [
             "t::regclass::text <> t::text",
             "e::regtype::text <> e::text",
@@ -80,6 +81,8 @@ fn an_oid_does_not_reach_an_object_of_another_database() {
             "pg_get_functiondef(f) IS NOT NULL",
             "pg_get_indexdef(i) IS NOT NULL",
             "pg_describe_object(1259, t, 0) IS NOT NULL",
+            "pg_describe_object(2618, r, 0) IS NOT NULL",
+            "(pg_identify_object(2618, r, 0)).identity IS NOT NULL",
             "pg_relation_size(t) IS NOT NULL",
             "has_table_privilege(t, 'SELECT') IS NOT NULL",
             "EXISTS (SELECT FROM pg_attribute WHERE attrelid = t)",

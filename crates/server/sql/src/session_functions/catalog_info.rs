@@ -48,7 +48,7 @@ impl Functions {
                 self.comment(found, Some("pg_class"))
             }
             "pg_describe_object" => {
-                let address = Some(addresses::in_arguments(args)).filter(|it| self.local(it.object).is_some());
+                let address = self.local_address(addresses::in_arguments(args));
                 present(address.and_then(|it| it.describe(self.deparser())), Datum::text)
             }
             "pg_identify_object" => self.identify_object(addresses::in_arguments(args)),

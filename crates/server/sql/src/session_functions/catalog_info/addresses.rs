@@ -4,7 +4,7 @@ use catalog::ObjectId;
 use catalog::quote::quote_ident;
 use sqlstate::{SqlError, SqlResult};
 use system_views::row::ToDatum;
-use system_views::{Address, Identity, address_class as class};
+use system_views::{Address, Identity, address_class as class, view_of_rule};
 use types::{Datum, EvalContext, Oid, SqlType};
 
 use crate::session_functions::{Functions, integer, oid, text};
@@ -26,7 +26,16 @@ impl Functions {
     }
 
     fn identity(&self, address: Address) -> Option<Identity> {
-        Identity::at(&self.catalog, self.state.database.oid, address)
+        Identity::at(&self.catalog, self.state.database.oid, self.local_address(address)?)
+    }
+
+    /// `None` for an object of another database. Subscriptions are listed in all databases.
+    pub(super) fn local_address(&self, address: Address) -> Option<Address> {
+        match address.class {
+            class::SUBSCRIPTION => Some(address),
+            class::RULE => self.local(view_of_rule(address.object)).and(Some(address)),
+            _ => self.local(address.object).and(Some(address)),
+        }
     }
 
     pub(super) fn object_address(&self, kind: &str, names: &Datum, args: &Datum) -> SqlResult<Datum> {
