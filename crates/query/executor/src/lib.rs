@@ -57,6 +57,7 @@ pub use batch::{datum_bytes, row_bytes};
 pub use cancel::{CancelToken, TransactionTimer, timed_out};
 pub use context::{Context, HeldRows, Shared};
 pub use ctid::Ctids;
+pub use deferred_error::is_caused_by_row;
 pub use demand::Demand;
 pub use eval::may_wait;
 pub use host::{Host, StoredRows};

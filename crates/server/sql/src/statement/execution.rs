@@ -37,6 +37,8 @@ pub struct Execution {
     count: u64,
     /// A call has failed or was cancelled, so rows may be lost.
     has_failed: bool,
+    /// The error of the row that follows `ready`. See [`Execution::read_ahead`].
+    deferred_error: Option<SqlError>,
 }
 
 /// What the client is told about a result besides its rows.
@@ -81,7 +83,15 @@ impl ResultShape {
 
 impl Execution {
     fn new(shape: ResultShape) -> Execution {
-        Execution { shape, running: None, ready: VecDeque::new(), charge: None, count: 0, has_failed: false }
+        Execution {
+            shape,
+            running: None,
+            ready: VecDeque::new(),
+            charge: None,
+            count: 0,
+            has_failed: false,
+            deferred_error: None,
+        }
     }
 
     /// The result of a command that returns no rows.
@@ -205,17 +215,28 @@ impl Execution {
         self.prefetch(usize::MAX).await
     }
 
+    /// As [`Execution::materialize`], for rows that may never be fetched. The error of such a row waits until it is.
+    pub(super) async fn read_ahead(&mut self) -> SqlResult<()> {
+        match self.materialize().await {
+            Err(error) if executor::is_caused_by_row(&error) => {
+                (self.has_failed, self.deferred_error) = (false, Some(error));
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+
     pub(super) async fn prefetch(&mut self, rows: usize) -> SqlResult<()> {
         self.check_not_failed()?;
         let Some(running) = &self.running else { return Ok(()) };
-        let mut charge = self.charge.take().unwrap_or_else(|| Box::new(HeldRows::new(&running.ctx)));
+        self.charge.get_or_insert_with(|| Box::new(HeldRows::new(&running.ctx)));
         while self.ready.len() < rows {
             let wanted = if rows == usize::MAX { rows } else { rows - self.ready.len() };
             let Some(batch) = self.pull(wanted).await? else { break };
-            charge.charge(&batch).inspect_err(|_| self.has_failed = true)?;
+            let charged = self.charge.as_mut().map_or(Ok(()), |charge| charge.charge(&batch));
+            charged.inspect_err(|_| self.has_failed = true)?;
             self.ready.extend(batch);
         }
-        self.charge = Some(charge);
         Ok(())
     }
 
@@ -229,6 +250,10 @@ impl Execution {
     }
 
     async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
+        if let Some(error) = self.deferred_error.take() {
+            self.has_failed = true;
+            return Err(error);
+        }
         let changes_rows = self.changes_rows();
         // After an error or a cancellation the operators are dropped, which stops their tasks.
         let Some(mut running) = self.running.take() else { return Ok(None) };

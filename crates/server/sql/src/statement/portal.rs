@@ -85,6 +85,12 @@ impl Portal {
         self.may_write() || self.has_plan(|planned| planned.locks)
     }
 
+    /// True if the error of a row can wait until that row is fetched. A commit must compute all rows of a cursor that outlives it,
+    /// and the effects of a failed function must be rolled back.
+    pub(super) fn may_defer_errors(&self) -> bool {
+        !self.is_holdable() && !self.is_pinned && !self.has_effects()
+    }
+
     fn has_plan(&self, test: fn(&Planned) -> bool) -> bool {
         let Progress::Running(execution) = &self.progress else { return false };
         execution.is_running() && execution.planned().is_some_and(|planned| test(planned))

@@ -175,11 +175,16 @@ pub(super) async fn read_portals(cx: &StatementContext, is_wanted: fn(&Portal) -
     let mut has_read = false;
     for name in &cx.session.portals.running(is_wanted) {
         let Some(mut portal) = cx.session.portals.borrow(name) else { continue };
-        let may_write = portal.may_write();
+        let (may_write, may_defer_errors) = (portal.may_write(), portal.may_defer_errors());
         let Progress::Running(execution) = &mut portal.progress else { continue };
         // A portal cannot restart, so the statements of its functions restart by themselves.
         let may_retry = may_write.then(|| cx.state().replace_may_retry(false));
-        Box::pin(cx.guard(execution.materialize())).await.map_err(without_restart)?;
+        let outcome = if may_defer_errors {
+            Box::pin(cx.guard(execution.read_ahead())).await
+        } else {
+            Box::pin(cx.guard(execution.materialize())).await
+        };
+        outcome.map_err(without_restart)?;
         has_read = true;
         if let Some(may_retry) = may_retry {
             cx.state().replace_may_retry(may_retry);
