@@ -130,10 +130,13 @@ impl Alteration {
         let indexes = table.indexes.iter().filter(|index| original.index(index.id).is_none());
         let mut scans: Vec<Scan<'t>> = indexes.map(|index| Scan::Index(index.id)).collect();
         for column in table.visible_columns().filter(|column| column.not_null) {
-            if !original
-                .column(column.id)
-                .map_or(column.missing.is_some(), |old| proof::is_never_null(original, old.id))
-            {
+            let is_proven = match original.column(column.id) {
+                None => column.missing.is_some(),
+                // The old constraints say nothing about the values of a new expression.
+                Some(old) if column.is_virtual && old.generated != column.generated => false,
+                Some(old) => proof::is_never_null(original, old.id),
+            };
+            if !is_proven {
                 scans.push(Scan::NotNull(column.id));
             }
         }
