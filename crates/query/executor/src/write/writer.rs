@@ -48,13 +48,7 @@ impl Writer {
     pub fn new(root: Arc<WritePlan>, snapshot: Snapshot, assigned: &[usize]) -> Writer {
         let mut names = Vec::new();
         if !root.triggers.is_empty() || root.routes_rows() {
-            let ids: Vec<_> = assigned.iter().map(|position| root.column(*position).id).collect();
-            for column in root.table.visible_columns() {
-                let sources = column.generated.iter().flat_map(|generated| generated.columns());
-                if sources.chain([column.id]).any(|id| ids.contains(&id)) {
-                    names.push(column.name.clone());
-                }
-            }
+            names.extend(assigned.iter().map(|position| root.column(*position).name.clone()));
         }
         Writer { root, snapshot, assigned: names, is_load: false, policies: None }
     }

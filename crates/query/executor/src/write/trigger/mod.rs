@@ -4,7 +4,7 @@ mod builtin;
 mod call;
 
 pub use call::{TransitionTable, TriggerCall};
-use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::{ColumnId, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use types::{Datum, Row};
@@ -53,10 +53,13 @@ impl<'a> Firing<'a> {
         let changes_row = |it: &TriggerDescriptor| {
             it.for_each_row && it.timing == TriggerTiming::Before && it.events.contains(&TriggerEvent::Update)
         };
-        let is_assigned = |id: &catalog::ColumnId| {
-            table.column(*id).is_some_and(|it| {
-                assigned.contains(&it.name) || it.generated.is_some() && table.triggers.iter().any(changes_row)
-            })
+        let is_named = |id: &ColumnId| table.column(*id).is_some_and(|it| assigned.contains(&it.name));
+        // A child or a partition may have generation expressions of its own.
+        let is_assigned = |id: &ColumnId| {
+            let generated = table.column(*id).and_then(|it| it.generated.as_ref());
+            is_named(id)
+                || generated
+                    .is_some_and(|it| table.triggers.iter().any(changes_row) || it.columns().iter().any(is_named))
         };
         let applies = |trigger: &TriggerDescriptor| {
             (trigger.timing, trigger.for_each_row) == (timing, for_each_row)
