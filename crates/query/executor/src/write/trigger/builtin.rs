@@ -29,7 +29,10 @@ fn suppress_redundant_update(call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
         return Err(misused(name, "must be called on update"));
     }
     let (new, old) = (new_row(call, name)?, call.old.unwrap_or_default());
-    Ok(old.iter().zip(new).any(|(old, new)| !old.is_identical(new)).then(|| new.to_vec()))
+    // The generated columns of the new row have not been computed yet.
+    let mut values = call.table.visible_columns().zip(old.iter().zip(new));
+    let differs = values.any(|(column, (old, new))| column.generated.is_none() && !old.is_identical(new));
+    Ok(differs.then(|| new.to_vec()))
 }
 
 /// The arguments are the `tsvector` column, the configuration or the column that has it, and the text columns.
