@@ -1,6 +1,6 @@
 //! The trigger functions that PostgreSQL has built in.
 
-use catalog::{ColumnDescriptor, TriggerEvent, TriggerTiming};
+use catalog::{ColumnDescriptor, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use types::{CastMethod, Datum, FunctionId, Oid, Row, SqlType};
@@ -20,6 +20,15 @@ pub(super) async fn call_function(ctx: &Context, call: &TriggerCall<'_>) -> SqlR
         SUPPRESS_REDUNDANT_UPDATES => suppress_redundant_update(call),
         TSVECTOR_UPDATE | TSVECTOR_UPDATE_COLUMN => Box::pin(update_tsvector(ctx, call)).await.map(Some),
         _ => ctx.shared.host.call_trigger(ctx, call).await,
+    }
+}
+
+/// The names of the text columns of a trigger that maintains a `tsvector`; empty for any other trigger. Like a column list,
+/// they limit the updates on which it acts.
+pub(super) fn text_columns(trigger: &TriggerDescriptor) -> &[String] {
+    match trigger.function {
+        TSVECTOR_UPDATE | TSVECTOR_UPDATE_COLUMN => trigger.arguments.get(2..).unwrap_or_default(),
+        _ => &[],
     }
 }
 

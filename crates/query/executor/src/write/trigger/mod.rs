@@ -61,12 +61,17 @@ impl<'a> Firing<'a> {
                 || generated
                     .is_some_and(|it| table.triggers.iter().any(changes_row) || it.columns().iter().any(is_named))
         };
+        let is_affected = |trigger: &TriggerDescriptor| {
+            let texts = builtin::text_columns(trigger);
+            // The function reports a column that does not exist.
+            let may_change = |name: &String| table.column_named(name).is_none_or(|it| is_assigned(&it.id));
+            (trigger.columns.is_empty() || trigger.columns.iter().any(is_assigned))
+                && (texts.is_empty() || texts.iter().any(may_change))
+        };
         let applies = |trigger: &TriggerDescriptor| {
             (trigger.timing, trigger.for_each_row) == (timing, for_each_row)
                 && trigger.events.contains(&self.event)
-                && (self.event != TriggerEvent::Update
-                    || trigger.columns.is_empty()
-                    || trigger.columns.iter().any(is_assigned))
+                && (self.event != TriggerEvent::Update || is_affected(trigger))
                 && trigger.is_enabled(ctx.shared.host.is_replica())
         };
         (0..table.triggers.len()).filter(|number| applies(&table.triggers[*number])).collect()
