@@ -235,6 +235,26 @@ fn a_table_is_restored_beside_the_original_or_into_another_cluster() {
 }
 
 #[test]
+fn restored_partitions_forget_a_foreign_key_to_their_ancestor() {
+    support::block_on(async {
+        let (mut source, _target) = two_clusters().await;
+        let tables = "CREATE TABLE tree (id int PRIMARY KEY, up int REFERENCES tree) PARTITION BY RANGE (id);
+            CREATE TABLE low PARTITION OF tree DEFAULT PARTITION BY RANGE (id);
+            CREATE TABLE low_a PARTITION OF low FOR VALUES FROM (0) TO (9); CREATE TABLE low_b PARTITION OF low DEFAULT;
+            INSERT INTO tree VALUES (1, NULL), (10, 1)";
+        source.run(tables).await;
+        source.run("BACKUP TO 'file:a'").await;
+        source.run("RESTORE TABLE low AS copy FROM 'file:a'").await;
+        source.run("TRUNCATE copy_a").await;
+        assert_eq!(source.run("SELECT id FROM copy").await, "10");
+        source.run("DROP TABLE copy_a; TRUNCATE copy").await;
+
+        source.run("RESTORE TABLE tree AS whole FROM 'file:a'").await;
+        assert!(source.fails("DELETE FROM whole WHERE id = 1").await.starts_with("23503"));
+    });
+}
+
+#[test]
 fn a_table_is_not_restored_under_a_domain_with_another_condition() {
     support::block_on(async {
         let (mut source, mut target) = two_clusters().await;

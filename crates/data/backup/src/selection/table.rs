@@ -29,6 +29,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
         tables.iter().map(|table| kept_schema(&oids, table, scope, schema.database).unwrap_or(schema.oid)).collect();
     let schemas: BTreeSet<Oid> = homes.iter().copied().collect();
     let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).chain(links).collect();
+    forget_lost_references(&mut tables);
     rename(&mut tables, scope, &|name| schemas.iter().any(|schema| is_taken(oids.target, *schema, name)));
     let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).chain(objects).collect();
     renumber(&mut oids, &members, &own, schema.database)?;
@@ -114,11 +115,23 @@ fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
         table.checks.iter_mut().for_each(|check| check.inherited = false);
     }
     (table.inherits, table.children, table.had_children) = Default::default();
-    table.referenced_by.retain(|child| own.contains(child));
     let is_lost = |key: &&catalog::ForeignKeyDescriptor| !own.contains(&table.declared_key(key).target);
     let lost: Vec<_> = table.foreign_keys.iter().filter(is_lost).cloned().collect();
     table.foreign_keys.retain(|key| !lost.contains(key));
     lost.iter().filter(|key| key.parent.is_none()).map(|key| format!("foreign key \"{}\"", key.name)).collect()
+}
+
+/// Leaves in `referenced_by` only the restored tables that have kept their foreign key. Partitions lose a key to an ancestor
+/// that is not restored, although they are among its targets.
+fn forget_lost_references(tables: &mut [TableDescriptor]) {
+    let mut references = BTreeSet::new();
+    for table in tables.iter() {
+        references.extend(table.foreign_keys.iter().map(|key| (table.oid, key.target)));
+    }
+    for table in tables {
+        let target = table.oid;
+        table.referenced_by.retain(|child| references.contains(&(*child, target)));
+    }
 }
 
 /// Gives the root its new name, and its indexes, sequences and partitions free names that begin with it.
