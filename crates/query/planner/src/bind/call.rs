@@ -11,6 +11,7 @@ use types::casts::CastContext;
 use types::{BuiltIn, Collation, Datum, Definitions, Oid, SqlType, Volatility};
 
 use super::Binder;
+use super::collation::without_collate;
 use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
@@ -179,7 +180,7 @@ impl Binder<'_> {
         };
         if let ("pg_typeof", [arg]) = (entry.name, &args[..]) {
             let declared = self.declared_type(arg);
-            let is_literal = matches!(arg, Expr::Const { ty: SqlType::UNKNOWN, .. });
+            let is_literal = matches!(without_collate(arg), Expr::Const { ty: SqlType::UNKNOWN, .. });
             if is_literal || declared.oid != arg.ty().oid {
                 return Ok(Called::Other(Expr::Const { value: Datum::Oid(declared.oid.0), ty: SqlType::REGTYPE }));
             }

@@ -10,7 +10,7 @@ use syntax::ast;
 use types::casts::CastContext;
 use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType, UserTypeKind};
 
-use super::collation::{is_explicit, under_collation};
+use super::collation::{is_explicit, under_collation, without_collate};
 use super::pending::Pending;
 use super::row::{field_of, holds_records, is_record};
 use super::sets::needs_sets;
@@ -151,13 +151,13 @@ impl Binder<'_> {
             None => value,
         };
         let checked = |arg| Expr::CheckDomain { arg: Box::new(arg), domain, each_element: !to.is_domain() };
-        let untyped = match &expr {
+        let untyped = match without_collate(&expr) {
             Expr::Param { index, ty: SqlType::UNKNOWN } => self.parameter_in(*index),
             _ => None,
         };
         let untyped = untyped.filter(|parameter| self.params[*parameter].is_none_or(|ty| ty == SqlType::UNKNOWN));
         // The input function of a domain reads the elements of a literal, and never truncates them.
-        let reads_elements = !to.is_domain() && base.typmod >= 0 && expr.ty() == SqlType::UNKNOWN;
+        let reads_elements = !to.is_domain() && base.typmod >= 0 && literal::is_untyped(expr.ty());
         let converted =
             self.try_coerce(expr, base, if reads_elements { CastContext::Assignment } else { context }, at)?;
         if let Some(parameter) = untyped {
@@ -260,6 +260,12 @@ impl Binder<'_> {
                     Ok(with_modifier(Expr::Param { index, ty: to.base() }, to, context))
                 }
             },
+            // As in PostgreSQL, the conversion goes below COLLATE, which a type without collations discards.
+            Expr::Collate { arg, ty: collated } => {
+                let value = self.coerce(*arg, to, context, at)?;
+                let ty = value.ty().with_collation(collated.collation);
+                Ok(if ty.is_collatable() { Expr::Collate { arg: Box::new(value), ty } } else { value })
+            }
             Expr::Const { value: Datum::Text(text), .. } => self.typed_literal(text, to, context, at),
             Expr::Const { value, .. } if value.is_null() => Ok(Expr::Const { value, ty: to }),
             other => Ok(cast(other, CastMethod::InOut, to, context)),
@@ -295,7 +301,7 @@ impl Binder<'_> {
             self.placed(place(odd.unwrap_or(0)))(error)
         })?;
         // A NULL among records does not erase their columns.
-        let counts = |ty: &SqlType| *ty != SqlType::UNKNOWN || !holds_records(common.into());
+        let counts = |ty: &SqlType| !literal::is_untyped(*ty) || !holds_records(common.into());
         let types: Vec<SqlType> = types.iter().copied().filter(counts).collect();
         let common = SqlType::from(common).with_typmod(resolve::common_typmod(&types, common));
         let collation = types.iter().map(|ty| ty.collation).find(|collation| *collation != Collation::DEFAULT);
@@ -318,7 +324,7 @@ impl Binder<'_> {
 
     /// Converts an expression that is still of unknown type to text.
     pub(super) fn settle(&mut self, expr: Expr, at: ast::At) -> SqlResult<Expr> {
-        if expr.ty() == SqlType::UNKNOWN { self.implicit(expr, SqlType::TEXT, at) } else { Ok(expr) }
+        if literal::is_untyped(expr.ty()) { self.implicit(expr, SqlType::TEXT, at) } else { Ok(expr) }
     }
 }
 

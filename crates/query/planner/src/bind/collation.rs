@@ -15,11 +15,11 @@ use super::{Binder, literal};
 use crate::plan::expression::is_row_free;
 
 impl Binder<'_> {
-    /// Binds `arg COLLATE name`.
+    /// Binds `arg COLLATE name`. An untyped literal or parameter stays untyped, but earlier releases made it text.
     pub(super) fn collate(&mut self, arg: &ast::Expr, name: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
         let bound = self.expr(arg)?;
-        let bound = self.settle(bound, arg.at)?;
-        let ty = self.collatable(bound.ty(), at)?;
+        let bound = if self.is_of_earlier_release() { self.settle(bound, arg.at)? } else { bound };
+        let ty = if literal::is_untyped(bound.ty()) { bound.ty() } else { self.collatable(bound.ty(), at)? };
         self.findings.has_explicit_collation = true;
         Ok(Expr::Collate { ty: ty.with_collation(self.collation(name, at)?), arg: Box::new(bound) })
     }
@@ -27,8 +27,11 @@ impl Binder<'_> {
     /// `COLLATION FOR (arg)`, which depends only on the type of `arg`.
     pub(super) fn collation_for(&self, arg: &Expr, at: ast::At) -> SqlResult<Expr> {
         let value = match arg.ty() {
-            SqlType::UNKNOWN => Datum::Null,
-            ty => Datum::text(quote_ident(self.collation_name(self.collatable(ty, at)?.collation))),
+            SqlType::UNKNOWN if !is_explicit(arg) => Datum::Null,
+            ty => {
+                let ty = self.collatable(literal::settled_type(ty), at)?;
+                Datum::text(quote_ident(self.collation_name(ty.collation)))
+            }
         };
         Ok(Expr::Const { value, ty: SqlType::TEXT })
     }
@@ -157,6 +160,14 @@ impl Binder<'_> {
 pub(super) fn indeterminate_collation() -> SqlError {
     SqlError::new(sqlstate::INDETERMINATE_COLLATION, "could not determine which collation to use for string comparison")
         .with_hint("Use the COLLATE clause to set the collation explicitly.")
+}
+
+/// The expression below any COLLATE clauses.
+pub(super) fn without_collate(mut expr: &Expr) -> &Expr {
+    while let Expr::Collate { arg, .. } = expr {
+        expr = arg;
+    }
+    expr
 }
 
 /// Gives a value another collation, if its type has one.

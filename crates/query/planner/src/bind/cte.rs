@@ -9,6 +9,7 @@ use std::rc::Rc;
 use types::{Definitions, SqlType};
 
 use super::Binder;
+use super::literal::settled_type;
 use super::query::column_position;
 use super::row::holds_records;
 use super::search_cycle::term_is_no_select;
@@ -277,7 +278,7 @@ impl Binder<'_> {
         let mut fields = base.result_fields().to_vec();
         self.rename(&mut fields, cte)?;
         for field in &mut fields {
-            *field = new_field(&field.name, if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty });
+            *field = new_field(&field.name, settled_type(field.ty));
         }
         let traversal = has_traversal(cte).then(|| self.traversal(cte, &fields)).transpose()?;
         let mut right = Cow::Borrowed(union.right);

@@ -7,6 +7,7 @@ use syntax::ast::{self, ExprKind, LikeKind};
 use types::{Datum, SqlType, TypeCategory, operators};
 
 use super::Binder;
+use super::literal::is_untyped;
 
 /// An operand as it was written and as it was bound.
 type Operand<'e> = (&'e ast::Expr, &'e Expr);
@@ -19,7 +20,7 @@ impl Binder<'_> {
         }
         for (operand, bound) in operands(written, bound) {
             let ty = bound.ty();
-            if ty == SqlType::UNKNOWN || ty.category() == TypeCategory::Pseudo {
+            if is_untyped(ty) || ty.category() == TypeCategory::Pseudo {
                 continue;
             }
             match (&operand.kind, bound) {

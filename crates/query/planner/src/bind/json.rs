@@ -10,6 +10,7 @@ use types::{BuiltIn, CastMethod, Datum, SqlType, TypeCategory, Volatility};
 
 use super::Binder;
 use super::coerce::cast;
+use super::literal::settled_type;
 use super::row::is_star;
 
 impl Binder<'_> {
@@ -130,10 +131,7 @@ impl Binder<'_> {
         args: &[Expr],
         at: At,
     ) -> SqlResult<FunctionMatch> {
-        let types: Vec<_> = args
-            .iter()
-            .map(|arg| if arg.ty() == SqlType::UNKNOWN { SqlType::TEXT.oid } else { arg.ty().oid })
-            .collect();
+        let types: Vec<_> = args.iter().map(|arg| settled_type(arg.ty()).oid).collect();
         let name = [
             if clauses.returning.is_none() && types.contains(&SqlType::JSONB.oid) { "jsonb" } else { family },
             if clauses.construct == JsonConstruct::ObjectAgg { "_object_agg" } else { "_agg" },

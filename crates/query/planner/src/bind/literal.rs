@@ -37,6 +37,16 @@ pub(super) fn null() -> Expr {
     Expr::Const { value: Datum::Null, ty: SqlType::UNKNOWN }
 }
 
+/// Whether a value of this type still awaits the type that its context requires. It may have a collation already.
+pub(super) fn is_untyped(ty: SqlType) -> bool {
+    ty.oid == SqlType::UNKNOWN.oid
+}
+
+/// The type that a value has if its context requires none.
+pub(super) fn settled_type(ty: SqlType) -> SqlType {
+    if is_untyped(ty) { SqlType::TEXT.with_collation(ty.collation) } else { ty }
+}
+
 pub(super) fn integer(value: i32) -> Expr {
     Expr::Const { value: Datum::Int4(value), ty: SqlType::INT4 }
 }

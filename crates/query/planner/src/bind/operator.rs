@@ -7,6 +7,7 @@ use syntax::ast::{self, LikeKind};
 use types::{FunctionId, SqlType, operators};
 
 use super::Binder;
+use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 
 impl Binder<'_> {
@@ -113,7 +114,7 @@ impl Binder<'_> {
         };
         let element = match array.ty().element() {
             Some(element) => element.base(),
-            None if array.ty() == SqlType::UNKNOWN => SqlType::UNKNOWN,
+            None if is_untyped(array.ty()) => SqlType::UNKNOWN,
             None => return Err(requires(self, "array on right side")),
         };
         let name = name.into();

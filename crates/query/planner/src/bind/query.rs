@@ -7,6 +7,7 @@ use super::Binder;
 use super::collation::under_collation;
 use super::columns::ColumnIds;
 use super::from::columns_of;
+use super::literal::{is_untyped, settled_type};
 use super::row::is_star;
 use super::scope::{Clause, Level, Relation, Scope};
 use super::select::Around;
@@ -24,11 +25,7 @@ impl Binder<'_> {
     /// Like [`Binder::query`]. `is_locked`: a locking clause of the enclosing query applies to it.
     pub(super) fn query_in_from(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
         let plan = self.with_and_body(query, is_locked)?;
-        let types: Vec<SqlType> = plan
-            .result_fields()
-            .iter()
-            .map(|field| if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty })
-            .collect();
+        let types: Vec<SqlType> = plan.result_fields().iter().map(|field| settled_type(field.ty)).collect();
         self.convert(plan, &types, query.at)
     }
 
@@ -174,7 +171,7 @@ impl Binder<'_> {
 
     /// Gives the literals and parameters behind a column of unknown type the type `ty`.
     fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
-        if plan.result_fields()[column].ty != SqlType::UNKNOWN {
+        if !is_untyped(plan.result_fields()[column].ty) {
             return Ok(());
         }
         let result = plan.result_node_mut();
@@ -188,7 +185,7 @@ impl Binder<'_> {
             result.fields[column].ty = *passed;
         } else {
             exprs[column] = self.implicit(exprs[column].clone(), ty, at)?;
-            result.fields[column].ty = ty;
+            result.fields[column].ty = ty.with_collation(exprs[column].ty().collation);
         }
         Ok(())
     }

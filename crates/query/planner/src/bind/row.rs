@@ -5,6 +5,7 @@ use types::{Definitions, FunctionId, SqlType, operators};
 
 use super::Binder;
 use super::collation::{indeterminate_collation, under_collation};
+use super::literal::is_untyped;
 use super::scope::Relation;
 use crate::plan::failure::sort_alike;
 use sqlstate::SqlResult;
@@ -212,10 +213,10 @@ impl Binder<'_> {
             match (&mut *left, &mut *right) {
                 _ if a.oid == b.oid && (!uses_collations || sort_alike(a.collation, b.collation)) => {}
                 _ if a.oid == b.oid => return Err(indeterminate_collation()),
-                (Expr::Row { fields, .. }, _) if *a == SqlType::UNKNOWN => {
+                (Expr::Row { fields, .. }, _) if is_untyped(*a) => {
                     fields[index] = under_collation(self.implicit(fields[index].clone(), b.base(), at)?, b.collation);
                 }
-                (_, Expr::Row { fields, .. }) if *b == SqlType::UNKNOWN => {
+                (_, Expr::Row { fields, .. }) if is_untyped(*b) => {
                     fields[index] = under_collation(self.implicit(fields[index].clone(), a.base(), at)?, a.collation);
                 }
                 _ => {

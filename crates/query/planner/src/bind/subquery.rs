@@ -9,6 +9,7 @@ use types::SqlType;
 
 use super::columns::ColumnIds;
 use super::comparison::Operand;
+use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
@@ -188,7 +189,7 @@ impl Binder<'_> {
 
     /// Makes a value of the current level available in a subquery, through a parameter slot.
     fn correlated(&mut self, value: Expr, bindings: &mut Vec<(usize, Expr)>, at: ast::At) -> SqlResult<Expr> {
-        if value.ty() == SqlType::UNKNOWN {
+        if is_untyped(value.ty()) {
             return Ok(value);
         }
         if has_subquery(&value) {

@@ -104,6 +104,7 @@ impl QueryWriter<'_> {
                 self.postfix(left, &format!(" {} {} ", self.operator(&operator.symbol, expr.at), quantifier(*all)));
                 self.subquery(query);
             }
+            ExprKind::Collate(arg, _) if self.is_uncollatable_literal(arg) => self.expr(arg),
             ExprKind::Collate(arg, names) => self.postfix(arg, &format!(" COLLATE {}", self.collation(names))),
             _ => self.primary(expr),
         }
@@ -213,6 +214,15 @@ impl QueryWriter<'_> {
         }
         self.postfix(arg, if negated { " NOT IN " } else { " IN " });
         self.list("(", list, ")");
+    }
+
+    /// Whether a literal got a type without collations. It is printed with that type, which COLLATE cannot follow.
+    fn is_uncollatable_literal(&self, mut expr: &Expr) -> bool {
+        while let ExprKind::Collate(arg, _) = &expr.kind {
+            expr = arg;
+        }
+        matches!(expr.kind, ExprKind::Text(_))
+            && matches!(self.referent(expr.at), Some(Referent::Literal(constant)) if !constant.ty().is_collatable())
     }
 
     /// The built-in operator between two values of a literal's type. That of an extension may need its schema.

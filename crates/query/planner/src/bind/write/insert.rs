@@ -10,6 +10,7 @@ use super::assign::{Assignments, Destination};
 use super::target::{Target, field_of};
 use super::view::UpdatableView;
 use crate::bind::Binder;
+use crate::bind::literal::is_untyped;
 use crate::bind::query::concatenated;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
@@ -170,7 +171,7 @@ impl Binder<'_> {
         let destinations = (0..width).map(|number| columns.destination(number)).collect::<SqlResult<Vec<_>>>()?;
         // An untyped parameter or literal in the select list takes the type of its column.
         let resolved = |(field, destination): (&Field, &Destination<'_, '_>)| match field.ty {
-            SqlType::UNKNOWN => self.destination_type(*destination).map(SqlType::base),
+            ty if is_untyped(ty) => self.destination_type(*destination).map(SqlType::base),
             ty => Ok(ty),
         };
         let types = plan.result_fields().iter().zip(&destinations).map(resolved).collect::<SqlResult<Vec<_>>>()?;
