@@ -46,7 +46,8 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let scrolls = options.scroll.unwrap_or(!described.as_ref().is_some_and(|planned| planned.locks));
     let memory = cx.server().statement_budget(&cx.state().active());
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
-    let cursor = Cursor { options, declared_at: cx.started_at, fields, seen, current: None, position: 0 };
+    let cursor =
+        Cursor { options, declared_at: cx.started_at, fields, seen, current: None, position: 0, is_past_end: false };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
     portals.create(
         name,
@@ -78,12 +79,12 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
     };
     execution.check_not_failed()?;
     let mut passed = Vec::new();
-    let mark = must_record.then(|| (cursor.position, cursor.current.clone()));
+    let mark = must_record.then(|| (cursor.position, cursor.current.clone(), cursor.is_past_end));
     let keeps_rows = must_record && !cursor.is_scrollable();
     let fetched = Position { cursor, execution, cx, passed: keeps_rows.then_some(&mut passed) }.fetch(direction).await;
-    if let Some((position, current)) = mark {
+    if let Some((position, current, is_past_end)) = mark {
         record_change(cx, |changes| {
-            let first = CursorMark { position, current, passed: Vec::new() };
+            let first = CursorMark { position, current, is_past_end, passed: Vec::new() };
             changes.moved.entry(serial).or_insert(first).passed.extend(passed);
         });
     }
@@ -105,8 +106,15 @@ async fn adopt(cx: &StatementContext, portal: &mut Portal) -> SqlResult<()> {
         portal.progress = Progress::Running(Box::new(execution));
     }
     let (options, position) = (CursorOptions { scroll: Some(false), ..CursorOptions::default() }, portal.rows_sent);
-    portal.cursor =
-        Some(Box::new(Cursor { options, declared_at: cx.started_at, fields, seen: None, current: None, position }));
+    portal.cursor = Some(Box::new(Cursor {
+        options,
+        declared_at: cx.started_at,
+        fields,
+        seen: None,
+        current: None,
+        position,
+        is_past_end: false,
+    }));
     Ok(())
 }
 
@@ -179,6 +187,7 @@ impl Position<'_> {
         let position = self.cursor.position;
         match position.checked_sub(1) {
             None => Ok(Vec::new()),
+            Some(_) if self.cursor.is_past_end => Ok(Vec::new()),
             Some(before) => {
                 self.must_scroll()?;
                 self.cursor.position = before;
@@ -223,6 +232,7 @@ impl Position<'_> {
                 // After the last row, which is one further than on it.
                 self.cursor.position += out.len() as u64 + u64::from(!self.cursor.at_end(out.len() as u64));
                 self.cursor.current = None;
+                self.cursor.is_past_end = !self.cursor.is_scrollable();
                 return Ok(out);
             };
             if let Some(seen) = &mut self.cursor.seen {

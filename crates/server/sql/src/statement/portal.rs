@@ -113,6 +113,7 @@ pub(super) struct PortalChanges {
 pub(super) struct CursorMark {
     pub position: u64,
     pub current: Option<Row>,
+    pub is_past_end: bool,
     /// The rows that it has passed since, if it cannot scroll back to them.
     pub passed: Vec<Row>,
 }
@@ -218,6 +219,7 @@ impl Portals {
             {
                 cursor.position = mark.position;
                 cursor.current = mark.current;
+                cursor.is_past_end = mark.is_past_end;
                 execution.put_back(mark.passed);
             }
         }

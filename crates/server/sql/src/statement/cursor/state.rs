@@ -23,6 +23,8 @@ pub struct Cursor {
     pub(in crate::statement) current: Option<Row>,
     /// 0 is before the first row, n is on the nth.
     pub(in crate::statement) position: u64,
+    /// Whether a cursor that cannot scroll has moved past its last row.
+    pub(in crate::statement) is_past_end: bool,
 }
 
 impl Cursor {
