@@ -37,7 +37,12 @@ impl Generator<'_> {
 
     /// A quoted literal that takes its type from its context.
     pub(super) fn untyped_literal(&mut self, family: Family) -> Sql {
-        sql!("'{}'", self.one_of(family.common_values()))
+        let literal = sql!("'{}'", self.one_of(family.common_values()));
+        // Text has other explicit collations, with which this one would conflict.
+        if matches!(family, Family::Citext | Family::Array | Family::Enum) && self.random.percent(10) {
+            return sql!("({} COLLATE \"C\")", literal);
+        }
+        literal
     }
 
     pub(super) fn one_of(&mut self, values: &[&'static str]) -> Sql {
