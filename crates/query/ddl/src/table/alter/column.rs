@@ -246,15 +246,19 @@ pub(super) fn drop_not_null(
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
     }
-    let forbids_null = |parent: Table| {
-        parent.column_named(name).is_some_and(|it| it.not_null || not_null::on_column(&parent, it.id).is_some())
-    };
-    if table.partition_of.map(|parent| editor.table(parent)).is_some_and(forbids_null) {
+    if parent_forbids_null(editor, table, name) {
         let message = format!("column \"{name}\" is marked NOT NULL in parent table");
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     columns::column_mut(table, column.id).not_null = false;
     Ok(())
+}
+
+/// True if `table` is a partition whose parent has a not-null constraint on the column.
+pub(super) fn parent_forbids_null(editor: &Editor<'_>, table: &TableDescriptor, column: &str) -> bool {
+    table.partition_of.map(|parent| editor.table(parent)).is_some_and(|parent| {
+        parent.column_named(column).is_some_and(|it| it.not_null || not_null::on_column(&parent, it.id).is_some())
+    })
 }
 
 async fn alter_identity_sequence(editor: &mut Editor<'_>, sequence: Oid, options: &[SequenceOption]) -> SqlResult<()> {

@@ -9,6 +9,7 @@ use crate::relation::{
     checks, columns, foreign_keys, generated, inheritance, not_null, partitions, row_type, triggers, whole_row,
 };
 use crate::table::alter::alteration::{AddedColumns, Alteration};
+use crate::table::alter::column::parent_forbids_null;
 use crate::{Editor, names};
 
 impl Alteration {
@@ -30,6 +31,12 @@ impl Alteration {
                 ..
             } if table.partition_of.is_none() => false,
             AlterTableAction::DropColumn { name, .. } => loses_column(editor, &table, name.as_str()),
+            // The parent has run all subcommands, and a later one may have restored the constraint.
+            AlterTableAction::AlterColumn { name, change: ColumnChange::DropNotNull }
+                if parent_forbids_null(editor, &table, name.as_str()) =>
+            {
+                false
+            }
             AlterTableAction::AlterColumn { name, .. } => table.column_named(name.as_str()).is_some(),
             _ if table.partition_of.is_none() => false,
             AlterTableAction::SetTriggerState { triggers: TriggerSelection::Named(name), .. } => {
