@@ -19,6 +19,11 @@ impl WritePlan {
         Ok(())
     }
 
+    /// Converts the row values that were made before their type gained or lost attributes, as in a cursor or a deferred event.
+    pub(super) fn update_row_values(&self, ctx: &Context, row: &mut [Datum]) -> SqlResult<()> {
+        self.alterable.iter().try_for_each(|(position, ty)| ctx.eval().update_fields(&mut row[*position], *ty))
+    }
+
     /// The position of the first NULL that a NOT NULL constraint forbids.
     #[inline]
     fn forbidden_null(&self, row: &[Datum]) -> Option<usize> {

@@ -68,6 +68,9 @@ impl Writer {
         }
         if let Some(row) = change.new.as_mut().filter(|_| change.plan.stores_rows()) {
             let plan = &*change.plan;
+            if !self.is_load {
+                plan.update_row_values(ctx, row)?;
+            }
             plan.compute_generated(ctx, row).await?;
             let is_outside =
                 plan.parent.is_some() && !self.is_load && !Box::pin(plan.is_within_bounds(ctx, row)).await?;
