@@ -161,7 +161,21 @@ impl Upsert<'_> {
             policies.check(ctx, CheckedRow::Conflicting, rows.clone()).await?;
             policies.check(ctx, CheckedRow::ConflictingInView, rows).await?;
         }
-        let mut queried = self.run_update_query(ctx, &proposed, keys, &existing).await?;
+        // An update may remove the conflict of later rows, so the query runs ahead only for the first conflict with each row.
+        let has_query = matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
+        let mut first_conflicts: BTreeMap<Key, usize> = BTreeMap::new();
+        let mut conflicts = Vec::new();
+        if has_query {
+            for (ordinal, proposed) in proposed.iter().enumerate() {
+                if let Some(holder) = keys.holder(&proposed.keys)
+                    && let Some(old) = existing.get(holder)
+                    && *first_conflicts.entry(holder.clone()).or_insert(ordinal) == ordinal
+                {
+                    conflicts.push((ordinal, proposed, old));
+                }
+            }
+        }
+        let mut queried = self.run_update_query(ctx, conflicts).await?;
         for (ordinal, proposed) in proposed.into_iter().enumerate() {
             ctx.step().await?;
             let plan = proposed.change.plan.clone();
@@ -179,13 +193,17 @@ impl Upsert<'_> {
             if keys.written.contains(&holder) {
                 return Err(affected_twice());
             }
+            let old = existing.get(&holder).ok_or_else(|| malformed(&holder))?;
+            if has_query && first_conflicts.get(&holder) != Some(&ordinal) {
+                queried.remove(&ordinal);
+                queried.extend(Box::pin(self.run_update_query(ctx, vec![(ordinal, &proposed, old)])).await?);
+            }
             // A CTE that the subquery has just read may have changed the row. Only that first change counts.
             if queried.contains_key(&ordinal)
                 && ctx.txn().written_since(self.writer.snapshot, &holder)? == Some(WrittenBy::ThisCommand)
             {
                 continue;
             }
-            let old = existing.get(&holder).ok_or_else(|| malformed(&holder))?;
             let new = match queried.remove(&ordinal) {
                 None => self.evaluate_update(ctx, &plan, old, proposed.row()).await?,
                 queried => queried,
@@ -282,24 +300,21 @@ impl Upsert<'_> {
         Ok(Some(new))
     }
 
-    /// Runs a DO UPDATE with subqueries for the whole batch. Returns the new rows by the ordinal of the proposed row.
+    /// Runs a DO UPDATE with subqueries for proposed rows, each with its ordinal and the existing row. Returns the new rows by
+    /// ordinal.
     async fn run_update_query(
         &self,
         ctx: &Context,
-        proposed: &[Proposed],
-        keys: &Keys,
-        existing: &BTreeMap<Key, Row>,
+        conflicts: Vec<(usize, &Proposed, &Row)>,
     ) -> SqlResult<BTreeMap<usize, Row>> {
         let mut updated = BTreeMap::new();
         let ConflictAction::UpdateByQuery { columns, .. } = &self.clause.action else { return Ok(updated) };
         let (mut input, mut positions) = (Vec::new(), BTreeMap::new());
-        for (ordinal, proposed) in proposed.iter().enumerate() {
-            if let Some(old) = keys.holder(&proposed.keys).and_then(|holder| existing.get(holder)) {
-                let mut row = self.side_by_side(&proposed.change.plan, old, proposed.row());
-                row.push(Datum::Int8(ordinal as i64));
-                positions.insert(ordinal, input.len());
-                input.push(row);
-            }
+        for (ordinal, proposed, old) in conflicts {
+            let mut row = self.side_by_side(&proposed.change.plan, old, proposed.row());
+            row.push(Datum::Int8(ordinal as i64));
+            positions.insert(ordinal, input.len());
+            input.push(row);
         }
         let query = self.clause.map(|clause| match &clause.action {
             ConflictAction::UpdateByQuery { query, .. } => query,
