@@ -3,7 +3,7 @@
 use catalog::{ColumnDescriptor, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
-use types::{CastMethod, Datum, FunctionId, Oid, Row, SqlType};
+use types::{CastMethod, Datum, Oid, Row, SqlType};
 
 use super::TriggerCall;
 use crate::Context;
@@ -12,7 +12,6 @@ use crate::Context;
 const SUPPRESS_REDUNDANT_UPDATES: Oid = Oid(1291);
 const TSVECTOR_UPDATE: Oid = Oid(3752);
 const TSVECTOR_UPDATE_COLUMN: Oid = Oid(3753);
-const TO_TSVECTOR: FunctionId = FunctionId(3745);
 
 /// Calls a trigger function, built in or not.
 pub(super) async fn call_function(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
@@ -71,8 +70,11 @@ async fn update_tsvector(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Row
             parts.push(&**part);
         }
     }
-    let args = vec![configuration, text(&parts.join(" "))];
-    row[target] = ctx.value(&Expr::Call { function: TO_TSVECTOR, args, ty: SqlType::TSVECTOR }, &row).await?;
+    let Datum::Oid(configuration) = ctx.value(&configuration, &row).await? else {
+        unreachable!("a regconfig is an OID")
+    };
+    let vector = functions::document_vector(Oid(configuration), &parts, &ctx.eval())?;
+    row[target] = vector;
     Ok(row)
 }
 

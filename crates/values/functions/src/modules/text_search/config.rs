@@ -8,7 +8,7 @@ use types::modules::text_search::lexeme;
 use types::modules::text_search::query::{Node, Operator, Term};
 use types::modules::text_search::vector::{Entry, Position, TsVector};
 use types::text_search::{self, Definition};
-use types::{EvalContext, Oid, SqlType};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use super::dictionary::{self, Dictionary, Outcome};
 use super::parser::{Token, tokenize};
@@ -30,6 +30,11 @@ pub(super) fn current(ctx: &EvalContext<'_>) -> SqlResult<Oid> {
     found.ok_or_else(|| {
         SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search configuration \"{name}\" does not exist"))
     })
+}
+
+/// The `tsvector` of a document in several parts. Positions continue from one part to the next, but no token spans two.
+pub fn document_vector(configuration: Oid, parts: &[&str], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    Ok(Datum::custom(Config::by_oid(configuration, ctx)?.vector_with_gap(parts.iter().copied(), 0)))
 }
 
 impl Config {
@@ -76,6 +81,10 @@ impl Config {
 
     /// One unused position separates the texts, so that no phrase spans two of them.
     pub fn vector<'a>(&self, texts: impl IntoIterator<Item = &'a str>) -> TsVector {
+        self.vector_with_gap(texts, 1)
+    }
+
+    fn vector_with_gap<'a>(&self, texts: impl IntoIterator<Item = &'a str>, gap: usize) -> TsVector {
         let (mut entries, mut index) = (Vec::new(), 0);
         for text in texts {
             let count = entries.len();
@@ -83,7 +92,7 @@ impl Config {
                 index += 1;
                 entries.extend(lexeme.map(|lexeme| Entry { lexeme, positions: vec![Position::new(index, 0)] }));
             }
-            index += usize::from(entries.len() > count);
+            index += if entries.len() > count { gap } else { 0 };
         }
         TsVector::new(entries)
     }

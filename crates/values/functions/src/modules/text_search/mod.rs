@@ -10,6 +10,7 @@ mod rewrite;
 mod statistics;
 mod stemmer;
 
+pub use config::document_vector;
 pub use dictionary::Dictionary;
 pub use parser::token_type;
 pub use rewrite::Rewriter;
