@@ -7,6 +7,7 @@ mod values;
 
 use bytes::Bytes;
 use catalog::{ForeignKeyDescriptor, IndexState, Table};
+use functions::Expr;
 use keyspace::{IndexId, Key, Span, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{KeyValue, ScanSpec};
@@ -23,6 +24,16 @@ use crate::vector_index::first_fault;
 use crate::write::{
     ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion, is_constraint_violation,
 };
+
+/// Whether the outermost casts of a generation expression, which convert it to the column's type, are not immutable.
+fn depends_on_settings(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast { arg, .. } | Expr::CheckDomain { arg, .. } => {
+            expr.own_volatility() != Volatility::Immutable || depends_on_settings(arg)
+        }
+        _ => false,
+    }
+}
 
 /// 23503 unless every row of `table` satisfies the foreign key.
 pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
@@ -208,7 +219,8 @@ impl Checker<'_> {
                 return Err(self.bad_row(key, &problem).on_constraint(&check.name));
             }
         }
-        for (position, expr) in &plan.generated {
+        // A change of the column's type can add a cast that depends on the writer's settings, such as its time zone.
+        for (position, expr) in plan.generated.iter().filter(|(_, expr)| !depends_on_settings(expr)) {
             if !ctx.value(expr, &row).await?.is_identical(&row[*position]) {
                 let name = &plan.column(*position).name;
                 return Err(self
