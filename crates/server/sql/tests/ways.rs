@@ -211,7 +211,7 @@ fn explain_and_declare_take_parameters() {
 fn a_cursor_that_has_failed_is_not_at_its_end() {
     let failures = [
         ("1 / (2 - g)", "FETCH ALL c"),
-        ("1 / (2 - g)", "DELETE FROM item"),
+        ("1 / (2 - g)", "DELETE FROM item; FETCH ALL c"),
         ("pg_sleep(10)", "SET LOCAL statement_timeout = 100; FETCH ALL c"),
     ];
     for (column, failure) in failures {
