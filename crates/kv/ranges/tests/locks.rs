@@ -148,7 +148,8 @@ async fn a_bulk_write_waits_for_a_concurrent_lock() {
     let cluster = Cluster::new(5, 1, |_| {});
     cluster.bootstrap(1).await;
     let client = cluster.client();
-    let (writer, locker) = (client.0.txn(), client.0.txn());
+    // The locker is older. Otherwise its read would push the write, whose retry would find the lock anyway.
+    let (locker, writer) = (client.0.txn(), client.0.txn());
     cluster.always(1, &["few_keys_are_many", "hesitated_before_registering"]);
     let write = {
         let client = client.clone();

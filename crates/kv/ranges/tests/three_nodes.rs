@@ -62,6 +62,29 @@ async fn a_crash_of_all_nodes_loses_nothing_acknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn followers_acknowledge_only_what_they_have_synced() {
+    // An inline sync takes no time here, so it would end before any response arrives.
+    let mut cluster = Cluster::new(20, 3, |knobs| knobs.inline_sync_entries = 0);
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("a", "old").await.unwrap();
+    let leader = cluster.leader("a").await;
+    let followers: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
+    for &node in &followers {
+        cluster.slow_down(node, Duration::from_millis(200));
+    }
+    client.put("a", "new").await.unwrap();
+    for node in 1..=3 {
+        cluster.crash_after_background_flush(node);
+    }
+    settle().await;
+    for &node in &followers {
+        cluster.start(node);
+    }
+    assert_eq!(client.get("a").await.unwrap().as_deref(), Some("new"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_isolated_leader_serves_nothing_stale() {
     let (cluster, client) = three_nodes(21).await;
     client.put("a", "old").await.unwrap();
