@@ -14,6 +14,7 @@ use types::{AggregateKind, CastMethod, SqlType};
 use super::Binder;
 use super::call::FunctionCall;
 use super::coerce::cast;
+use super::collation::settles_to;
 use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::ordered_set::is_ordered_set;
@@ -78,7 +79,9 @@ impl Binder<'_> {
         self.record_argument_casts(call, &found, &args);
         let mut order_by = self.in_clause(clause, |binder| binder.sort_keys(&call.order_by))?;
         let subqueries = &self.level().pending.subqueries;
-        let position = |key: &SortKey| args.iter().position(|arg| same_value(arg, &key.expr, subqueries));
+        let position = |key: &SortKey| {
+            args.iter().position(|arg| same_value(arg, &key.expr, subqueries) || settles_to(arg, &key.expr))
+        };
         let sorted_args: Option<Vec<usize>> = order_by.iter().map(position).collect();
         // PostgreSQL removes duplicates by sorting, which shows in aggregates that depend on the order of their input.
         let shows_order = matches!(found.function, Function::User(_)) || found.function.name().ends_with("_agg");

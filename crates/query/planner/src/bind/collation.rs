@@ -170,6 +170,16 @@ pub(super) fn without_collate(mut expr: &Expr) -> &Expr {
     expr
 }
 
+/// Whether `untyped` is a literal or parameter below COLLATE, and `typed` is the same one as text.
+pub(super) fn settles_to(untyped: &Expr, typed: &Expr) -> bool {
+    matches!(untyped, Expr::Collate { ty, .. } if literal::is_untyped(*ty) && literal::settled_type(*ty) == typed.ty())
+        && match (without_collate(untyped), without_collate(typed)) {
+            (Expr::Param { index: a, .. }, Expr::Param { index: b, .. }) => a == b,
+            (Expr::Const { value: a, .. }, Expr::Const { value: b, .. }) => a.is_identical(b),
+            _ => false,
+        }
+}
+
 /// Gives a value another collation, if its type has one.
 pub(super) fn under_collation(value: Expr, collation: Collation) -> Expr {
     let ty = value.ty();
