@@ -3,6 +3,8 @@
 //!
 //! Whether a candidate pays is judged later, with the statistics of that time, since a table may outgrow its first plan.
 
+use std::collections::BTreeSet;
+
 use catalog::{ColumnId, IndexDescriptor, TableDescriptor};
 use functions::{Expr, SortKey};
 use types::Oid;
@@ -93,8 +95,9 @@ impl IndexCandidate {
         let searched = matched.len();
         append_new(&mut matched, equal.map(|sarg| sarg.column).collect());
         let last = sargs.iter().map(|sarg| sarg.column).find(|column| !matched.contains(column));
-        let is_served = |sarg: &Sarg| matched.contains(&sarg.column) || last == Some(sarg.column);
-        let is_whole = (0..conditions.len()).all(|at| sargs.iter().any(|sarg| sarg.condition == at && is_served(sarg)));
+        let is_served = |sarg: &&Sarg| matched.contains(&sarg.column) || last == Some(sarg.column);
+        let served: BTreeSet<usize> = sargs.iter().filter(is_served).map(|sarg| sarg.condition).collect();
+        let is_whole = (0..conditions.len()).all(|at| served.contains(&at));
         let purpose = Purpose::Filter { passing, is_whole };
         Some(IndexCandidate { table: scan.table.oid, matched, searched, last, purpose })
     }
