@@ -9,6 +9,7 @@ use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use env::Reservation;
 use keyspace::Key;
 use sqlstate::SqlResult;
+use txn::CommandId;
 use types::{Oid, Row};
 
 use super::change::Change;
@@ -181,15 +182,16 @@ impl AfterQueue {
         Ok(())
     }
 
-    /// Queues the events of stored changes, which are all of one table.
+    /// Queues the events of the changes that `command` has stored, which are all of one table.
     pub async fn record(
         &mut self,
         ctx: &Context,
+        command: CommandId,
         root: &WritePlan,
         assigned: &AssignedColumns,
         changes: &[Change],
     ) -> SqlResult<()> {
-        self.foreign_keys.record(ctx, changes).await?;
+        self.foreign_keys.record(ctx, command, changes).await?;
         for change in changes {
             self.capture(ctx, root, change)?;
             let (plan, event) = (&change.plan, change.event());

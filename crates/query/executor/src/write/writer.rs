@@ -270,7 +270,7 @@ impl Writer {
             let has_keys = plan.stages.has_any(Stage::References | Stage::Referenced);
             let has_triggers = (plan.stages | self.root.stages).has_any(Stage::Triggers);
             if !self.is_load && (has_keys || has_triggers) {
-                Box::pin(queue.record(ctx, &self.root, &self.assigned, changes)).await?;
+                Box::pin(queue.record(ctx, self.snapshot.command, &self.root, &self.assigned, changes)).await?;
             }
         }
         Ok(())

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
+use txn::CommandId;
 use types::{Datum, Oid, Row, SqlType};
 
 use super::children::Children;
@@ -61,8 +62,8 @@ impl ReferentialQueue {
         !self.actions.is_empty()
     }
 
-    /// Queues the events of stored changes, which are all of one table.
-    pub async fn record(&mut self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+    /// Queues the events of the changes that `command` has stored, which are all of one table.
+    pub async fn record(&mut self, ctx: &Context, command: CommandId, changes: &[Change]) -> SqlResult<()> {
         let plan = &changes[0].plan;
         if ctx.shared.host.is_replica() {
             return Ok(());
@@ -79,7 +80,7 @@ impl ReferentialQueue {
         }
         if changes.iter().any(|change| change.new.is_some()) {
             for key in plan.declared_keys(ctx)? {
-                self.record_children(ctx, plan, key, changes)?;
+                self.record_children(ctx, command, plan, key, changes)?;
             }
         }
         for pending in self.references.values_mut().filter(|pending| pending.rows.len() >= pending.limit) {
@@ -139,6 +140,7 @@ impl ReferentialQueue {
     fn record_children(
         &mut self,
         ctx: &Context,
+        command: CommandId,
         plan: &WritePlan,
         key: &Arc<ForeignKey>,
         changes: &[Change],
@@ -146,11 +148,10 @@ impl ReferentialQueue {
         let side = &key.child;
         let constraint = key.constraint(plan.table.oid);
         let deferred = constraint.deferred_in(ctx);
-        // A deferred check finds its row by primary key, so it must follow a row that moves. That of an earlier command
-        // may still be due while SET CONSTRAINTS runs the triggers before it.
+        // A deferred check finds its row by primary key, so it must follow a row that moves. Only a row that
+        // another command has written can have one. It may still be due while SET CONSTRAINTS runs the triggers before it.
         let may_be_pending = |old: &Row| -> SqlResult<bool> {
-            let is_earlier = |command: txn::CommandId| command < ctx.snapshot().command;
-            Ok(deferred.is_some() || ctx.txn().first_writer(&plan.row_key(old)?)?.is_some_and(is_earlier))
+            Ok(ctx.txn().first_writer(&plan.row_key(old)?)?.is_some_and(|first| first != command))
         };
         let mut rows: SmallVec<[&Row; 2]> = SmallVec::new();
         for change in changes {
