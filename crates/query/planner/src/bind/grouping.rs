@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use functions::{Aggregate, Expr};
+use functions::{Aggregate, Expr, Volatility};
 use types::{AggregateKind, SqlType};
 
+use super::collation::without_collate;
 use super::columns::ColumnIds;
-use super::pending::{Pending, same_value};
+use super::pending::{Pending, same_value, window_exprs};
 use super::placeholder::Placeholder;
 use super::scope::{Clause, Level};
 use super::stage::{any_column, children};
 use super::target::BoundTarget;
 use super::{Binder, literal};
+use crate::plan::WindowCall;
 use catalog::{IndexState, ObjectId};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, GroupItem};
@@ -69,6 +71,13 @@ impl Grouping {
         let is_common = |key: &usize| self.sets.iter().flatten().all(|set| set.contains(key));
         (0..self.keys.len()).filter(is_common).map(|key| &self.keys[key]).collect()
     }
+}
+
+/// True for a parameter, and for an expression that PostgreSQL folds before it looks for the grouping keys in it.
+fn is_constant(expr: &Expr) -> bool {
+    matches!(without_collate(expr), Expr::Param { .. })
+        || !expr.any(&mut |part| matches!(part, Expr::Column { .. } | Expr::Param { .. }))
+            && expr.volatility() == Volatility::Immutable
 }
 
 fn has_constant_field(row: &ast::Expr) -> bool {
@@ -232,6 +241,24 @@ impl Binder<'_> {
         Ok(bits)
     }
 
+    /// Like [`Binder::regroup`], for the expressions of a window call. One that the window sorts or partitions by is the
+    /// grouping key that it equals, even if that is constant.
+    pub(super) fn regroup_window(
+        &mut self,
+        call: &mut WindowCall,
+        grouping: &mut Grouping,
+        pending: &mut Pending,
+    ) -> SqlResult<()> {
+        let keys: Vec<Option<usize>> = window_keys(call).map(|expr| grouping.find(expr, pending)).collect();
+        window_exprs(call).into_iter().try_for_each(|expr| self.regroup(expr, grouping, pending, 0))?;
+        for (expr, key) in window_keys(call).zip(keys) {
+            if let Some(key) = key {
+                *expr = Expr::Column { index: grouping.key_ids[key], ty: expr.ty() };
+            }
+        }
+        Ok(())
+    }
+
     /// Rewrites an expression over the aggregation's input to one over its output, including the arguments of its
     /// subqueries and set-returning calls. `start` is the position of its text, or 0.
     pub(super) fn regroup(
@@ -242,10 +269,7 @@ impl Binder<'_> {
         start: ast::At,
     ) -> SqlResult<()> {
         // A constant keeps its value in sets that leave out an equal key.
-        if matches!(expr, Expr::Const { .. } | Expr::Param { .. }) {
-            return Ok(());
-        }
-        if let Some(key) = grouping.find(expr, pending) {
+        if let Some(key) = grouping.find(expr, pending).filter(|_| !is_constant(expr)) {
             *expr = Expr::Column { index: grouping.key_ids[key], ty: expr.ty() };
             return Ok(());
         }
@@ -351,6 +375,10 @@ fn of_first_row(column: Expr, pending: &mut Pending) -> Expr {
     };
     let row = Placeholder::Aggregate(pending.add_aggregate(call, Clause::SelectList)).expr(SqlType::RECORD);
     Expr::Field { arg: Box::new(row), index: 0, ty }
+}
+
+fn window_keys(call: &mut WindowCall) -> impl Iterator<Item = &mut Expr> {
+    call.partition_by.iter_mut().chain(call.order_by.iter_mut().map(|key| &mut key.expr))
 }
 
 fn holds_window(expr: &Expr, pending: &Pending) -> bool {

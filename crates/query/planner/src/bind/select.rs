@@ -224,8 +224,8 @@ impl Binder<'_> {
             self.regroup(&mut argument, grouping, pending, 0).map_err(|error| error.with_detail(detail))?;
         }
         let mut windows = std::mem::take(&mut pending.windows);
-        for expr in windows.iter_mut().flat_map(window_exprs) {
-            self.regroup(expr, grouping, pending, 0)?;
+        for call in &mut windows {
+            self.regroup_window(call, grouping, pending)?;
         }
         pending.windows = windows;
         Ok(())
