@@ -30,6 +30,7 @@ pub(super) fn read(entities: &mut Entities, doctype: &str) -> SqlResult<()> {
 
 /// Reads the text of a parameter entity.
 fn read_declarations(entities: &mut Entities, text: &str) -> SqlResult<()> {
+    entities.allow_undeclared();
     let mut parser = Parser { rest: text, entities };
     parser.declarations()?;
     valid(parser.rest.is_empty())
@@ -62,7 +63,52 @@ impl<'t> Parser<'t, '_> {
         }
     }
 
+    /// A declaration may contain references to parameter entities only if such an entity supplies it.
     fn declaration(&mut self) -> SqlResult<()> {
+        if !self.entities.is_within_entity() {
+            return self.expanded_declaration();
+        }
+        let mut expanded = String::new();
+        self.expand_into(&mut expanded)?;
+        self.expect(">")?;
+        expanded.push('>');
+        Parser { rest: &expanded, entities: &mut *self.entities }.expanded_declaration()
+    }
+
+    /// Copies the text before the next `>`, and replaces the references outside its literals. A declaration, a literal and a
+    /// group of a content model must each end in the entity in which they begin.
+    fn expand_into(&mut self, expanded: &mut String) -> SqlResult<()> {
+        let mut open_groups = 0_isize;
+        while let Some(next) = self.rest.chars().next().filter(|next| *next != '>') {
+            interrupt::checkpoint();
+            self.rest = &self.rest[next.len_utf8()..];
+            match next {
+                '"' | '\'' => {
+                    let quote = if next == '"' { "\"" } else { "'" };
+                    expanded.extend([quote, self.until(quote)?, quote]);
+                }
+                '%' if self.rest.starts_with(is_name_char) => {
+                    let name = self.until(";")?;
+                    expanded.push(' ');
+                    self.entities.expand(name, |entities, text| {
+                        let mut parser = Parser { rest: text, entities };
+                        parser.expand_into(expanded)?;
+                        valid(parser.rest.is_empty())
+                    })?;
+                    expanded.push(' ');
+                }
+                '(' | ')' if expanded.starts_with("ELEMENT") => {
+                    open_groups += if next == '(' { 1 } else { -1 };
+                    valid(open_groups >= 0)?;
+                    expanded.push(next);
+                }
+                _ => expanded.push(next),
+            }
+        }
+        valid(open_groups == 0)
+    }
+
+    fn expanded_declaration(&mut self) -> SqlResult<()> {
         let keyword = self.token();
         self.space()?;
         match keyword {
@@ -183,7 +229,9 @@ impl<'t> Parser<'t, '_> {
                 Entity::External
             }
         } else {
-            Entity::Internal(replacement_text(self.literal()?)?.into())
+            let (value, mut text) = (self.literal()?, String::new());
+            push_replacement_text(self.entities, value, &mut text)?;
+            Entity::Internal(text.into())
         };
         self.entities.declare(name, is_parameter, entity);
         Ok(())
@@ -261,23 +309,25 @@ impl<'t> Parser<'t, '_> {
     }
 }
 
-/// Replaces the character references in the value of an entity. References to entities are resolved where it is used.
-fn replacement_text(value: &str) -> SqlResult<String> {
-    require(!value.contains('%'), "The value of an entity contains \"%\".")?;
-    let mut parts = value.split('&');
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
+/// Replaces the references to characters and parameter entities in the value of an entity. Those to general entities are
+/// resolved where it is used.
+fn push_replacement_text(entities: &mut Entities, mut value: &str, text: &mut String) -> SqlResult<()> {
+    require(entities.is_within_entity() || !value.contains('%'), "The value of an entity contains \"%\".")?;
+    while let Some(start) = value.find(['&', '%']) {
         interrupt::checkpoint();
-        let (reference, after) = split_reference(part)?;
-        if let Some(number) = reference.strip_prefix('#') {
+        text.push_str(&value[..start]);
+        let (reference, after) = split_reference(&value[start + 1..])?;
+        if value[start..].starts_with('%') {
+            entities.expand(reference, |entities, inner| push_replacement_text(entities, inner, text))?;
+        } else if let Some(number) = reference.strip_prefix('#') {
             text.push(referenced_char(number)?);
-            text.push_str(after);
         } else {
-            text.push('&');
-            text.push_str(part);
+            text.extend(["&", reference, ";"]);
         }
+        value = after;
     }
-    Ok(text)
+    text.push_str(value);
+    Ok(())
 }
 
 fn valid(holds: bool) -> SqlResult<()> {

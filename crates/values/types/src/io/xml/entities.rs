@@ -1,7 +1,7 @@
 //! The entities that a document declares, and the rules for references to them.
 //!
-//! No entity is expanded or fetched. Its text is checked once for each kind of place in which it is used, so the work is
-//! in proportion to the input.
+//! No entity is fetched. Its text is checked once for each kind of place in which it is used, so the work is in proportion
+//! to the input. Only a parameter entity within a declaration is expanded, up to a limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -14,6 +14,9 @@ const PREDEFINED: [&str; 5] = ["amp", "apos", "gt", "lt", "quot"];
 
 /// How deep references may be nested, as in libxml2. An entity that refers to itself exceeds it.
 const DEPTH_MAX: usize = 40;
+
+/// How much text the references within declarations may supply together. It is libxml2's limit for one text.
+const EXPANDED_BYTES_MAX: usize = 10_000_000;
 
 #[derive(Clone)]
 pub(super) enum Entity {
@@ -41,6 +44,7 @@ pub(super) struct Entities {
     checked: BTreeSet<(Place, String)>,
     /// The number of entities whose texts are being checked.
     depth: usize,
+    expanded_bytes: usize,
     is_standalone: bool,
     /// Whether declarations outside the document may exist.
     may_be_incomplete: bool,
@@ -81,7 +85,7 @@ impl Entities {
             Some(Entity::Internal(text)) => self.check_once(reference, place, &text, check),
             Some(Entity::External) => require(place != Place::Attribute, "An attribute refers to an external entity."),
             Some(Entity::Unparsed) => Err(malformed("A reference names an unparsed entity.")),
-            None => require(self.may_be_incomplete && is_name(reference), "An entity is not defined."),
+            None => self.check_undeclared(reference),
         }
     }
 
@@ -94,13 +98,35 @@ impl Entities {
         Ok(())
     }
 
+    /// Passes the text of a parameter entity to `read`, if the document has it.
+    pub fn expand(&mut self, name: &str, read: impl FnOnce(&mut Entities, &str) -> SqlResult<()>) -> SqlResult<()> {
+        match self.parameters.get(name).cloned() {
+            Some(Entity::Internal(text)) => {
+                self.expanded_bytes += text.len();
+                require(self.expanded_bytes <= EXPANDED_BYTES_MAX, "Parameter entities supply too much text.")?;
+                self.enter(&text, read)
+            }
+            Some(Entity::External | Entity::Unparsed) => Ok(()),
+            None => self.check_undeclared(name),
+        }
+    }
+
+    fn check_undeclared(&self, name: &str) -> SqlResult<()> {
+        require(self.may_be_incomplete && is_name(name), "An entity is not defined.")
+    }
+
+    fn enter(&mut self, text: &str, read: impl FnOnce(&mut Entities, &str) -> SqlResult<()>) -> SqlResult<()> {
+        require(self.depth < DEPTH_MAX, "An entity refers to itself, or entities are nested too deeply.")?;
+        self.depth += 1;
+        read(self, text)?;
+        self.depth -= 1;
+        Ok(())
+    }
+
     fn check_once(&mut self, name: &str, place: Place, text: &str, check: Check) -> SqlResult<()> {
         let key = (place, name.to_owned());
         if !self.checked.contains(&key) {
-            require(self.depth < DEPTH_MAX, "An entity refers to itself, or entities are nested too deeply.")?;
-            self.depth += 1;
-            check(self, text)?;
-            self.depth -= 1;
+            self.enter(text, check)?;
             self.checked.insert(key);
         }
         Ok(())
