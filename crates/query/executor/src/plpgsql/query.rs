@@ -235,6 +235,16 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         Ok(())
     }
 
+    /// The next rows of a loop. Where PostgreSQL fetches ahead, an error in any of them is raised at once: the loop might exit
+    /// before the row, and keep the writes of a function that has failed. Elsewhere the error waits for its row.
+    async fn loop_rows(&mut self, query: &mut RunningQuery<R>, count: usize) -> SqlResult<Option<Vec<Row>>> {
+        if self.runtime.may_commit() {
+            return self.next_rows(query, count).await;
+        }
+        let rows = self.fetch_up_to(query, count).await?;
+        Ok(Some(rows).filter(|rows| !rows.is_empty()))
+    }
+
     pub(super) async fn query_loop(
         &mut self,
         the_loop: &'a Loop,
@@ -244,10 +254,12 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let statement = self.single_statement(query).await?;
         let mut query = self.start(statement).await?;
         let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_rows)?, query.rows.declarations())?;
-        let (first, later) = if self.runtime.may_fetch_ahead(&query.rows) { PREFETCH } else { (1, 1) };
+        // PostgreSQL never fetches ahead in a routine that may commit. Here that would cost a join its batches of lookups.
+        let fetches_ahead = !self.runtime.may_commit() || self.runtime.is_free_of_effects(&query.rows);
+        let (first, later) = if fetches_ahead { PREFETCH } else { (1, 1) };
         let (mut outcome, mut has_iterated) = (Continue(()), false);
         while outcome.is_continue()
-            && let Some(rows) = self.next_rows(&mut query, if has_iterated { later } else { first }).await?
+            && let Some(rows) = self.loop_rows(&mut query, if has_iterated { later } else { first }).await?
         {
             has_iterated = true;
             let (suspended, origin) = (self.runtime.suspend(query.rows), query.origin);

@@ -73,8 +73,11 @@ pub trait Runtime: Send + Sync {
     fn start<'a>(&'a self, statement: &'a Self::Statement, params: &'a [Datum])
     -> BoxFuture<'a, SqlResult<Self::Rows>>;
 
-    /// Whether a FOR loop may fetch rows of this query before its body has run for the earlier ones.
-    fn may_fetch_ahead(&self, rows: &Self::Rows) -> bool;
+    /// Whether the routine may end the transaction.
+    fn may_commit(&self) -> bool;
+
+    /// Whether computing the rows of a query takes no locks and calls nothing volatile.
+    fn is_free_of_effects(&self, rows: &Self::Rows) -> bool;
 
     /// Sets the query of a FOR loop aside while the loop's body runs. If the body ends the transaction, even in a procedure
     /// that it calls, the remaining rows are computed first.

@@ -133,10 +133,12 @@ impl Runtime for StatementRuntime {
         Box::pin(async move { self.cx.start(statement, params).await.map(StatementRows) })
     }
 
-    /// PostgreSQL never fetches ahead in a routine that may commit. Here that would cost a join its batches of lookups, so
-    /// it applies only to a query that locks rows or may write.
-    fn may_fetch_ahead(&self, rows: &StatementRows) -> bool {
-        !self.cx.may_commit() || rows.0.planned().is_none_or(|it| !it.locks && !it.calls_volatile_routine)
+    fn may_commit(&self) -> bool {
+        self.cx.may_commit()
+    }
+
+    fn is_free_of_effects(&self, rows: &StatementRows) -> bool {
+        rows.0.planned().is_none_or(|it| !it.locks && !it.calls_volatile_routine && it.plan.is_repeatable())
     }
 
     fn suspend(&self, rows: StatementRows) -> SuspendedQuery {
