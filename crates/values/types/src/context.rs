@@ -82,6 +82,11 @@ pub trait Environment: Send + Sync {
         &BuiltIn
     }
 
+    /// The settings and the environment with which the statement began, if it has changed them since.
+    fn at_statement_start(&self) -> Option<(&Settings, &dyn Environment)> {
+        None
+    }
+
     /// True only within [`Datum::parse_stored`].
     fn reads_stored_text(&self) -> bool {
         false
@@ -178,6 +183,14 @@ impl<'a> EvalContext<'a> {
     /// Default settings, no session: for constants in plans and for tests.
     pub fn detached() -> EvalContext<'static> {
         EvalContext::new(&DEFAULT_SETTINGS, &NoEnvironment)
+    }
+
+    /// The context in which literals are read. PostgreSQL reads them before the statement runs.
+    pub fn for_literals(self) -> EvalContext<'a> {
+        match self.environment.at_statement_start() {
+            Some((settings, environment)) => EvalContext { settings, environment, ..self },
+            None => self,
+        }
     }
 
     #[inline]

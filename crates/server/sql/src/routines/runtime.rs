@@ -12,7 +12,7 @@ use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
-use types::{Collation, Datum, FunctionId, Row, SqlType};
+use types::{Collation, Datum, Row, SqlType};
 
 use super::cache::find;
 use super::signature;
@@ -214,13 +214,9 @@ pub(super) fn simple_expression(cx: &StatementContext, statement: &Prepared) -> 
         return Ok(None);
     }
     let planned = PlanRef::within(cx.plan(statement)?, |planned| planned);
-    // `set_config` would leave the evaluator with stale settings.
-    const SET_CONFIG: FunctionId = FunctionId(2078);
-    let is_simple =
-        |expr: &Expr| !executor::may_wait(expr) && !expr.any(&mut |part| part.builtin_function() == Some(SET_CONFIG));
     Ok(planned
         .try_map(|planned| planned.simple_expression())
-        .filter(|expr| is_simple(expr) && cx.fast_paths().take(FastPath::SimpleExpression)))
+        .filter(|expr| !executor::may_wait(expr) && cx.fast_paths().take(FastPath::SimpleExpression)))
 }
 
 /// The slot of the variable that an argument is, apart from implicit casts.

@@ -203,7 +203,7 @@ impl Session {
         if portal.may_write() {
             cx.state().note_effect(Effect::Irreversible);
         }
-        let scope = cx.eval_scope();
+        let mut scope = cx.eval_scope();
         let execution = match (&mut portal.progress, &portal.described) {
             (Progress::Running(execution), _) => execution,
             (Progress::Stored(stored), _) => {
@@ -222,6 +222,7 @@ impl Session {
             && let Some(rows) = cx.guard(execution.resume((rows_max - sent).min(executor::BATCH_ROWS))).await?
         {
             sent += rows.len();
+            scope.refresh();
             cx.guard(out.rows(execution.fields().unwrap_or_default(), &rows, &scope.eval())).await?;
         }
         transaction::queue_notifications(cx.session())?;

@@ -148,7 +148,8 @@ impl Attempt for Drain<'_, '_> {
 impl Drain<'_, '_> {
     async fn drain(&mut self, execution: &mut Execution) -> SqlResult<()> {
         while let Some(rows) = execution.next(usize::MAX).await? {
-            if let (Some(fields), Some(scope)) = (execution.fields(), &*self.scope) {
+            if let (Some(fields), Some(scope)) = (execution.fields(), &mut *self.scope) {
+                scope.refresh();
                 self.results.rows(fields, rows, &scope.eval()).await?;
             }
         }

@@ -98,7 +98,7 @@ impl Functions {
     }
 
     fn deparser(&self) -> Deparser<'_> {
-        Deparser::new(&self.catalog, self.path()).with_settings(&self.active.eval)
+        Deparser::new(&self.catalog, self.path()).with_settings(self.settings.eval())
     }
 
     /// `pg_KIND_is_visible`: true if the object's unqualified name finds it.

@@ -12,6 +12,7 @@ mod input;
 mod monitoring;
 mod sequence;
 mod signal;
+mod statement_settings;
 mod statistics_import;
 
 use std::sync::atomic::Ordering;
@@ -24,10 +25,11 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlType};
 
 use self::sequence::StatementSequences;
+use self::statement_settings::StatementSettings;
 use crate::prepared::Planned;
 use crate::services::uncommitted_statistics::UncommittedStatistics;
 use crate::services::{Server, SessionState};
-use crate::settings::{self, Active};
+use crate::settings;
 
 /// The functions of this module that a proxy session computes as the client's own would.
 const PROXY_FUNCTIONS: [&str; 6] = [
@@ -44,8 +46,7 @@ pub(crate) struct Functions {
     pub server: Arc<Server>,
     pub state: Arc<SessionState>,
     pub catalog: Arc<Catalog>,
-    /// The settings when the statement began.
-    pub active: Arc<Active>,
+    pub settings: StatementSettings,
     block: BlockStatus,
     trigger_depth: u16,
     /// The running plan.
@@ -55,7 +56,8 @@ pub(crate) struct Functions {
     /// `None` outside a running plan.
     pub own_statistics: Option<Arc<UncommittedStatistics>>,
     ctids: Option<Arc<Ctids>>,
-    path: OnceLock<SearchPath>,
+    /// See [`Environment::at_statement_start`].
+    at_start: OnceLock<Box<Functions>>,
     sequences: Mutex<StatementSequences>,
 }
 
@@ -81,8 +83,16 @@ impl EvalScope {
         EvalScope { functions, transaction_time, statement_time }
     }
 
+    /// Adopts the session's settings, which computing rows may have changed.
+    pub fn refresh(&mut self) {
+        let active = self.functions.state.active();
+        if !Arc::ptr_eq(&active, self.functions.settings.at_start()) {
+            self.functions.settings = StatementSettings::new(active);
+        }
+    }
+
     pub fn eval(&self) -> EvalContext<'_> {
-        EvalContext::new(&self.functions.active.eval, &self.functions)
+        EvalContext::new(self.functions.settings.eval(), &self.functions)
             .with_times(self.statement_time, self.transaction_time)
     }
 }
@@ -94,14 +104,14 @@ impl Functions {
             server,
             state,
             catalog,
-            active,
+            settings: StatementSettings::new(active),
             block,
             trigger_depth: 0,
             planned: None,
             calls_as_owner: false,
             own_statistics: None,
             ctids: None,
-            path: OnceLock::new(),
+            at_start: OnceLock::new(),
             sequences: Mutex::default(),
         }
     }
@@ -129,7 +139,7 @@ impl Functions {
 
     /// Where unqualified names are looked for.
     pub fn path(&self) -> &SearchPath {
-        self.path.get_or_init(|| {
+        self.settings.path(|| {
             let active = self.state.active();
             self.catalog.search_path_of(self.state.database.oid, self.state.role().oid, &active.search_path)
         })
@@ -193,6 +203,7 @@ impl Functions {
         }
         self.check_may_show(name)?;
         self.state.keep_settings();
+        let before = self.state.active();
         let set = match self.state.transaction_setting(name) {
             Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),
             // The modes are the block's, and this statement has begun under them.
@@ -207,6 +218,7 @@ impl Functions {
                 settings.show(name)
             }),
         };
+        self.settings.follow(&self.state, &before)?;
         set.map(Datum::text).map_err(eval_error)
     }
 }
@@ -369,6 +381,18 @@ impl Environment for Functions {
 
     fn definitions(&self) -> &dyn Definitions {
         self
+    }
+
+    fn at_statement_start(&self) -> Option<(&types::Settings, &dyn Environment)> {
+        if !self.settings.have_changed() {
+            return None;
+        }
+        let at_start: &Functions = self.at_start.get_or_init(|| {
+            let (database, role) = (self.state.database.oid, self.state.role().oid);
+            let settings = self.settings.unchanged(|schemas| self.catalog.search_path_of(database, role, schemas));
+            Box::new(Functions { settings, ..self.with_catalog(self.catalog.clone()) })
+        });
+        Some((at_start.settings.eval(), at_start as &dyn Environment))
     }
 
     fn setting(&self, name: &str) -> Option<String> {

@@ -75,7 +75,7 @@ fn name_range(session: &SessionContext, error: SqlError, range: RangeId) -> SqlE
 fn with_key<T>(session: &SessionContext, key: &Key, describe: impl FnOnce(&Catalog, NamedKey<'_>) -> T) -> Option<T> {
     let catalog = session.catalog()?;
     let functions = Functions::new(session.server.clone(), session.state.clone(), catalog.clone());
-    let eval = EvalContext::new(&functions.active.eval, &functions);
+    let eval = EvalContext::new(functions.settings.eval(), &functions);
     let named = NamedKey::of(catalog.relations(session.state.database.oid), key, &eval)?;
     Some(describe(&catalog, named))
 }

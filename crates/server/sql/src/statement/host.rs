@@ -20,10 +20,17 @@ use super::{Planned, RoutineCall, StatementContext};
 use crate::monitor::proto::Progress;
 use crate::server_views::ServerViews;
 use crate::session_functions::{self, Functions};
+use crate::settings::Active;
 
 /// A session's share of the node's temporary files.
 #[derive(Default)]
 struct SpillQuota(OnceLock<Budget>);
+
+/// A call of a user-defined function.
+struct RunningCall {
+    settings_before: Arc<Active>,
+    restriction: Option<Restriction>,
+}
 
 struct SessionHost {
     cx: StatementContext,
@@ -43,7 +50,7 @@ pub fn executor_context(
     functions.own_statistics = Some(cx.session.own_statistics());
     let memory = match &cx.caller {
         Some(caller) => caller.memory.clone(),
-        None => cx.server().statement_budget(&functions.active),
+        None => cx.server().statement_budget(functions.settings.at_start()),
     };
     let block = cx.session.block(|block| (block.began_at, block.deferred.clone(), block.explicit, block.status()));
     let (transaction_time, deferred, explicit, status) = block.expect("a transaction is part of a block");
@@ -96,6 +103,17 @@ impl SessionHost {
         self.cx.restrict_call(|| self.functions.owner_of_call())
     }
 
+    /// `owner` is the role to which a subscription restricts the call.
+    fn begin_call(&self, owner: impl FnOnce() -> Oid) -> RunningCall {
+        RunningCall { settings_before: self.cx.state().active(), restriction: self.cx.restrict_call(owner) }
+    }
+
+    /// The rest of the statement runs under the settings that the call leaves. A restricted call leaves none.
+    fn end_call(&self, call: RunningCall) -> SqlResult<()> {
+        drop(call.restriction);
+        self.functions.settings.follow(self.cx.state(), &call.settings_before)
+    }
+
     /// True for `nextval` of one of the target's serial columns, on which the owners of its partitions need no privilege.
     fn is_serial_default(&self, function: FunctionId, args: &[Datum]) -> bool {
         let [argument] = args else { return false };
@@ -130,7 +148,7 @@ impl Host for SessionHost {
     }
 
     fn settings(&self) -> &types::Settings {
-        &self.functions.active.eval
+        self.functions.settings.eval()
     }
 
     fn may_restart(&self) -> bool {
@@ -196,11 +214,12 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
-            let _as_owner = self.restrict_call();
+            let call = self.begin_call(|| self.functions.owner_of_call());
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
             let mut value = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
+            self.end_call(call)?;
             ctx.eval().update_fields(&mut value, ty)?;
             Ok(value)
         })
@@ -215,12 +234,13 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<RoutineResult>> {
         Box::pin(async move {
-            let _as_owner = self.restrict_call();
+            let call = self.begin_call(|| self.functions.owner_of_call());
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result =
                 cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))
+            let rows = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
+            self.end_call(call).map(|()| rows)
         })
     }
 
@@ -231,10 +251,11 @@ impl Host for SessionHost {
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
             self.cx.state().require_client()?;
-            let _as_owner = self.cx.restrict_call(|| call.table.owner);
+            let running = self.begin_call(|| call.table.owner);
             let cx = self.caller(ctx, Some(call.table.oid));
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
-            result.map_err(|error| cx.catalog().error_of_call(call.function, error))
+            let row = result.map_err(|error| cx.catalog().error_of_call(call.function, error))?;
+            self.end_call(running).map(|()| row)
         })
     }
 
@@ -263,7 +284,7 @@ impl Host for SessionHost {
     }
 
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
-        Some(Box::new(self.cx.preserve_settings()))
+        Some(Box::new((self.cx.preserve_settings(), self.functions.settings.preserve())))
     }
 
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
@@ -318,12 +339,12 @@ impl Host for SessionHost {
         let server = &self.functions.server;
         let of_session = self.cx.session_cache::<SpillQuota>();
         let quota = of_session.0.get_or_init(|| server.spill_quota.child(usize::MAX)).clone();
-        quota.set_limit(self.functions.active.temp_file_limit);
+        quota.set_limit(self.functions.settings.at_start().temp_file_limit);
         Some(SpillSpace { scratch: server.config.txn.scratch()?, quota })
     }
 
     fn shuffling(&self) -> Option<Shuffling> {
-        let active = &self.functions.active;
+        let active = self.functions.settings.at_start();
         Some(self.functions.server.shuffling(active.shuffle_rows?, active.resource_group.clone()))
     }
 
@@ -332,7 +353,7 @@ impl Host for SessionHost {
     }
 
     fn is_replica(&self) -> bool {
-        self.functions.active.is_replica
+        self.functions.settings.at_start().is_replica
     }
 }
 

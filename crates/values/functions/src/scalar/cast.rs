@@ -32,6 +32,7 @@ pub(crate) fn cast(
                 Some(function) => call_cast(function, &value, from, to, explicit, ctx)?,
                 None => convert(value, from, to, ctx)?,
             },
+            CastMethod::InOut if from == SqlType::UNKNOWN => through_text(&value, from, to, &ctx.for_literals())?,
             CastMethod::InOut => through_text(&value, from, to, ctx)?,
             CastMethod::Array => elements(&value, from, to, explicit, ctx)?,
         };

@@ -65,7 +65,7 @@ pub async fn run(
     let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
     let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
     let mut execution = runner::open(cx, &snapshot, invocation, consumer).await?;
-    let scope = cx.eval_scope();
+    let mut scope = cx.eval_scope();
     let work = async {
         let mut out = peer.sink(cx, options.format, fields.len()).await?;
         let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
@@ -73,6 +73,7 @@ pub async fn run(
         loop {
             cx.state().progress(|shown| *shown = Some(progress.clone()));
             let Some(rows) = execution.next(executor::BATCH_ROWS).await? else { break };
+            scope.refresh();
             let eval = scope.eval();
             for row in rows.iter() {
                 writer.put(&mut piece.data, row, &eval)?;

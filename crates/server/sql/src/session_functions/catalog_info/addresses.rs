@@ -130,7 +130,7 @@ impl Functions {
     }
 
     fn parse_oid(&self, ty: SqlType, name: &str) -> SqlResult<Oid> {
-        Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(&self.active.eval, self))?)))
+        Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(self.settings.eval(), self))?)))
     }
 }
 

@@ -212,7 +212,9 @@ impl Functions {
     fn securable(&self, kind: &str, object: &Datum) -> SqlResult<(AclClass, Option<Securable>)> {
         let catalog = &self.catalog;
         let parse = |ty: SqlType| {
-            resolve(object, |name| Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(&self.active.eval, self))?))))
+            resolve(object, |name| {
+                Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(self.settings.eval(), self))?)))
+            })
         };
         Ok(match kind {
             "table" => (AclClass::Table, self.relation_securable(object, false)?),
