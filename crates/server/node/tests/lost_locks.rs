@@ -310,3 +310,17 @@ async fn a_deadlock_of_advisory_locks_that_have_outlived_their_queues_is_detecte
         assert_eq!(outcomes, ["40P01", "locked"]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_advisory_lock_that_has_outlived_its_queue_closes_no_cycle_after_its_release() {
+    let (cluster, one) = led_by_first_node().await;
+    let two = connect(cluster.node(1)).await;
+    one.batch_execute("SET lock_timeout = '20s'; SELECT pg_advisory_lock(1), pg_advisory_lock(3)").await.unwrap();
+    two.batch_execute("SET lock_timeout = '20s'; SELECT pg_advisory_lock(2)").await.unwrap();
+    cluster.network().isolate(&[cluster.address(0)]);
+    sleep(Duration::from_secs(3)).await;
+    let releasing =
+        one.batch_execute("SELECT pg_sleep(1.01); SELECT pg_advisory_unlock(1); SELECT pg_advisory_lock(2)");
+    let waiting = two.batch_execute("SELECT pg_advisory_lock(1); SELECT pg_advisory_unlock_all()");
+    tokio::try_join!(releasing, waiting).unwrap();
+}

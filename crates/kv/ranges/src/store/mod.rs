@@ -365,6 +365,11 @@ impl Store {
         })
     }
 
+    /// Like [`Store::link`] for an edge that may be outdated. A cycle removes the edge and completes the future, and has no victim.
+    pub fn soft_link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, ()> {
+        self.shared.deadlocks.wait_softly(keyspace::SYSTEM_RANGE, waiter, holder)
+    }
+
     /// See [`ClusterRequest::BypassQueue`](rpc::cluster::ClusterRequest::BypassQueue).
     pub fn hard_edge_or_bypass(&self, edge: WaitEdge, cycle: &[TxnId]) -> Option<WaitEdge> {
         self.shared.deadlocks.hard_edge_or_bypass(edge, cycle)

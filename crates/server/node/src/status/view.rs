@@ -211,6 +211,10 @@ impl ClusterView for ClusterSight {
         self.store.link(waiter, holder)
     }
 
+    fn soft_link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, ()> {
+        self.store.soft_link(waiter, holder)
+    }
+
     fn placement_log(&self) -> BoxFuture<'_, SqlResult<Vec<PlacementRow>>> {
         Box::pin(async move {
             let told = join_all(self.others().map(|node| self.placement_log_of(node))).await;

@@ -81,6 +81,13 @@ pub trait ClusterView: Send + Sync {
         Box::pin(std::future::pending())
     }
 
+    /// Like [`ClusterView::link`] for a wait that may have ended unnoticed. A cycle removes the edge and completes the future,
+    /// and has no victim.
+    fn soft_link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, ()> {
+        let _ = (waiter, holder);
+        Box::pin(std::future::pending())
+    }
+
     /// Sends a request to the SQL layer of another node ([`Server::answer`](super::Server::answer)). Fails with 57P03
     /// if it does not respond.
     fn ask_sessions(&self, node: NodeId, question: Bytes) -> BoxFuture<'_, SqlResult<Bytes>> {

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use env::BoxFuture;
 use env::sync::Mutex;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::{NodeId, RangeId, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::cluster::WaitEdge;
+use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use super::table::{Blockers, WaitId};
@@ -94,6 +96,20 @@ impl Deadlocks {
             Some(cycle) => Err(KvError::Deadlock { cycle }),
             None => Ok(wait),
         }
+    }
+
+    /// Registers a wait with a soft edge, which may be outdated. The result completes when a cycle has needed the edge, which is
+    /// then gone. The wait also ends when the result is dropped.
+    pub fn wait_softly(self: &Arc<Self>, range: RangeId, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, ()> {
+        let (id, Signals { outcome, bypass }) = self.begin();
+        let wait = Wait { deadlocks: self.clone(), id, broken: outcome };
+        let blockers = Blockers { edges: vec![holder], holders: SmallVec::new() };
+        let deadlock = self.change(|graph| graph.set(id, waiter, range, None, blockers));
+        debug_assert!(deadlock.is_none(), "a soft edge closes no deadlock");
+        Box::pin(async move {
+            let _bypassed_or_broken = bypass.await;
+            drop(wait);
+        })
     }
 
     /// Changes the edges of a wait. Returns the deadlock that they close.

@@ -13,7 +13,8 @@
 //!
 //! The session's transaction and the owner have different ids, so a link connects them for the deadlock detector.
 //! While a statement runs, the owner waits for the transaction. While an advisory lock is awaited, the transaction
-//! waits for the owner. An owner at the head of a queue is linked to the holders that only the record names.
+//! waits for the owner. An owner at the head of a queue is linked to the holders that only the record names. Those can
+//! leave it between two polls, so the link is soft until it has been part of a cycle and the record has been read again.
 //!
 //! A session never waits for itself: its locks of both scopes have one owner and are counted. A lock that is held in
 //! both modes stays exclusive until both are released, or until ROLLBACK TO undoes the upgrade.
@@ -29,6 +30,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use env::{BoxFuture, Mono};
+use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Timestamp, TxnId};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, TxnError, TxnOptions};
@@ -317,8 +319,9 @@ async fn join_when_free(
     me: record::Holder,
     deadline: Option<Mono>,
 ) -> SqlResult<bool> {
-    let env = &server.config.env;
-    let (mut awaited, mut links) = (Vec::new(), FuturesUnordered::new());
+    let (env, waiter) = (&server.config.env, TxnId(me.began.0));
+    let (mut soft_links, mut links) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let (mut awaited, mut in_cycle) = (Vec::new(), None);
     loop {
         let holders = record::join(server, wanted.name, me).await?;
         if holders.is_empty() {
@@ -331,15 +334,24 @@ async fn join_when_free(
         if deadline.is_some_and(|deadline| env.now() >= deadline) {
             return Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
         }
-        // A cycle across nodes is confirmed only if its links last.
-        if let Some(cluster) = server.views().cluster.as_ref().filter(|_| holders != awaited) {
-            links = holders.iter().map(|holder| cluster.link(TxnId(me.began.0), TxnId(holder.began.0))).collect();
-            awaited = holders;
+        if let Some(cluster) = &server.views().cluster {
+            // A cycle across nodes is confirmed only if its links last.
+            if holders != awaited {
+                links.clear();
+                soft_links.clear();
+                for holder in holders.iter().map(|holder| TxnId(holder.began.0)) {
+                    soft_links.push(cluster.soft_link(waiter, holder).map(move |()| holder));
+                }
+                awaited = holders;
+            } else if let Some(holder) = in_cycle {
+                links.push(cluster.link(waiter, holder));
+            }
         }
-        tokio::select! {
+        in_cycle = tokio::select! {
             biased;
             Some(cycle) = links.next() => return Err(TxnError::Deadlock { cycle }.into()),
-            () = env.sleep(POLL_INTERVAL) => {}
-        }
+            Some(holder) = soft_links.next() => Some(holder),
+            () = env.sleep(POLL_INTERVAL) => None,
+        };
     }
 }
