@@ -188,11 +188,11 @@ impl Heartbeat {
             report(versions, replicas)
         };
         let offered = offer(self.versions, self.contact.version(), self.sql.cluster_version_max());
-        let mut answer = leader.ask_within(env.knobs().node_expiry, || ask(offered)).await;
+        let mut answer = leader.ask_confirmed(env.knobs().node_expiry, self.contact.version(), || ask(offered)).await;
         if let Err(KvError::Refused { why }) = &answer
             && let Some(raised) = raised_offer(self.versions, offered, why)
         {
-            answer = leader.ask_within(env.knobs().node_expiry, || ask(raised)).await;
+            answer = leader.ask_confirmed(env.knobs().node_expiry, self.contact.version(), || ask(raised)).await;
         }
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {

@@ -249,6 +249,24 @@ async fn before_version_8_a_node_takes_a_lapse_of_its_lease_for_a_death() {
     assert_eq!(run(&bystander, "SET lock_timeout = '20s'; SELECT 'locked' FROM pg_advisory_lock(1)").await, "locked");
 }
 
+/// A deposed leader of an older release acknowledges heartbeats, but issues no timestamps.
+#[tokio::test(start_paused = true)]
+async fn before_version_8_a_heartbeat_alone_renews_no_lease() {
+    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
+    let previous = Versions { max: V7, ..VERSIONS };
+    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, previous).await.unwrap();
+    let holder = connect(cluster.node(1)).await;
+    holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
+    cluster.network().set_judge(|passage| match passage.request {
+        Some(Request::Cluster(ClusterRequest::Timestamps { .. })) => Fate::Refuse,
+        _ => Fate::Deliver,
+    });
+    sleep(Duration::from_secs(10)).await;
+    cluster.network().heal();
+    sleep(Duration::from_secs(10)).await;
+    assert!(holder.is_closed());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_later_leader_tells_a_node_that_it_was_dead() {
     let (cluster, successor) = led_by_first_node().await;

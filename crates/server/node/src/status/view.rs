@@ -51,7 +51,8 @@ impl ClusterSight {
 
     /// Unlike the local state, this cannot come from a deposed leader.
     async fn confirmed_state(&self) -> SqlResult<ClusterState> {
-        match self.placement.leader().ask(|| ClusterRequest::ClusterState).await {
+        let (limit, version) = (self.env.knobs().range_unavailable, self.contact.version());
+        match self.placement.leader().ask_confirmed(limit, version, || ClusterRequest::ClusterState).await {
             Ok(ClusterReply::ClusterState(cluster_state)) => Ok(cluster_state),
             Ok(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "unexpected kind of response from the system range")),
             Err(error) => Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, error.to_string()).with_hint(sql::NO_QUORUM)),
