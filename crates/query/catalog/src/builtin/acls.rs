@@ -114,7 +114,8 @@ fn callers(function: FunctionId) -> Option<&'static [Oid]> {
         | "pg_stat_statements_reset"
         | "pg_switch_wal"
         | "pg_wal_replay_pause"
-        | "pg_wal_replay_resume" => Some(&[]),
+        | "pg_wal_replay_resume"
+        | "pgstattuple_count" => Some(&[]),
         _ => None,
     }
 }

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use catalog::builtin::roles::READ_ALL_STATS;
+use catalog::builtin::virtual_relations;
 use catalog::{Catalog, Descriptor, IndexMethod, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
 use env::BoxFuture;
 use executor::Context;
@@ -83,12 +84,40 @@ pub(crate) fn call<'a>(
         "pg_total_relation_size" => Ok(of_relation(catalog, object, Parts::All)),
         "pg_database_size_oid" => of_database(functions, object),
         "pg_database_size_name" => functions.database(text(&args[0])).and_then(|oid| of_database(functions, oid)),
+        "pgstattuple_count" => return Some(Box::pin(count_tuples(catalog, ctx, object))),
         _ => return None,
     };
     Some(Box::pin(async move {
         let Some(Request { extents, catalog_bytes }) = request? else { return Ok(Datum::Null) };
         Ok(Datum::Int8(measure(&functions.server, ctx, &extents).await?.saturating_add(catalog_bytes as i64)))
     }))
+}
+
+/// The rows of a relation, or of an index's table. It reads the storage, so neither privileges nor policies apply.
+async fn count_tuples(catalog: &Catalog, ctx: &Context, relation: Oid) -> SqlResult<Datum> {
+    let unsupported = |name: &str| {
+        let message = format!("cannot get tuple-level statistics for relation \"{name}\"");
+        SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+    };
+    let table = match (catalog.table(relation), catalog.index(relation)) {
+        (Some(table), _) => table,
+        (None, Some((table, index))) => match index.method {
+            IndexMethod::BTree | IndexMethod::Hash | IndexMethod::Gist if index.predicate.is_none() => table,
+            _ => return Err(unsupported(&index.name)),
+        },
+        (None, None) => return Err(unsupported(&relation.0.to_string())),
+    };
+    if matches!(table.kind, RelationKind::Sequence(_)) {
+        return Ok(Datum::Int8(1));
+    }
+    // A system catalog stores nothing.
+    if virtual_relations::by_oid(table.oid).is_some_and(|it| it.relkind == 'r') {
+        return Ok(Datum::Int8(0));
+    }
+    let (storage, primary) = table.storage().zip(table.indexes.first()).ok_or_else(|| unsupported(&table.name))?;
+    let mut size = Size::default();
+    size.scan(ctx, index_span(storage, primary.id), u64::MAX).await?;
+    Ok(Datum::Int8(size.entries as i64))
 }
 
 fn of_relation(catalog: &Catalog, relation: Oid, parts: Parts) -> Option<Request> {
@@ -223,6 +252,8 @@ async fn current_statistics(
 /// The bytes of one index.
 #[derive(Default)]
 struct Size {
+    /// The count of scanned entries.
+    entries: u64,
     keys: u64,
     values: u64,
     /// The reported size of the ranges that were not scanned.
@@ -243,7 +274,7 @@ impl Size {
             true => (statistics.bytes as u64).saturating_sub(keys),
             false => scaled(sample.iter().map(|entry| entry.value.len()).sum()),
         };
-        Ok(Some(Size { keys, values, reported: 0 }))
+        Ok(Some(Size { keys, values, ..Size::default() }))
     }
 
     /// Adds the entries of a span until `limit` bytes are counted. Returns the key to resume at, if it stopped early.
@@ -257,6 +288,7 @@ impl Size {
             ctx.yield_if_due().await?;
             let page = scan.next_page().await?;
             let Some(last) = page.last() else { return Ok(None) };
+            self.entries += page.len() as u64;
             for entry in &page {
                 self.keys += entry.key.len() as u64;
                 self.values += entry.value.len() as u64;
