@@ -55,6 +55,8 @@ pub struct SqlFailure {
     pub range: Option<RangeId>,
     /// What the server may retry, as long as it has sent no results.
     pub retry: Retry,
+    /// It has ended a function that had written, so the statement must fail even if it does not need the function's result.
+    pub needs_rollback: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -108,6 +110,7 @@ impl SqlError {
             key: None,
             range: None,
             retry: Retry::No,
+            needs_rollback: false,
         }))
     }
 

@@ -394,6 +394,11 @@ impl Transaction {
         state.buffer.fill(rows, state.command)
     }
 
+    /// The number of writes so far, including those that were replaced or rolled back.
+    pub fn write_count(&self) -> usize {
+        self.core.state.lock().buffer.write_count
+    }
+
     /// The memory that the buffered writes take, in bytes.
     pub fn buffered_bytes(&self) -> usize {
         self.core.state.lock().buffer.bytes()

@@ -26,7 +26,7 @@ impl DeferredError {
     }
 }
 
-/// A cardinality violation, a data exception, or an exception raised by PL/pgSQL.
+/// A cardinality violation, a data exception, or an exception raised by PL/pgSQL, unless it has left writes to undo.
 pub fn is_caused_by_row(error: &SqlError) -> bool {
-    ["21", "22", "P0"].iter().any(|class| error.state().starts_with(class))
+    !error.0.needs_rollback && ["21", "22", "P0"].iter().any(|class| error.state().starts_with(class))
 }

@@ -121,6 +121,8 @@ pub(crate) struct Buffer {
     /// The commands in `runs` and `tails` that were rolled back, as ordered, disjoint, inclusive intervals.
     undone: Vec<(CommandId, CommandId)>,
     pub emptied: EmptiedSpans,
+    /// The number of writes so far, including those that were replaced or rolled back.
+    pub write_count: usize,
 }
 
 /// A page of own writes, in scan order.
@@ -152,6 +154,7 @@ impl Buffer {
             fast_paths: Some(FastPaths::ALWAYS_ON),
             undone: Vec::new(),
             emptied: EmptiedSpans::default(),
+            write_count: 0,
         }
     }
 
@@ -208,6 +211,7 @@ impl Buffer {
             return Err(TxnError::KeyExists { key });
         }
         self.spill_if_full(version_bytes(&key, &write))?;
+        self.write_count += 1;
         self.emptied.note_write(&key, write.value.is_none(), command);
         if !self.append(&key, write.packed(), command, author) {
             self.insert(key, Version { command, author, write }, Some(boundaries));
@@ -229,6 +233,7 @@ impl Buffer {
             self.sort_backlog()?;
         }
         self.spill_if_full(key.len() + write.bytes() + VERSION_BYTES)?;
+        self.write_count += 1;
         self.emptied.note_write(key, write.value.is_none(), command);
         if !self.append(key, write, command, author) && !self.postpone(key, write, command, author) {
             self.insert(key.into(), Version { command, author, write: Write::copy_of(write) }, Some(boundaries));
@@ -283,6 +288,7 @@ impl Buffer {
         let bytes = writes.iter().map(|(key, write)| version_bytes(key, write)).sum();
         self.spill_if_full(bytes)?;
         self.bytes = bytes;
+        self.write_count += writes.len();
         writes.iter().for_each(|(key, write)| self.emptied.note_write(key, write.value.is_none(), command));
         self.journal = writes.iter().map(|(key, _)| (command, key.clone())).collect();
         let versions = |write| SmallVec::from_buf([Version { command, author: command, write }]);

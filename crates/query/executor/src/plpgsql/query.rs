@@ -235,8 +235,8 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         Ok(())
     }
 
-    /// The next rows of a loop. Where PostgreSQL fetches ahead, an error in any of them is raised at once: the loop might exit
-    /// before the row, and keep the writes of a function that has failed. Elsewhere the error waits for its row.
+    /// The next rows of a loop. Where PostgreSQL fetches ahead, an error in any of them is raised at once. Elsewhere
+    /// it waits for its row.
     async fn loop_rows(&mut self, query: &mut RunningQuery<R>, count: usize) -> SqlResult<Option<Vec<Row>>> {
         if self.runtime.may_commit() {
             return self.next_rows(query, count).await;

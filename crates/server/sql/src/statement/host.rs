@@ -28,6 +28,7 @@ struct SpillQuota(OnceLock<Budget>);
 
 /// A call of a user-defined function.
 struct RunningCall {
+    writes_before: usize,
     settings_before: Arc<Active>,
     restriction: Option<Restriction>,
 }
@@ -104,14 +105,22 @@ impl SessionHost {
     }
 
     /// `owner` is the role to which a subscription restricts the call.
-    fn begin_call(&self, owner: impl FnOnce() -> Oid) -> RunningCall {
-        RunningCall { settings_before: self.cx.state().active(), restriction: self.cx.restrict_call(owner) }
+    fn begin_call(&self, ctx: &Context, owner: impl FnOnce() -> Oid) -> RunningCall {
+        RunningCall {
+            writes_before: ctx.txn().write_count(),
+            settings_before: self.cx.state().active(),
+            restriction: self.cx.restrict_call(owner),
+        }
     }
 
     /// The rest of the statement runs under the settings that the call leaves. A restricted call leaves none.
-    fn end_call(&self, call: RunningCall) -> SqlResult<()> {
+    fn end_call<T>(&self, ctx: &Context, call: RunningCall, routine: Oid, result: SqlResult<T>) -> SqlResult<T> {
         drop(call.restriction);
-        self.functions.settings.follow(self.cx.state(), &call.settings_before)
+        let value = result.map_err(|mut error| {
+            error.0.needs_rollback |= ctx.txn().write_count() != call.writes_before;
+            self.cx.catalog().error_of_call(routine, error)
+        })?;
+        self.functions.settings.follow(self.cx.state(), &call.settings_before).map(|()| value)
     }
 
     /// True for `nextval` of one of the target's serial columns, on which the owners of its partitions need no privilege.
@@ -214,12 +223,11 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
-            let call = self.begin_call(|| self.functions.owner_of_call());
+            let call = self.begin_call(ctx, || self.functions.owner_of_call());
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            let mut value = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
-            self.end_call(call)?;
+            let mut value = self.end_call(ctx, call, routine.oid, result)?;
             ctx.eval().update_fields(&mut value, ty)?;
             Ok(value)
         })
@@ -234,13 +242,12 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<RoutineResult>> {
         Box::pin(async move {
-            let call = self.begin_call(|| self.functions.owner_of_call());
+            let call = self.begin_call(ctx, || self.functions.owner_of_call());
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result =
                 cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            let rows = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
-            self.end_call(call).map(|()| rows)
+            self.end_call(ctx, call, routine.oid, result)
         })
     }
 
@@ -251,11 +258,10 @@ impl Host for SessionHost {
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
             self.cx.state().require_client()?;
-            let running = self.begin_call(|| call.table.owner);
+            let running = self.begin_call(ctx, || call.table.owner);
             let cx = self.caller(ctx, Some(call.table.oid));
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
-            let row = result.map_err(|error| cx.catalog().error_of_call(call.function, error))?;
-            self.end_call(running).map(|()| row)
+            self.end_call(ctx, running, call.function, result)
         })
     }
 
