@@ -26,7 +26,19 @@ impl DeferredError {
     }
 }
 
-/// A cardinality violation, a data exception, or an exception raised by PL/pgSQL, unless it has left writes to undo.
+/// Whether the error concerns only the values of one row, and has left no writes to undo.
 pub fn is_caused_by_row(error: &SqlError) -> bool {
-    !error.0.needs_rollback && ["21", "22", "P0"].iter().any(|class| error.state().starts_with(class))
+    use sqlstate::{
+        CHECK_VIOLATION, INVALID_NAME, INVALID_SCHEMA_NAME, NOT_NULL_VIOLATION, UNDEFINED_FUNCTION, UNDEFINED_OBJECT,
+        UNDEFINED_TABLE,
+    };
+    match error.state() {
+        _ if error.0.needs_rollback => false,
+        // A constraint of a domain.
+        CHECK_VIOLATION | NOT_NULL_VIOLATION => error.0.table.is_none(),
+        // A value that names an object, as in a cast to `regclass`.
+        INVALID_NAME | INVALID_SCHEMA_NAME | UNDEFINED_FUNCTION | UNDEFINED_OBJECT | UNDEFINED_TABLE => true,
+        // A cardinality violation, a data exception, or an exception raised by PL/pgSQL.
+        state => ["21", "22", "P0"].iter().any(|class| state.starts_with(class)),
+    }
 }
