@@ -175,3 +175,22 @@ fn the_owners_of_partitions_lend_each_other_no_privileges() {
     psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p"));
     wait_for(to, "SELECT n FROM t", "1\n");
 }
+
+/// The trigger stands in for a session that renames the tables while a transaction is being applied.
+#[test]
+fn a_table_that_takes_over_the_name_of_a_subscribed_one_gets_no_rows() {
+    let (publisher, subscriber) = (Operator::new(), Operator::new());
+    let (from, to) = (&publisher.node.url, &subscriber.node.url);
+    let tables = "CREATE TABLE gate (n int); CREATE TABLE t (n int)";
+    psql(from, &format!("{tables}; CREATE PUBLICATION p FOR TABLE gate, t"));
+    let swap = "CREATE TABLE other (n int);
+        CREATE FUNCTION swap() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN ALTER TABLE public.t RENAME TO old; ALTER TABLE public.other RENAME TO t; RETURN NEW; END';
+        CREATE TRIGGER swap BEFORE INSERT ON gate FOR EACH ROW EXECUTE FUNCTION swap();
+        ALTER TABLE gate ENABLE ALWAYS TRIGGER swap";
+    psql(to, &format!("{tables}; {swap}"));
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p WITH (copy_data = false)"));
+    psql(from, "BEGIN; INSERT INTO gate VALUES (1); INSERT INTO t VALUES (1); COMMIT");
+    wait_for(to, "SELECT count(*) FROM cairn.jobs WHERE error LIKE '%was renamed%'", "1\n");
+    assert_eq!(psql(to, "TABLE t"), "");
+}

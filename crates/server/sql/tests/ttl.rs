@@ -139,6 +139,27 @@ fn a_table_that_takes_over_the_name_keeps_its_rows() {
 }
 
 #[test]
+fn a_schema_that_takes_over_the_name_during_a_run_keeps_its_rows() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE SCHEMA live; CREATE SCHEMA staged;
+            CREATE TABLE live.logs (at date) WITH (ttl_column = at);
+            CREATE TABLE staged.logs (at date);
+            INSERT INTO live.logs SELECT date '1990-01-01' + n FROM generate_series(1, 1500) n;
+            INSERT INTO staged.logs TABLE live.logs;
+            CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(40); RETURN NULL; END';
+            CREATE TRIGGER slow AFTER DELETE ON live.logs EXECUTE FUNCTION slow()";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        cluster.run("ALTER SCHEMA live RENAME TO retired; ALTER SCHEMA staged RENAME TO live").await;
+        cluster.sleep(180).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM live.logs").await, "1500");
+        assert_eq!(cluster.run("SELECT count(*) FROM retired.logs").await, "0");
+    });
+}
+
+#[test]
 fn the_job_reports_policies_that_hide_rows_from_it() {
     support::block_on(async {
         let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;

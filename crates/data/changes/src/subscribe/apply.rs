@@ -154,6 +154,7 @@ impl<'a> Applier<'a> {
         if let Some(catalog) = self.catalog.as_ref().filter(|_| self.is_open) {
             return Ok(catalog.clone());
         }
+        self.session.unpin_names();
         self.session.run("BEGIN; SET CONSTRAINTS ALL DEFERRED").await?;
         let (_, catalog) = self.session.transaction().await?;
         self.is_open = true;
@@ -177,7 +178,11 @@ impl<'a> Applier<'a> {
             let target = self.starts.contains_key(&table.oid).then(|| Target::new(&catalog, table, relation));
             self.targets.insert(id, target.transpose()?.map(Arc::new));
         }
-        Ok(self.targets[&id].clone().filter(|target| self.starts[&target.table] <= commit))
+        let target = self.targets[&id].clone().filter(|target| self.starts[&target.table] <= commit);
+        if let Some(target) = &target {
+            self.session.pin_name(&catalog, target.table);
+        }
+        Ok(target)
     }
 
     async fn insert(&mut self, relation: u32, row: Tuple) -> SqlResult<()> {

@@ -16,6 +16,11 @@ pub trait LocalSession: Send {
     /// Its `pg_backend_pid()`.
     fn id(&self) -> u32;
 
+    /// Makes statements fail with 40001 unless `table` still has the name that it has in `catalog`.
+    fn pin_name(&self, catalog: &Catalog, table: Oid);
+
+    fn unpin_names(&self);
+
     async fn run(&mut self, sql: &str) -> SqlResult<()>;
 
     async fn prepare(&mut self, name: &str, sql: &str, parameters: &[Oid]) -> SqlResult<()>;

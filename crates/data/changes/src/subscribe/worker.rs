@@ -120,6 +120,8 @@ impl Worker<'_> {
         table: Oid,
         snapshot: Lsn,
     ) -> SqlResult<()> {
+        session.unpin_names();
+        session.pin_name(self.catalog, table);
         session.run("BEGIN").await?;
         let (name, mut rows) = (source.sql_name(), publisher.copy(source).await?);
         if source.columns.is_empty() {

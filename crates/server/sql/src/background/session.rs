@@ -113,6 +113,14 @@ impl LocalSession for JobSession {
         self.0.id()
     }
 
+    fn pin_name(&self, catalog: &Catalog, table: Oid) {
+        self.0.pin_name(catalog, table);
+    }
+
+    fn unpin_names(&self) {
+        self.0.unpin_names();
+    }
+
     async fn run(&mut self, sql: &str) -> SqlResult<()> {
         JobSession::run(self, sql).await.map(drop)
     }

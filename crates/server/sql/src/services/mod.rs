@@ -16,6 +16,7 @@ pub(crate) mod notify;
 pub(crate) mod open_objects;
 pub(crate) mod password;
 pub(crate) mod peers;
+mod pinned_names;
 pub(crate) mod proto;
 pub mod providers;
 pub(crate) mod proxies;

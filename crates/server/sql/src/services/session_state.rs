@@ -13,6 +13,7 @@ use super::Modes;
 use super::activity::{Activity, Phase};
 use super::advisory::AdvisoryLocks;
 use super::ddl_scope::DdlScope;
+use super::pinned_names::PinnedNames;
 use super::random::SeededRandom;
 use super::rewindable::Rewindable;
 use super::sequence::SessionSequences;
@@ -37,6 +38,8 @@ pub(crate) struct SessionState {
     pub is_job: bool,
     /// The functions and triggers that the session's writes call run as the owners of their tables.
     pub runs_code_as_owners: AtomicBool,
+    /// Only a job has any.
+    pub pinned_names: Mutex<PinnedNames>,
     txn: AtomicU64,
     /// Only a proxy session has it. It is set when a statement has needed the client's own session.
     misses_client: Option<AtomicBool>,
@@ -137,6 +140,7 @@ impl SessionState {
             started_at,
             is_job: false,
             runs_code_as_owners: AtomicBool::new(false),
+            pinned_names: Mutex::default(),
             txn: AtomicU64::new(0),
             misses_client: None,
             advisory: Arc::default(),

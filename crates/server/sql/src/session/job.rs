@@ -19,6 +19,16 @@ impl Session {
         vector_merge::merge_batch(&self.statement_context(Placement::default()), index, progress).await
     }
 
+    /// Makes statements fail with 40001 unless `table` still has the name that it has in `catalog`.
+    pub(crate) fn pin_name(&self, catalog: &Catalog, table: types::Oid) {
+        let state = &self.context.state;
+        state.pinned_names.lock().pin(catalog, state.database.oid, table);
+    }
+
+    pub(crate) fn unpin_names(&self) {
+        self.context.state.pinned_names.lock().clear();
+    }
+
     /// Makes the triggers and stored expressions of a table run as its owner.
     pub(crate) fn run_code_as_owners(&self) {
         self.context.run_code_as_owners();

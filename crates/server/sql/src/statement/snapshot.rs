@@ -131,6 +131,9 @@ pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Cat
 pub async fn catalog_at(cx: &StatementContext, timestamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {
     let held = cx.session.catalog();
     let catalog = cx.guard(cx.server().catalogs.at(timestamp, held.as_ref())).await?;
+    if cx.state().is_job {
+        cx.state().pinned_names.lock().check(&catalog, cx.state().database.oid)?;
+    }
     if !held.is_some_and(|held| Arc::ptr_eq(&held, &catalog)) {
         cx.session.set_catalog(Some(catalog.clone()));
     }

@@ -43,6 +43,7 @@ pub(super) async fn delete_expired(
         Ok(session) => session,
         Err(error) => return Ok(Outcome { deleted: 0, failure: Some(permanent(error)?) }),
     };
+    session.inner().pin_name(catalog, table.oid);
     // A table that inherits from this one has its own options.
     let only = if table.stores_rows() { "ONLY " } else { "" };
     let name =
@@ -131,8 +132,7 @@ impl Deletion<'_> {
         Ok(self.session.run(&format!("DELETE FROM {} WHERE {condition}", self.name)).await?.row_count)
     }
 
-    /// Commits only if the table is unchanged. A DELETE that waits for a schema change resolves its name again, and may then
-    /// find another table.
+    /// Commits only if the table is unchanged. The DELETE may have waited for a schema change that has removed the TTL.
     async fn commit(&mut self, deleted: u64) -> SqlResult<()> {
         let (end, deleted) =
             if is_unchanged(self.server, self.table).await? { ("COMMIT", deleted) } else { ("ROLLBACK", 0) };
