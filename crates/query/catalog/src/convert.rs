@@ -11,10 +11,10 @@ use types::SqlType;
 
 use crate::deparse::Deparser;
 use crate::descriptor::{Descriptor, RelationKind, StoredExpr, StoredQuery, Table, TableDescriptor};
-use crate::snapshot::{Catalog, SearchPath};
+use crate::snapshot::{Catalog, RowTracer, SearchPath};
 
 /// The binder, which is in a crate above this one.
-pub trait Converter: Send + Sync {
+pub trait Converter: RowTracer {
     /// Binds an expression over [`TableDescriptor::row_columns`], and coerces it to `ty` as an assignment would.
     fn expression(
         &self,

@@ -154,6 +154,7 @@ impl CatalogCache {
         difference.deleted.into_iter().for_each(|(kind, oid)| catalog.remove(kind, oid));
         difference.written.iter().for_each(|(committed, descriptor)| catalog.put(*committed, descriptor.clone()));
         let Some(converter) = self.converter else { return };
+        catalog.set_row_tracer(converter);
         for (committed, descriptor) in difference.written {
             if let Descriptor::Relation(table) = descriptor
                 && let Some(converted) = catalog.bind_stored_text(converter, &table)

@@ -246,6 +246,11 @@ impl TableDescriptor {
         self.columns.iter().filter(|column| !column.hidden && !column.dropped)
     }
 
+    /// The position of each visible column among the columns that the relation had earlier.
+    pub fn positions_among(&self, earlier: &[ColumnId]) -> Vec<Option<usize>> {
+        self.visible_columns().map(|column| earlier.iter().position(|id| *id == column.id)).collect()
+    }
+
     /// The layout of a row in plans: the visible columns, then the hidden row id.
     pub fn row_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
         self.visible_columns().chain(self.columns.iter().filter(|column| column.hidden && !column.dropped))

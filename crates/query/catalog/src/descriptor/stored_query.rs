@@ -39,7 +39,7 @@ pub struct Choices {
     pub casts: Vec<CastDescriptor>,
     /// The constraints that ON CONFLICT names.
     pub constraints: Vec<(At, Oid)>,
-    /// The composite types to which rows are converted. Several conversions can share a position, as those of nested rows do.
+    /// The composite types to which rows are converted.
     pub row_types: Vec<RelationReference>,
 }
 
@@ -118,14 +118,8 @@ impl StoredQuery {
         at | 1 << 30
     }
 
-    /// The position, which no token has, under which the composite type that a row at `at` was converted to is a
-    /// [`Referent::Relation`]. It is needed only to print the query.
-    pub fn row_position(at: At) -> At {
-        at | 1 << 29
-    }
-
-    /// The same for the composite type of a value that `(row).*` or a function in FROM expands at `at`. Any other function
-    /// of ROWS FROM has its columns there, as a [`Referent::Star`].
+    /// The position, which no token has, of a [`Referent::Relation`] for the composite type of a value that `(row).*` or a function
+    /// in FROM expands at `at`. Any other function of ROWS FROM has its columns there, as a [`Referent::Star`].
     pub fn expansion_position(at: At) -> At {
         At::MAX - at
     }
@@ -145,12 +139,6 @@ impl StoredQuery {
     /// The position of a [`Referent::Star`] with the columns that the NATURAL join at `at` merges. It is needed only to print
     /// the query.
     pub fn common_columns_position(at: At) -> At {
-        StoredQuery::second_position(at)
-    }
-
-    /// The position of a [`Referent::Star`] with the fields of the whole row at `at`, if that row has no named type. It is
-    /// needed only to print the query.
-    pub fn whole_row_position(at: At) -> At {
         StoredQuery::second_position(at)
     }
 
@@ -184,6 +172,17 @@ impl StoredQuery {
         // Of two references at one position, the first is kept.
         references.extend(self.references.iter().cloned());
         StoredQuery::new(self.text.clone(), references, self.depends_on.clone())
+    }
+
+    /// The table, if the text is the condition of a policy.
+    pub fn policy_table(&self) -> Option<Oid> {
+        let Referent::Relation(table) = self.referent(StoredQuery::POLICY_TABLE_POSITION)? else { return None };
+        Some(table.oid)
+    }
+
+    /// False if the query is known to convert no row to a composite type that passes `test`.
+    pub fn may_convert_to(&self, test: impl Fn(&RelationReference) -> bool) -> bool {
+        self.is_bound && self.choices.as_ref().is_none_or(|choices| choices.row_types.iter().any(test))
     }
 
     /// The constraint that is named at a position.

@@ -21,6 +21,7 @@ mod publications;
 mod reads;
 mod requirement;
 mod role_uses;
+mod row_tracer;
 mod search_path;
 mod size;
 mod statistics;
@@ -46,6 +47,7 @@ pub use self::reads::CatalogReads;
 use self::reads::Lookups;
 pub use self::requirement::{RequiredColumns, Requirement};
 pub use self::role_uses::RoleUse;
+pub use self::row_tracer::RowTracer;
 pub use self::search_path::SearchPath;
 pub use self::size::{check_job_count, check_other_nodes};
 use crate::builtin;
@@ -81,6 +83,7 @@ pub struct Catalog {
     /// The tables and routines whose code it has made run as another role.
     reassigned: OrdSet<Oid>,
     recorder: Option<Arc<Mutex<Lookups>>>,
+    row_tracer: Option<&'static dyn RowTracer>,
 }
 
 impl Catalog {

@@ -92,6 +92,7 @@ fn follow(
     let (containers, users) = users_of(&editor.catalog, relation.oid);
     for id in users {
         let Some(mut descriptor) = editor.descriptor(id) else { continue };
+        check_printable(editor, &relation, &descriptor, dropped)?;
         let own_order = field_order(&editor.catalog, &descriptor, ty);
         let change = Change { catalog: &editor.catalog, ty, fields, removed, own_order: own_order.as_deref() };
         let mut is_changed = false;
@@ -129,6 +130,42 @@ fn follow(
             }
         }
         editor.save(descriptor);
+    }
+    Ok(())
+}
+
+/// Fails if a query of the descriptor could not be printed, and so not be dumped, once the relation has other fields.
+fn check_printable(
+    editor: &Editor<'_>,
+    relation: &TableDescriptor,
+    descriptor: &Descriptor,
+    dropped: &BTreeSet<ObjectId>,
+) -> SqlResult<()> {
+    let (oid, mut queries) = (descriptor.oid(), Vec::new());
+    match descriptor {
+        Descriptor::Relation(table) => {
+            queries.extend(table.query().map(|query| (ObjectId::Relation(oid), query, None)));
+            for policy in &table.policies {
+                let user = ObjectId::Policy { table: oid, policy: policy.oid };
+                queries.extend(policy.using.iter().chain(&policy.with_check).map(|query| (user, query, None)));
+            }
+        }
+        Descriptor::Routine(routine) => {
+            let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
+            queries.extend(statements.map(|query| (ObjectId::Routine(oid), query, Some(oid))));
+        }
+        _ => {}
+    }
+    for (user, query, routine) in queries {
+        if !dropped.contains(&user)
+            && query.may_convert_to(|ty| ty.oid == relation.oid)
+            && editor.catalog.row_conversions(relation.database, query, routine).unprintable.contains(&relation.oid)
+        {
+            let (name, user) = (&relation.name, editor.describe(user));
+            let message = format!("cannot alter \"{name}\" because {user} converts a computed record to it");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("In that definition, cast each row constructor to the type directly."));
+        }
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use super::collation::without_collate;
 use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
-use super::row::{holds_records, is_record};
+use super::row::holds_records;
 use super::scope::Clause;
 use crate::plan::{Callee, SetCall};
 
@@ -142,7 +142,6 @@ impl Binder<'_> {
         }
         self.record_function(&found.function, at);
         self.record_argument_casts(call, &found, &args);
-        self.convert_stored_rows(call, &found, &mut args)?;
         self.plain_call(found, call.variadic, args, at)
     }
 
@@ -150,22 +149,6 @@ impl Binder<'_> {
     pub(super) fn written_arguments(&mut self, call: &ast::Call, overloads: &[Function]) -> SqlResult<Vec<Expr>> {
         let for_json = !call.distinct && !overloads.is_empty() && overloads.iter().all(converts_to_json);
         call.args.iter().map(|arg| self.expr_for(arg, for_json)).collect()
-    }
-
-    /// Converts the anonymous rows among the arguments of a stored query's call. Each is converted at its own position,
-    /// because the query keeps the attributes of only one composite type for a position.
-    fn convert_stored_rows(&mut self, call: &ast::Call, found: &FunctionMatch, args: &mut [Expr]) -> SqlResult<()> {
-        for (source, wanted) in found.args.iter().zip(&found.arg_types) {
-            let ArgSource::Given(position) = *source else { continue };
-            let Some((written, arg)) = call.args.get(position).zip(args.get_mut(position)) else { continue };
-            let wanted = SqlType::from(*wanted);
-            let is_row =
-                matches!(written.kind, ast::ExprKind::Row(_) | ast::ExprKind::Column(_) | ast::ExprKind::Star(_));
-            if is_row && is_record(arg.ty()) && self.tracked_composite(wanted).is_some() {
-                *arg = self.argument(arg.clone(), wanted, written.at)?;
-            }
-        }
-        Ok(())
     }
 
     fn plain_call(

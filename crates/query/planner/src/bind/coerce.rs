@@ -175,6 +175,7 @@ impl Binder<'_> {
     /// Converts between `record` and other row types, or to the row type of an ancestor, field by field.
     fn coerce_row(&mut self, row: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
         let from = row.ty();
+        self.trace_conversion(&row, to);
         // PostgreSQL converts the whole row of a subquery column by column, so a missing row becomes a row of NULLs.
         let by_columns = is_record(from) && to.is_composite() && !self.is_of_earlier_release();
         let row = if by_columns { self.without_witness(row) } else { row };
@@ -186,13 +187,7 @@ impl Binder<'_> {
         let Some(given) = self.row_columns_of(from) else { return Ok(cast(row, CastMethod::InOut, to, context)) };
         let sources: Vec<Option<usize>> = match self.fields_of_ancestor(from, to) {
             Some(sources) => sources.into_iter().map(Some).collect(),
-            None => {
-                // Only a row whose fields can be named is printed without the value of a dropped attribute.
-                if !matches!(row, Expr::Row { .. }) {
-                    self.depend_on_attributes(to);
-                }
-                self.field_sources(given.len(), to, at)
-            }
+            None => self.field_sources(given.len(), to),
         };
         if sources.len() != wanted.len() {
             let amount = if given.len() < wanted.len() { "few" } else { "many" };

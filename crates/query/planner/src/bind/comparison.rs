@@ -18,15 +18,15 @@ use syntax::ast::{self, ExprKind};
 
 #[derive(Clone)]
 pub(super) enum Operand {
-    /// The fields of a row constructor.
-    Row(Vec<Expr>),
+    /// The fields of a row constructor, and its position.
+    Row(Vec<Expr>, ast::At),
     Value(Expr),
 }
 
 impl Operand {
-    fn into_value(self) -> Expr {
+    fn into_value(self, binder: &mut Binder<'_>) -> Expr {
         match self {
-            Operand::Row(fields) => anonymous_row(fields),
+            Operand::Row(fields, at) => binder.constructed_row(fields, at),
             Operand::Value(value) => value,
         }
     }
@@ -54,7 +54,7 @@ impl Binder<'_> {
 
     pub(super) fn operand(&mut self, written: &ast::Expr) -> SqlResult<Operand> {
         match &written.kind {
-            ExprKind::Row(fields) => self.row_fields(fields).map(Operand::Row),
+            ExprKind::Row(fields) => self.row_fields(fields).map(|fields| Operand::Row(fields, written.at)),
             _ => self.expr(written).map(Operand::Value),
         }
     }
@@ -63,10 +63,10 @@ impl Binder<'_> {
     pub(super) fn operation(&mut self, binary: &ast::Binary, at: ast::At) -> SqlResult<Expr> {
         let left = self.operand(&binary.left)?;
         let right = match (&left, &binary.right.kind) {
-            (Operand::Row(fields), ExprKind::Subquery(query)) => {
+            (Operand::Row(fields, _), ExprKind::Subquery(query)) => {
                 let columns = self.row_query(query)?;
                 self.check_subquery_width(fields.len(), columns.len(), at)?;
-                Operand::Row(columns)
+                Operand::Row(columns, binary.right.at)
             }
             _ => self.operand(&binary.right)?,
         };
@@ -99,8 +99,14 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         match (left, right) {
-            (Operand::Row(left), Operand::Row(right)) => self.compare_rows(name.into(), left, right, at),
-            (left, right) => self.binary(name, left.into_value(), right.into_value(), at),
+            (Operand::Row(left, left_at), Operand::Row(right, right_at)) => {
+                self.trace_comparison([left_at, right_at]);
+                self.compare_rows(name.into(), left, right, at)
+            }
+            (left, right) => {
+                let (left, right) = (left.into_value(self), right.into_value(self));
+                self.binary(name, left, right, at)
+            }
         }
     }
 
@@ -206,12 +212,15 @@ impl Binder<'_> {
             return self.is_null_value(value, !negated, at);
         }
         match (self.operand(left)?, self.operand(right)?) {
-            (Operand::Row(left), Operand::Row(right)) => {
+            (Operand::Row(left, _), Operand::Row(right, _)) => {
                 let pairs = self.field_pairs(left, right, at)?.into_iter();
                 let tests = pairs.map(|(a, b)| self.distinct_pair(a, b, negated, at)).collect::<SqlResult<_>>()?;
                 Ok(if negated { Expr::And(tests) } else { Expr::Or(tests) })
             }
-            (left, right) => self.distinct_pair(left.into_value(), right.into_value(), negated, at),
+            (left, right) => {
+                let (left, right) = (left.into_value(self), right.into_value(self));
+                self.distinct_pair(left, right, negated, at)
+            }
         }
     }
 

@@ -2,16 +2,22 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, StoredQuery, SystemColumn, Table, TableDescriptor};
+use catalog::{
+    Catalog, ColumnDescriptor, RoutineDescriptor, RowConversions, SearchPath, StoredExpr, StoredQuery, SystemColumn,
+    Table, TableDescriptor,
+};
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
-use types::{Datum, Definitions, SqlType, Volatility};
+use types::{Datum, Definitions, Oid, SqlType, Volatility};
 
 use super::from::system_field;
+use super::inline::Arguments;
+use super::row_trace::row_conversions;
 use super::scope::{Clause, Column, Relation, Scope};
 use super::stage::{new_field, substitute};
+use super::view::parse_one;
 use super::{Binder, Environment, bind_view};
 
 /// What an expression defines, and which columns it can refer to.
@@ -128,7 +134,8 @@ pub fn column_default(catalog: &Catalog, path: &SearchPath, column: &ColumnDescr
     Binder::new(Environment::new(catalog, path, "")).run(|binder| binder.default_of(column))
 }
 
-/// Binds the SQL text that earlier releases stored in descriptors.
+/// Binds the SQL text in descriptors.
+#[derive(Debug)]
 pub struct TextConverter;
 
 impl catalog::Converter for TextConverter {
@@ -158,6 +165,36 @@ impl catalog::Converter for TextConverter {
     fn record_again(&self, catalog: &Catalog, path: &SearchPath, query: &Arc<StoredQuery>) -> SqlResult<StoredQuery> {
         let environment = Environment::new(catalog, path, &query.text).with_bindings(query);
         Ok(interrupt::uninterrupted(|| bind_view(environment))?.1)
+    }
+}
+
+impl catalog::RowTracer for TextConverter {
+    fn row_conversions(
+        &self,
+        catalog: &Catalog,
+        database: Oid,
+        query: &Arc<StoredQuery>,
+        routine: Option<&RoutineDescriptor>,
+    ) -> SqlResult<RowConversions> {
+        // Earlier releases found the functions of an extension under any search path.
+        let mut path = SearchPath::empty(database);
+        path.schemas.extend(catalog.extensions(database).into_iter().map(|extension| extension.schema));
+        let definitions = catalog.definitions(&path);
+        let null = |ty: SqlType| Expr::Const { value: Datum::Null, ty: definitions.erase_domain(ty) };
+        let inputs = routine.into_iter().flat_map(|routine| routine.inputs());
+        let values: Vec<Expr> = inputs.map(|parameter| null(parameter.ty.into())).collect();
+        let arguments = routine.map(|routine| Arguments { routine, values: &values, first_slot: 0 });
+        let mut environment = Environment::new(catalog, &path, &query.text).with_bindings(query);
+        if let Some(arguments) = &arguments {
+            environment = environment.with_variables(arguments);
+        }
+        row_conversions(environment, |binder| match query.policy_table().and_then(|oid| catalog.table(oid)) {
+            Some(table) => {
+                let (rows, written) = (binder.rows_of(table, 0)?, syntax::parse_expression(&query.text)?);
+                binder.policy_condition(table, &rows, &written, &mut Vec::new()).map(drop)
+            }
+            None => binder.statement(&parse_one(&query.text)?).map(drop),
+        })
     }
 }
 

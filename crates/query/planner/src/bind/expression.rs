@@ -6,7 +6,6 @@ use types::casts::CastContext;
 use types::{CastMethod, Datum, EvalContext, SqlType};
 
 use super::coerce::cast;
-use super::row::anonymous_row;
 use super::scope::Clause;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
@@ -51,7 +50,7 @@ impl Binder<'_> {
                 {
                     self.catalog_function("system_user", Vec::new(), at)
                 }
-                reference => reference,
+                reference => reference.map(|value| self.trace_column(value, at)),
             },
             // A table's row as a value: `t.* = u.*`.
             ExprKind::Star(table) if !table.is_empty() => self.whole_row_of(table, at),
@@ -111,7 +110,7 @@ impl Binder<'_> {
             }
             ExprKind::Greatest(args) => self.extreme(args, true, at),
             ExprKind::Least(args) => self.extreme(args, false, at),
-            ExprKind::Row(fields) => self.row_fields(fields).map(anonymous_row),
+            ExprKind::Row(fields) => self.row_fields(fields).map(|fields| self.constructed_row(fields, at)),
             ExprKind::Array(elements) => self.array(elements, None, for_json, at),
             ExprKind::Grouping(args) => self.grouping(args, at),
             ExprKind::Default => {

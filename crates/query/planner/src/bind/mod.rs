@@ -63,6 +63,7 @@ mod procedure;
 mod query;
 mod range;
 mod row;
+mod row_trace;
 mod scope;
 mod search_cycle;
 mod select;

@@ -174,7 +174,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds a condition over `rows`. Its subqueries are added to `subqueries`.
-    fn policy_condition(
+    pub(super) fn policy_condition(
         &mut self,
         table: &Table,
         rows: &Plan,

@@ -1,12 +1,13 @@
 //! Rows as values: row constructors, whole rows of relations, and their fields.
 
+use catalog::{ColumnUse, WrittenRow};
 use functions::Expr;
 use types::{Definitions, FunctionId, SqlType, operators};
 
 use super::Binder;
 use super::collation::{indeterminate_collation, under_collation};
 use super::literal::is_untyped;
-use super::scope::Relation;
+use super::scope::{Column, Relation};
 use crate::plan::failure::sort_alike;
 use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind};
@@ -54,6 +55,11 @@ impl Binder<'_> {
         Ok(self.row_entries(list)?.into_iter().map(|(expr, _)| expr).collect())
     }
 
+    /// The value of the row constructor at `at`.
+    pub(super) fn constructed_row(&mut self, fields: Vec<Expr>, at: ast::At) -> Expr {
+        self.trace_row(anonymous_row(fields), at, || WrittenRow::Constructor)
+    }
+
     /// `t` or `t.*` as one value. It is NULL where an outer join found no row of `t`.
     pub(super) fn whole_row_of(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
         if let Some(record) = self.star_variable(names, at)? {
@@ -83,10 +89,13 @@ impl Binder<'_> {
             let exists = Expr::IsNull { arg: Box::new(witness), negated: true };
             row = Expr::Case { whens: vec![(exists, row)], otherwise: None, ty };
         }
-        if is_record(ty) {
-            self.record_whole_row(&relation, at);
-        }
-        Ok(self.reach(depth, row, at))
+        let row = self.reach(depth, row, at);
+        let field = |column: &Column| ColumnUse {
+            qualifier: Some(relation.name.clone()),
+            name: column.name.clone(),
+            relation: relation.table,
+        };
+        Ok(self.trace_row(row, at, || WrittenRow::Whole(columns.into_iter().map(field).collect())))
     }
 
     /// Removes the test for a missing row from the result of [`Binder::whole_row_of`], and leaves any other value as it is.

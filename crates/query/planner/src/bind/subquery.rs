@@ -211,7 +211,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let left = match self.operand(left)? {
-            Operand::Row(fields) => fields,
+            Operand::Row(fields, _) => fields,
             Operand::Value(value) => vec![value],
         };
         let (inner, bindings) = self.inner_query(query)?;

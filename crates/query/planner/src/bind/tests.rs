@@ -157,16 +157,17 @@ fn a_row_in_a_view_of_version_7_keeps_its_attributes() {
     let mut table = testing::table(Oid(16_400), PUBLIC, "t", &[("a", SqlType::BOOL), ("b", SqlType::INT4)]);
     let then = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table.clone()]);
     let path = then.search_path(DATABASE, "root", &["public"]);
-    let source = "select row(true, 1)::t";
+    let source = "select row(true, 1)::t, w::t from (select true as p, 2 as q) w";
     let (_, mut old) = bind_view(Environment::new(&then, &path, source)).unwrap();
     old.choices = None;
     old.references.retain(|reference| (reference.at as usize) < source.len());
 
     (table.columns[0].dropped, table.columns[0].drop_version) = (true, Some(8));
     table.add_column("c", SqlType::DATE);
-    let now = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
+    let mut now = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
+    now.set_row_tracer(&TextConverter);
     let printed = Deparser::new(&now, &path).query(&old, &[]);
-    assert!(printed.contains("ROW(1, NULL)::t"), "{printed}");
+    assert!(printed.contains("ROW(1, NULL)::t") && printed.contains("ROW(w.q, NULL)"), "{printed}");
     // By position, the integer would have to become a date.
     bind_stored_query(&Arc::new(old), Environment::new(&now, &path, "")).unwrap();
 }

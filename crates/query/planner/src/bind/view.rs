@@ -13,7 +13,8 @@ use syntax::ast::{self, Statement};
 use types::{Oid, SqlType};
 
 use super::privileges::role_within;
-use super::scope::{Column, Relation};
+use super::row_trace::RowTrace;
+use super::scope::Column;
 use super::{Binder, Bound, Environment};
 use crate::plan::Plan;
 
@@ -26,6 +27,8 @@ pub(super) struct Recorder {
     references: Vec<Reference>,
     depends_on: Vec<ObjectId>,
     pub choices: Choices,
+    /// Present while the conversions of rows are traced.
+    pub rows: Option<RowTrace>,
 }
 
 /// Binds the query of a view, or a statement of a routine's SQL-standard body, and records its bindings.
@@ -58,7 +61,7 @@ pub fn bind_stored_definition(query: &Arc<StoredQuery>, environment: Environment
     binder.finish(plan)
 }
 
-fn parse_one(text: &str) -> SqlResult<Statement> {
+pub(super) fn parse_one(text: &str) -> SqlResult<Statement> {
     match <[_; 1]>::try_from(syntax::parse(text)?) {
         Ok([parsed]) => Ok(parsed.statement),
         Err(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a stored query is not exactly one statement")),
@@ -77,7 +80,7 @@ impl<'a> Binder<'a> {
             let message = format!("there is no parameter ${}", self.params.len());
             return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, message));
         }
-        let Recorder { mut references, depends_on, mut choices } = self.recorder.take().unwrap_or_default();
+        let Recorder { mut references, depends_on, mut choices, .. } = self.recorder.take().unwrap_or_default();
         references.sort_by_key(|reference| reference.at);
         for of_token in references.chunk_by_mut(|a, b| a.at == b.at) {
             let [first, others @ ..] = of_token else { continue };
@@ -211,23 +214,17 @@ impl<'a> Binder<'a> {
             });
             return Ok(kept.collect());
         }
-        self.depend_on_attributes(row.ty());
+        self.depend_on(table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id }));
         self.record_relation(table, key);
         Ok(fields)
     }
 
-    /// Records a dependency on each attribute of `ty`, if it is a composite type.
-    pub(super) fn depend_on_attributes(&mut self, ty: SqlType) {
-        let Some(table) = self.tracked_composite(ty) else { return };
-        self.depend_on(table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id }));
-    }
-
-    /// For each attribute of `to`, the position of its value in an anonymous row of `width` fields that is converted at `at`.
+    /// For each attribute of `to`, the position of its value in an anonymous row of `width` fields.
     /// The row of a stored query has the attributes that existed when the query was created, and lacks later ones.
-    pub(super) fn field_sources(&mut self, width: usize, to: SqlType, at: ast::At) -> Vec<Option<usize>> {
+    pub(super) fn field_sources(&mut self, width: usize, to: SqlType) -> Vec<Option<usize>> {
         let mut sources: Vec<Option<usize>> = (0..width).map(Some).collect();
         let Some(table) = self.tracked_composite(to) else { return sources };
-        self.record_relation(table, StoredQuery::row_position(at));
+        self.depend_on(ObjectId::of_relation(table.oid));
         if let Some(recorder) = &mut self.recorder
             && recorder.choices.row_types.iter().all(|known| known.oid != table.oid)
         {
@@ -235,10 +232,7 @@ impl<'a> Binder<'a> {
         }
         let Some(stored) = &self.expansion.stored else { return sources };
         match stored.row_attributes(table, width) {
-            Some(then) => {
-                let source = |column: &ColumnDescriptor| then.iter().position(|id| *id == column.id);
-                sources = table.visible_columns().map(source).collect();
-            }
+            Some(then) => sources = table.positions_among(&then),
             None => sources.resize(width.max(table.visible_columns().count()), None),
         }
         sources
@@ -268,17 +262,6 @@ impl<'a> Binder<'a> {
             }
             self.record(at, None, || Referent::Star(uses));
         }
-    }
-
-    /// Records the fields of the whole row of `relation` at `at`.
-    pub(super) fn record_whole_row(&mut self, relation: &Relation, at: ast::At) {
-        let field = |column: &Column| ColumnUse {
-            qualifier: Some(relation.name.clone()),
-            name: column.name.clone(),
-            relation: relation.table,
-        };
-        let shown = relation.columns.iter().filter(|column| !column.hidden);
-        self.record(StoredQuery::whole_row_position(at), None, || Referent::Star(shown.map(field).collect()));
     }
 
     /// Records the columns of the FROM item that is named at `at`, if some of them share a name.

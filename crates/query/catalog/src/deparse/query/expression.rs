@@ -64,12 +64,10 @@ impl QueryWriter<'_> {
         let quantifier = |all: bool| if all { "ALL" } else { "ANY" };
         match &expr.kind {
             ExprKind::Prefix(operator, arg) => {
-                self.expect_operands(expr.at, None, arg);
                 self.push(self.operator(&operator.symbol, expr.at) + " ");
                 self.operand(arg, Parent::Other);
             }
             ExprKind::Binary(binary) => {
-                self.expect_operands(expr.at, Some(&binary.left), &binary.right);
                 self.binary(&binary.left, &self.operator(&binary.operator.symbol, expr.at), &binary.right)
             }
             ExprKind::And(list) => self.separated(list, " AND ", |writer, arg| writer.operand(arg, Parent::And)),
@@ -259,7 +257,6 @@ impl QueryWriter<'_> {
                 self.push(if range.is_empty() { "*".to_owned() } else { range + ".*" });
             }
             ExprKind::Field(arg, name) if let Some(function) = self.called_as_field(name) => {
-                self.expect_arguments(name.at, std::slice::from_ref(&**arg), &[]);
                 self.list(&format!("{function}("), [&**arg], ")");
             }
             // `(t).a` is a column.
@@ -346,7 +343,7 @@ impl QueryWriter<'_> {
         match (self.referent(expr.at), names) {
             (Some(Referent::Column(column)), _) if self.is_plain_column(expr) => {
                 let text = self.column_text(column, names.len() > 1);
-                self.push(text);
+                self.column_value(&text, expr.at);
             }
             (_, [name]) if let Some(number) = self.hidden_argument(name) => self.push(format!("${number}")),
             // A whole row, or an argument of a function.
@@ -355,7 +352,6 @@ impl QueryWriter<'_> {
                 self.push(row);
             }
             (_, [row @ .., name]) if let Some(function) = self.called_as_field(name) => {
-                self.expect_arguments(name.at, std::slice::from_ref(expr), &[]);
                 let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(row));
                 self.push(format!("{function}({row})"));
             }
@@ -463,7 +459,6 @@ impl QueryWriter<'_> {
     }
 
     fn cast(&mut self, arg: &Expr, ty: &TypeName) {
-        self.expect_cast(arg, ty);
         match &arg.kind {
             ExprKind::Row(fields) => self.row(fields, arg.at),
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
@@ -502,7 +497,6 @@ impl QueryWriter<'_> {
 
     fn call(&mut self, call: &Call, at: At) {
         let written = call.name.last().map_or("", Name::as_str);
-        self.expect_arguments(at, &call.args, &call.arg_names);
         match (written, &call.args[..], self.referent(at)) {
             (_, [row], Some(Referent::Field { .. })) => {
                 self.list("(", [row], &format!(").{}", self.field_name(&call.name[0])))

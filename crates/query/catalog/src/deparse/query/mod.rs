@@ -12,15 +12,14 @@ mod rows;
 mod select;
 mod write;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use syntax::ast::{self, At, Name, QueryBody, Statement};
-use types::Oid;
 
 use self::naming::{Naming, Range};
 use super::Deparser;
 use super::relation::join;
-use crate::descriptor::{Referent, StoredQuery};
+use crate::descriptor::{Referent, RowConversions, StoredQuery};
 use crate::quote::quote_ident;
 
 /// The indentation of a subquery.
@@ -42,8 +41,8 @@ struct QueryWriter<'a> {
     has_implicit_range: bool,
     /// The position of the expression whose implicit cast is being printed.
     converted: Option<At>,
-    /// The types that casts, parameters and attributes demand of the rows at these positions.
-    row_types: BTreeMap<At, Oid>,
+    /// Empty unless a composite type to which the query converts rows may have changed.
+    conversions: RowConversions,
     indent: isize,
     out: String,
 }
@@ -87,7 +86,7 @@ impl Deparser<'_> {
             keys: BTreeSet::new(),
             has_implicit_range: false,
             converted: None,
-            row_types: BTreeMap::new(),
+            conversions: self.outdated_conversions(stored),
             indent: 0,
             out: String::new(),
         };
