@@ -48,7 +48,16 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     /// A `record` variable takes the domains of its fields from `declaration`.
-    async fn assign_declared(&mut self, id: VariableId, value: Value, declaration: Option<SqlType>) -> SqlResult<()> {
+    async fn assign_declared(
+        &mut self,
+        id: VariableId,
+        mut value: Value,
+        declaration: Option<SqlType>,
+    ) -> SqlResult<()> {
+        // The statement that made the row may have begun before its type was altered.
+        if value.ty.is_composite() {
+            self.evaluator.context()?.eval().update_fields(&mut value.datum, value.ty)?;
+        }
         let declared = self.frame.declared(id);
         if declared != SqlType::RECORD {
             let datum = self.evaluator.convert(value, declared).await?;
@@ -182,7 +191,25 @@ impl<R: Runtime> Interpreter<'_, R> {
             let part = Value { datum: part.eval(&[], &self.evaluator.context()?.eval())?, ty: part.ty() };
             self.evaluator.convert(part, domain).await?;
         }
-        self.assign_declared(id, Value { datum, ty: whole }, declaration).await
+        match self.frame.former_row(id).map(|former| former.ty) {
+            Some(composite) => self.replace_former_row(id, datum, composite).await,
+            None => self.assign_declared(id, Value { datum, ty: whole }, declaration).await,
+        }
+    }
+
+    /// Stores a changed copy of a row that was made before the type `composite` was altered. It keeps its attributes.
+    async fn replace_former_row(&mut self, id: VariableId, mut row: Datum, composite: SqlType) -> SqlResult<()> {
+        if let (Datum::Record(new), Datum::Record(old)) = (&mut row, self.frame.datum(id)) {
+            Arc::make_mut(new).row_type = old.row_type.clone();
+        }
+        let declared = self.frame.declared(id);
+        if declared.is_domain() {
+            let mut datum = row.clone();
+            self.evaluator.context()?.eval().update_fields(&mut datum, composite)?;
+            self.evaluator.convert(Value { datum, ty: composite }, declared).await?;
+        }
+        *self.frame.datum_mut(id) = row;
+        Ok(())
     }
 
     /// Evaluates subscripts of a value of type `ty`. Returns them with the type of the part that they select.

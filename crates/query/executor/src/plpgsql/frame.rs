@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath};
 use functions::in_place::Variable;
+use planner::bind::FormerRow;
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
 use types::{Collation, CompositeLayout, Datum, PartTypes, SqlType};
 
 use super::convert::Evaluator;
-use super::program::Layout;
+use super::program::{Layout, TypeInSql};
 use super::value::Value;
 use super::{Program, Runtime};
 
@@ -19,6 +20,8 @@ pub(super) struct Frame {
     types: Vec<SqlType>,
     /// For each `record` that has a field of a domain, its type with those domains.
     field_declarations: Vec<(VariableId, SqlType)>,
+    /// The variables that have not been assigned since the type of their row was altered.
+    former_rows: Vec<(VariableId, FormerRow)>,
     layout: Arc<Layout>,
     /// The catalog that defines the fields of the composite values.
     catalog: Arc<Catalog>,
@@ -47,7 +50,15 @@ impl Frame {
         // FOUND follows the arguments.
         values.push(Datum::Bool(false).into());
         values.resize_with(layout.declared.len(), Variable::default);
-        Ok(Frame { values, types: layout.base.clone(), field_declarations: Vec::new(), layout, catalog, epoch: 1 })
+        Ok(Frame {
+            values,
+            types: layout.base.clone(),
+            field_declarations: Vec::new(),
+            former_rows: Vec::new(),
+            layout,
+            catalog,
+            epoch: 1,
+        })
     }
 
     #[inline]
@@ -73,7 +84,8 @@ impl Frame {
     /// Notes the domains of the fields of the value that has just been stored in a `record` variable.
     pub fn declare_fields(&mut self, id: VariableId, declaration: Option<SqlType>) {
         let declaration = declaration.filter(|ty| ty.oid == SqlType::RECORD.oid);
-        if self.field_declaration(id) != declaration {
+        if self.field_declaration(id) != declaration || self.former_row(id).is_some() {
+            self.former_rows.retain(|(variable, _)| *variable != id);
             self.field_declarations.retain(|(variable, _)| *variable != id);
             self.field_declarations.extend(declaration.map(|ty| (id, ty)));
             self.invalidate();
@@ -82,6 +94,10 @@ impl Frame {
 
     pub fn field_declaration(&self, id: VariableId) -> Option<SqlType> {
         self.field_declarations.iter().find(|(variable, _)| *variable == id).map(|(_, ty)| *ty)
+    }
+
+    pub fn former_row(&self, id: VariableId) -> Option<&FormerRow> {
+        self.former_rows.iter().find(|(variable, _)| *variable == id).map(|(_, former)| former)
     }
 
     #[inline]
@@ -99,16 +115,17 @@ impl Frame {
     }
 
     /// The type that SQL sees. A scalar and the fields of a `record` keep their domain, which matters to overloads and to `pg_typeof`.
-    pub fn type_in_sql(&self, id: VariableId) -> SqlType {
+    pub fn type_in_sql(&self, id: VariableId) -> TypeInSql {
         let ty = if self.declared(id) == self.base(id) || self.types[id].is_row() {
             self.field_declaration(id).unwrap_or(self.types[id])
         } else {
             self.declared(id)
         };
-        match self.layout.collations[id] {
+        let ty = match self.layout.collations[id] {
             Collation::DEFAULT => ty,
             collation => ty.with_collation(collation),
-        }
+        };
+        TypeInSql { ty, former: self.former_row(id).cloned() }
     }
 
     #[inline]
@@ -122,7 +139,8 @@ impl Frame {
     }
 
     /// Moves to the catalog that a statement has left. A row whose type was altered becomes a `record` of its former
-    /// columns, so that its fields keep their meaning. Rows in an array or in another row take the new definition.
+    /// columns, so that its fields keep their names, as in PostgreSQL. It takes the new definition where it is used as a whole.
+    /// Rows in an array or in another row take it at once.
     pub fn follow(&mut self, catalog: Arc<Catalog>) {
         if Arc::ptr_eq(&catalog, &self.catalog) {
             return;
@@ -131,10 +149,16 @@ impl Frame {
             let columns = catalog.relation_of_type(ty.oid)?.visible_columns();
             Some(SqlType::record_of(columns.map(|column| (column.name.as_str().into(), column.ty))))
         };
-        for (ty, _) in
-            self.types.iter_mut().zip(&self.values).filter(|(ty, value)| ty.is_composite() && !value.get().is_null())
-        {
-            *ty = columns(&self.catalog, *ty).filter(|former| Some(*former) != columns(&catalog, *ty)).unwrap_or(*ty);
+        for (id, ty) in self.types.iter_mut().enumerate() {
+            if ty.is_composite()
+                && !self.values[id].get().is_null()
+                && let Some(relation) = self.catalog.relation_of_type(ty.oid)
+                && let Some(former) = columns(&self.catalog, *ty).filter(|it| Some(*it) != columns(&catalog, *ty))
+            {
+                let attributes = relation.visible_columns().map(|column| column.id).collect();
+                self.former_rows.push((id, FormerRow { ty: *ty, attributes }));
+                *ty = former;
+            }
         }
         for (ty, value) in self.types.iter().zip(&mut self.values).filter(|(ty, _)| ty.has_parts()) {
             adjust_rows(value.get_mut(), *ty, &self.catalog, &catalog);

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use catalog::Catalog;
 use env::sync::Mutex;
-use planner::bind::{Variable, VariableConflict, Variables};
+use planner::bind::{FormerRow, Variable, VariableConflict, Variables};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
@@ -120,14 +120,14 @@ impl<R: Runtime> Program<R> {
     pub(super) fn prepared(
         &self,
         id: FragmentId,
-        type_of: impl Fn(pl::VariableId) -> SqlType,
+        type_of: impl Fn(pl::VariableId) -> TypeInSql,
         runtime: &R,
     ) -> SqlResult<Arc<PreparedFragment<R>>> {
         let fragment = &self.function().fragments[id];
         let types = fragment.variables.iter().map(|&variable| type_of(variable));
         let mut variants = self.variants[id].lock();
         if let Some(variant) =
-            variants.iter().rfind(|variant| types.clone().eq(variant.variables.types.iter().copied()))
+            variants.iter().rfind(|variant| types.clone().eq(variant.variables.types.iter().cloned()))
         {
             return Ok(variant.clone());
         }
@@ -167,12 +167,19 @@ impl StatementClass {
     }
 }
 
+/// What the binder knows of a variable.
+#[derive(Clone, PartialEq)]
+pub(super) struct TypeInSql {
+    pub ty: SqlType,
+    pub former: Option<FormerRow>,
+}
+
 /// The variables of one fragment, for the binder. A variable's slot is its position in the fragment's list.
 pub(super) struct FragmentVariables {
     source: Arc<Source>,
     fragment: FragmentId,
     /// By slot.
-    types: Vec<SqlType>,
+    types: Vec<TypeInSql>,
 }
 
 impl Variables for FragmentVariables {
@@ -185,7 +192,7 @@ impl Variables for FragmentVariables {
         let fragment = &function.fragments[self.fragment];
         let variable = |id| {
             let slot = fragment.variables.iter().position(|&other| other == id)?;
-            Some(Variable { slot, ty: self.types[slot] })
+            Some(Variable { slot, ty: self.types[slot].ty })
         };
         let has_fields = |id| variable(id).is_some_and(|variable| variable.ty.is_row());
         let Some((id, used)) = function.namespace.variable(fragment.scope, parts, has_fields) else { return Ok(None) };
@@ -203,6 +210,10 @@ impl Variables for FragmentVariables {
 
     fn conflict(&self) -> VariableConflict {
         self.source.conflict
+    }
+
+    fn former_row(&self, slot: usize) -> Option<&FormerRow> {
+        self.types[slot].former.as_ref()
     }
 }
 

@@ -104,7 +104,7 @@ pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;
 pub use self::standalone::{BoundExpr, bind_alone, bind_conversion, bind_expression};
 use self::state::{Expansion, Findings, Literals, Scopes};
-pub use self::variables::{Variable, VariableConflict, Variables};
+pub use self::variables::{FormerRow, Variable, VariableConflict, Variables};
 pub use self::view::{bind_stored_definition, bind_stored_query, bind_view};
 pub use self::write::{ViewUpdatability, load_rows, view_updatability};
 use crate::plan::Plan;

@@ -2,14 +2,19 @@
 //!
 //! The precedence rules are those of PostgreSQL's parser hooks for SQL functions and for PL/pgSQL.
 
+use std::sync::Arc;
+
+use catalog::ColumnId;
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
-use types::{Collation, SqlType};
+use types::casts::CastContext;
+use types::{Collation, Datum, SqlType};
 
 use super::Binder;
 use super::domain::is_declaration;
 use super::lookup::dotted;
+use super::row::field_of;
 
 /// The highest parameter number that the wire protocol can carry.
 const PARAMS_MAX: u32 = 65_535;
@@ -29,6 +34,19 @@ pub trait Variables {
     fn numbered(&self, number: u32) -> SqlResult<Option<Variable>>;
 
     fn conflict(&self) -> VariableConflict;
+
+    /// Present if the variable in the slot holds a row that was made before its composite type was altered.
+    fn former_row(&self, _slot: usize) -> Option<&FormerRow> {
+        None
+    }
+}
+
+/// The origin of a row whose composite type has been altered. Its variable has the type of a `record` with the former columns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerRow {
+    pub ty: SqlType,
+    /// The attribute that each field belongs to.
+    pub attributes: Arc<[ColumnId]>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +78,7 @@ impl Binder<'_> {
         }
         if let Some(variables) = self.environment.variables {
             let variable = variables.numbered(number).map_err(self.placed(at))?.ok_or_else(|| missing(self))?;
-            return Ok(self.read_variable(variable));
+            return self.whole_variable(variable, at);
         }
         let index = number as usize - 1;
         if self.params.len() <= index {
@@ -131,7 +149,7 @@ impl Binder<'_> {
 
     pub(super) fn variable(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {
         match self.find_variable(names).map_err(self.placed(at))? {
-            Some((variable, [])) => Ok(Some(self.read_variable(variable))),
+            Some((variable, [])) => self.whole_variable(variable, at).map(Some),
             Some((variable, [field])) if self.row_columns_of(variable.ty).is_some() => {
                 let record = self.read_variable(variable);
                 let attribute = self.attribute_name(record.ty(), field);
@@ -143,6 +161,26 @@ impl Binder<'_> {
             }
             _ => Ok(None),
         }
+    }
+
+    /// The value of a variable. A [`FormerRow`] gets the attributes that its type has now.
+    fn whole_variable(&mut self, variable: Variable, at: ast::At) -> SqlResult<Expr> {
+        let value = self.read_variable(variable);
+        let former = self.environment.variables.and_then(|variables| variables.former_row(variable.slot));
+        let Some(former) = former else { return Ok(value) };
+        // If the attributes have only been renamed or retyped, the record's fields are in the right positions.
+        let relation = self.catalog().relation_of_type(former.ty.oid);
+        let relation = relation.filter(|it| it.visible_columns().map(|column| &column.id).ne(former.attributes.iter()));
+        let Some((relation, given)) = relation.zip(value.ty().record_columns()) else { return Ok(value) };
+        let mut fields = Vec::new();
+        for (column, source) in relation.visible_columns().zip(relation.positions_among(&former.attributes)) {
+            fields.push(match source.map(|index| field_of(&value, index, given[index].1)) {
+                Some(field) if field.ty() == column.ty => field,
+                Some(field) => self.coerce(field, column.declared_type(), CastContext::Assignment, at)?,
+                None => Expr::Const { value: Datum::Null, ty: column.ty },
+            });
+        }
+        Ok(Expr::Row { fields, ty: former.ty })
     }
 
     fn read_variable(&mut self, variable: Variable) -> Expr {
