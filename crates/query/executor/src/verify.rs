@@ -3,11 +3,11 @@
 //! Rows are read in batches, and each batch looks up its index entries and its parents. An index that has all entries of
 //! all rows has no other entry if the counts agree. CHECK TABLE therefore holds only one page of a scan.
 
+mod generated;
 mod values;
 
 use bytes::Bytes;
 use catalog::{ForeignKeyDescriptor, IndexState, Table};
-use functions::Expr;
 use keyspace::{IndexId, Key, Span, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{KeyValue, ScanSpec};
@@ -24,16 +24,6 @@ use crate::vector_index::first_fault;
 use crate::write::{
     ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion, is_constraint_violation,
 };
-
-/// Whether the outermost casts of a generation expression, which convert it to the column's type, are not immutable.
-fn depends_on_settings(expr: &Expr) -> bool {
-    match expr {
-        Expr::Cast { arg, .. } | Expr::CheckDomain { arg, .. } => {
-            expr.own_volatility() != Volatility::Immutable || depends_on_settings(arg)
-        }
-        _ => false,
-    }
-}
 
 /// 23503 unless every row of `table` satisfies the foreign key.
 pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
@@ -219,9 +209,8 @@ impl Checker<'_> {
                 return Err(self.bad_row(key, &problem).on_constraint(&check.name));
             }
         }
-        // A change of the column's type can add a cast that depends on the writer's settings, such as its time zone.
-        for (position, expr) in plan.generated.iter().filter(|(_, expr)| !depends_on_settings(expr)) {
-            if !ctx.value(expr, &row).await?.is_identical(&row[*position]) {
+        for (position, expr) in &plan.generated {
+            if !generated::may_hold(ctx, plan.column(*position), expr, &row, &row[*position]).await? {
                 let name = &plan.column(*position).name;
                 return Err(self
                     .bad_row(key, &format!("has a wrong value in generated column \"{name}\""))

@@ -34,6 +34,8 @@ pub struct ColumnDescriptor {
     pub dropped: bool,
     /// The cluster version under which the column was dropped, if that was 8 or later.
     pub drop_version: Option<u32>,
+    /// The earlier types of a stored generated column, the oldest first. A row may hold a value that was converted from them.
+    pub former_types: Vec<SqlType>,
     /// Set by COLLATE, unless that names the default.
     pub collation: Option<Oid>,
     /// `SET STATISTICS`.
@@ -80,6 +82,7 @@ impl ColumnDescriptor {
             hidden: false,
             dropped: false,
             drop_version: None,
+            former_types: Vec::new(),
             collation: None,
             statistics_target: None,
             dimensions: None,

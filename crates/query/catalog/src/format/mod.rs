@@ -162,7 +162,7 @@ record!(SequenceDescriptor {
 fields!(ColumnDescriptor {
     1 id, 2 attnum, 3 name, 4 ty, 5 not_null, 9 missing, 10 identity, 11 hidden, 12 dropped, 13 collation, 14 default,
     15 generated, 16 domain, 17 statistics_target, 18 dimensions, 19 hints, 20 was_timestamp, 21 drop_version,
-    40 is_virtual, 41 inherited,
+    22 former_types, 40 is_virtual, 41 inherited,
 });
 fields!(CheckDescriptor {
     1 oid, 2 name, 4 columns, 5 validated, 6 condition, 7 no_inherit, 8 inherited, 40 not_enforced, 41 not_null,

@@ -52,6 +52,7 @@ pub fn set_expression(
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "generation expression is not immutable"));
     }
     let column = columns::column_mut(table, id);
+    column.former_types.clear();
     let bound = editor.assign_default(bound, &column.name, column.declared_type())?;
     columns::column_mut(table, id).generated = Some(StoredExpr::of_row(table, bound));
     check(table)

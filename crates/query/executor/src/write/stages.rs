@@ -193,6 +193,7 @@ impl Stages {
             hints: _,
             was_timestamp: _,
             drop_version: _,
+            former_types: _,
             inherited: _,
             // The stage of generated columns keeps it NULL.
             is_virtual: _,

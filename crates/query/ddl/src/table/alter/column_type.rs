@@ -62,6 +62,9 @@ impl Alteration {
         }
         row_type::check_not_computed(editor, &before)?;
         convert_expressions(editor, changed)?;
+        if column.generated.is_some() && !column.is_virtual && !self.is_empty {
+            changed.former_types.push(SqlType::from(column.ty.oid).with_typmod(column.ty.typmod));
+        }
         options::column::reset_storage(changed);
         self.retyped.insert(id);
         if using.is_none() && gains_time_zone(column, changed) && reads_as_utc(editor, &before, id).await? {

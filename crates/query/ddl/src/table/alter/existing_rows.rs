@@ -76,14 +76,17 @@ impl Alteration {
         Ok(())
     }
 
-    /// The descriptor by which a rewrite stores rows. The stored generated columns that the statement leaves alone are ordinary
-    /// ones in it. Their functions may have been replaced, and a new value could break a foreign key or leave its partition.
+    /// The descriptor by which a rewrite stores rows. The stored generated columns that the statement leaves alone or only
+    /// converts are ordinary ones in it. Their functions may have been replaced, and a new value could break a foreign key or
+    /// leave its partition.
     pub(super) fn keeping_generated_values(&self, table: &TableDescriptor) -> TableDescriptor {
         let mut target = table.clone();
         for column in target.columns.iter_mut().filter(|column| !column.is_virtual) {
-            let is_same = self.original.column(column.id).is_some_and(|old| old.generated == column.generated);
-            let inputs = column.generated.iter().flat_map(|generated| generated.columns());
-            if is_same && !inputs.chain([column.id]).any(|id| self.retyped.contains(&id)) {
+            let Some(old) = self.original.column(column.id) else { continue };
+            let is_same = old.generated == column.generated && !self.retyped.contains(&column.id);
+            let is_converted = column.former_types.len() > old.former_types.len();
+            let inputs = column.generated.as_ref().map(|generated| generated.columns()).unwrap_or_default();
+            if (is_same || is_converted) && !inputs.iter().any(|id| self.retyped.contains(id)) {
                 column.generated = None;
             }
         }
