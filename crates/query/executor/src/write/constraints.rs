@@ -1,6 +1,6 @@
 //! Generated columns, NOT NULL and CHECK.
 
-use catalog::Catalog;
+use catalog::{Catalog, ColumnId, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
 
@@ -17,6 +17,38 @@ impl WritePlan {
             row[*position] = ctx.value(expr, row).await?;
         }
         Ok(())
+    }
+
+    /// Computes the generated columns that an update affects. The others keep their values, which may date from another type of
+    /// the column or another version of a function.
+    pub(super) async fn update_generated(
+        &self,
+        ctx: &Context,
+        old: &Row,
+        new: &mut Row,
+        assigned: &[String],
+    ) -> SqlResult<()> {
+        for (position, expr) in &self.generated {
+            let column = self.column(*position);
+            let is_computed = column.is_virtual || self.is_updated(column.id, assigned);
+            new[*position] = if is_computed { ctx.value(expr, new).await? } else { old[*position].clone() };
+        }
+        Ok(())
+    }
+
+    /// Whether an update that assigns the named columns sets the column `id`, directly or by its generation expression.
+    pub(super) fn is_updated(&self, id: ColumnId, assigned: &[String]) -> bool {
+        let table = &self.table;
+        // A BEFORE trigger may change what a generated column is computed from.
+        let changes_row = |it: &TriggerDescriptor| {
+            it.for_each_row && it.timing == TriggerTiming::Before && it.events.contains(&TriggerEvent::Update)
+        };
+        let is_named = |id: ColumnId| table.column(id).is_some_and(|it| assigned.contains(&it.name));
+        // A child or a partition may have generation expressions of its own.
+        let generated = table.column(id).and_then(|it| it.generated.as_ref());
+        is_named(id)
+            || generated
+                .is_some_and(|it| table.triggers.iter().any(changes_row) || it.columns().into_iter().any(is_named))
     }
 
     /// Converts the row values that were made before their type gained or lost attributes, as in a cursor or a deferred event.

@@ -31,7 +31,7 @@ pub(super) struct Writer {
     pub root: Arc<WritePlan>,
     /// The old rows are the versions that this snapshot sees.
     pub snapshot: Snapshot,
-    /// The names of the assigned columns. Empty if no trigger can ask for them.
+    /// The names of the assigned columns. Empty if no trigger or generated column can ask for them.
     pub assigned: Vec<String>,
     /// The command fills new storage for a schema change, so triggers and foreign keys do not apply.
     pub is_load: bool,
@@ -47,7 +47,7 @@ impl Writer {
     /// `assigned` are the positions of the columns that the command's updates assign.
     pub fn new(root: Arc<WritePlan>, snapshot: Snapshot, assigned: &[usize]) -> Writer {
         let mut names = Vec::new();
-        if !root.triggers.is_empty() || root.routes_rows() {
+        if !root.triggers.is_empty() || !root.generated.is_empty() || root.routes_rows() {
             names.extend(assigned.iter().map(|position| root.column(*position).name.clone()));
         }
         Writer { root, snapshot, assigned: names, is_load: false, policies: None }
@@ -71,7 +71,10 @@ impl Writer {
             if !self.is_load {
                 plan.update_row_values(ctx, row)?;
             }
-            plan.compute_generated(ctx, row).await?;
+            match &change.old {
+                Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
+                None => plan.compute_generated(ctx, row).await?,
+            }
             let is_outside =
                 plan.parent.is_some() && !self.is_load && !Box::pin(plan.is_within_bounds(ctx, row)).await?;
             if is_outside && change.old.is_some() && self.root.partitioning.is_some() {

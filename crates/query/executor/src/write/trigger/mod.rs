@@ -49,18 +49,7 @@ impl<'a> Firing<'a> {
     pub fn candidates(&self, ctx: &Context, timing: TriggerTiming, assigned: &AssignedColumns) -> TriggerNumbers {
         let table = &self.plan.table;
         let for_each_row = self.old.is_some() || self.new.is_some();
-        // A BEFORE trigger may change what a generated column is computed from.
-        let changes_row = |it: &TriggerDescriptor| {
-            it.for_each_row && it.timing == TriggerTiming::Before && it.events.contains(&TriggerEvent::Update)
-        };
-        let is_named = |id: &ColumnId| table.column(*id).is_some_and(|it| assigned.contains(&it.name));
-        // A child or a partition may have generation expressions of its own.
-        let is_assigned = |id: &ColumnId| {
-            let generated = table.column(*id).and_then(|it| it.generated.as_ref());
-            is_named(id)
-                || generated
-                    .is_some_and(|it| table.triggers.iter().any(changes_row) || it.columns().iter().any(is_named))
-        };
+        let is_assigned = |id: &ColumnId| self.plan.is_updated(*id, assigned);
         let is_affected = |trigger: &TriggerDescriptor| {
             let texts = builtin::text_columns(trigger);
             // The function reports a column that does not exist.
