@@ -119,6 +119,7 @@ pub use rpc::range::{
 };
 
 pub use branches::Links;
+pub use buffer::OwnPage;
 pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};

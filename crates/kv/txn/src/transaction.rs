@@ -8,7 +8,7 @@ use env::{BoxFuture, FastPaths};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::{LockMode, LockSpec, Waits};
 
-use crate::buffer::Write;
+use crate::buffer::{OwnPage, Write};
 use crate::owned::AheadRows;
 use crate::read_counts::ReadCounts;
 use crate::readers::ReadProtection;
@@ -309,6 +309,23 @@ impl Transaction {
     /// True if `snapshot` may see own writes in `span`. False positives are possible.
     pub fn has_own_writes(&self, snapshot: Snapshot, span: &Span) -> bool {
         self.core.state.lock().buffer.may_show(span, snapshot.command)
+    }
+
+    /// True if the command `since` or a later one may have written in `span`. False positives are possible.
+    pub fn may_have_writes_since(&self, since: CommandId, span: &Span) -> bool {
+        self.core.state.lock().buffer.may_have_writes_since(span, since)
+    }
+
+    /// The newest values of those among the first `keys_max` written keys in `span` that the command `since` or a later one wrote.
+    pub fn writes_since(&self, since: CommandId, span: &Span, keys_max: usize) -> TxnResult<OwnPage> {
+        let state = &mut *self.core.state.lock();
+        let mut page = state.buffer.page(span, false, CommandId::MAX, keys_max)?;
+        for entry in std::mem::take(&mut page.entries) {
+            if state.buffer.first_author_since(&entry.0, since)?.is_some() {
+                page.entries.push(entry);
+            }
+        }
+        Ok(page)
     }
 
     /// The buffered writes in `span` that the snapshot sees, as [`keyspace::PackedWrite`]s for a range to merge with its rows. `None`

@@ -32,13 +32,13 @@ pub(crate) trait Selection: Send + Sync {
 pub(crate) struct Event {
     /// The commit timestamp.
     pub at: Timestamp,
-    /// The catalog as the transaction left it. It is an earlier one for a row that only its old columns identify, or whose
-    /// table has left the stream.
+    /// The catalog as the phase of the transaction left it. It is an earlier one for a row that only its old columns identify,
+    /// or whose table has left the stream.
     pub catalog: Arc<Catalog>,
     pub change: Change,
 }
 
-/// Within a transaction, truncations come first. Rows follow in an order that their constraints allow.
+/// Within a phase of a transaction, truncations come first. Rows follow in an order that their constraints allow.
 pub(crate) enum Change {
     Truncate(Vec<Truncated>),
     /// The rows are in the order of [`catalog::TableDescriptor::row_columns`].

@@ -12,10 +12,11 @@
 //!
 //! This round yields the transactions `{a}`, `{c}` and `{b, d}`, and resolves `@20`. The next round finds `e`.
 //!
-//! A transaction appears as its net effect on each row, which its change notes refine.
+//! A transaction appears as the net effect of each of its [`phases`] on each row, which its change notes refine.
 //! `docs/internals/changes.md` describes the design.
 
 mod additions;
+mod catalog_notes;
 mod constraints;
 mod departures;
 mod event;
@@ -23,6 +24,7 @@ mod exclusions;
 mod graph;
 mod lineage;
 mod order;
+mod phases;
 mod rewrite;
 mod round;
 mod schema;
@@ -30,6 +32,7 @@ mod sorter;
 mod source;
 mod style;
 mod transaction;
+mod view;
 
 use std::hash::BuildHasher;
 use std::sync::Arc;

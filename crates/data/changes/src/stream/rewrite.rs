@@ -11,7 +11,6 @@
 //! old storage, so reading that at the commit timestamp tells such rows from the ones that USING has converted.
 
 use bytes::Bytes;
-use keyspace::Timestamp;
 use keyspace::encoding::put_bytes;
 use sqlstate::SqlResult;
 use tokio::task::coop::consume_budget;
@@ -20,13 +19,17 @@ use types::{Datum, Row, SqlType};
 
 use super::additions::Additions;
 use super::sorter::{Entry, Record, Sorted, Sorter};
-use super::source::{TableScan, TableSource};
+use super::source::TableSource;
+use super::view::View;
 
 pub(super) struct Rewrite<'a> {
     pub txn: &'a TxnClient,
     pub old: &'a TableSource,
     pub new: &'a TableSource,
-    pub at: Timestamp,
+    /// The old storage before the transaction, or the phase of it that has the rewrite.
+    pub before: View<'a>,
+    /// The old and the new storage afterwards.
+    pub after: [View<'a>; 2],
     /// The consumer understands an update that changes the primary key.
     pub follows_keys: bool,
 }
@@ -88,7 +91,7 @@ impl Rewrite<'_> {
             }
             Ok(Some(Record { old: (!is_exact).then_some(entry), ..unmatched(self.new.encode(&row)?) }))
         };
-        let olds = self.scan(OLD, self.at.before(), convert).await?;
+        let olds = self.scan(OLD, self.before, convert).await?;
         if !has_keys {
             return Ok(None);
         }
@@ -111,7 +114,7 @@ impl Rewrite<'_> {
     async fn match_by_old_columns(&self) -> SqlResult<Matching> {
         let (common, mut columns, mut deletes) = (self.common_columns(), self.common_columns(), self.sorter());
         let has_new_columns = self.new.table.visible_columns().count() > common.len();
-        let mut rewritten = self.rows_at_commit(OLD).await?.finish()?;
+        let mut rewritten = self.rows_afterwards(OLD).await?.finish()?;
         let drop_unconvertible = |entry: Entry| -> SqlResult<Option<Record>> {
             while rewritten.pop_if(|next| next.row_key() < &entry.key[..])?.is_some() {}
             let Some(last) = rewritten.pop_if(|next| next.row_key() == &entry.key[..])?.and_then(|it| it.new) else {
@@ -126,7 +129,7 @@ impl Rewrite<'_> {
             let is_filled = has_new_columns && last != entry && self.has_other_columns(&last);
             Ok(Some(Record { filled: is_filled.then(|| Box::new(last)), ..unmatched(entry) }))
         };
-        let olds = self.scan(OLD, self.at.before(), drop_unconvertible).await?;
+        let olds = self.scan(OLD, self.before, drop_unconvertible).await?;
         let (mut matching, format) = (self.begin(olds).await?, self.old.format()?);
         matching.changes = deletes;
         let key: Option<Vec<Column>> = self.old.table.primary().and_then(|index| {
@@ -165,7 +168,7 @@ impl Rewrite<'_> {
     }
 
     async fn begin(&self, olds: Sorter) -> SqlResult<Matching> {
-        Ok(Matching { rows: [olds, self.rows_at_commit(NEW).await?], changes: self.sorter(), has_duplicates: false })
+        Ok(Matching { rows: [olds, self.rows_afterwards(NEW).await?], changes: self.sorter(), has_duplicates: false })
     }
 
     /// Pairs old and new rows with equal keys, one to one. `update` returns the two rows that are sent for a pair.
@@ -240,23 +243,20 @@ impl Rewrite<'_> {
         sorted.finish()
     }
 
-    async fn rows_at_commit(&self, side: usize) -> SqlResult<Sorter> {
-        self.scan(side, self.at, |entry| Ok(Some(unmatched(entry)))).await
+    async fn rows_afterwards(&self, side: usize) -> SqlResult<Sorter> {
+        self.scan(side, self.after[side], |entry| Ok(Some(unmatched(entry)))).await
     }
 
     async fn scan(
         &self,
         side: usize,
-        at: Timestamp,
+        view: View<'_>,
         mut map: impl FnMut(Entry) -> SqlResult<Option<Record>> + Send,
     ) -> SqlResult<Sorter> {
-        let mut scan = TableScan::new(self.source(side).span(), at);
-        let mut rows = self.sorter();
-        while let Some(page) = scan.next_page(self.txn).await? {
-            for (key, value) in page {
-                if let Some(record) = map(Entry::new(&key, value))? {
-                    rows.push(record)?;
-                }
+        let (mut scan, mut rows) = (view.scan(self.source(side).span()), self.sorter());
+        while let Some(entry) = scan.next_row().await? {
+            if let Some(record) = map(entry)? {
+                rows.push(record)?;
             }
         }
         Ok(rows)

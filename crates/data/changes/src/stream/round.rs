@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use executor::change_notes;
+use executor::change_notes::{self, Kind as NoteKind};
 use executor::large_values::inline_at;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Span, TableId, Timestamp};
@@ -12,10 +12,11 @@ use sqlstate::SqlResult;
 use txn::{ChangesRequest, KeyChange, Scratch};
 use types::Oid;
 
+use super::phases::Phases;
 use super::rewrite::Rewrite;
 use super::schema::{Schema, Versions};
 use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
-use super::source::{TableScan, TableSource};
+use super::source::TableSource;
 use super::transaction::Transaction;
 use super::{Change, Event};
 use crate::service::Service;
@@ -28,6 +29,8 @@ pub(super) struct RoundBuilder<'s> {
     /// The version at the start of the interval, and those within it.
     schemas: Vec<Arc<Schema>>,
     sorter: Sorter,
+    /// The versions of the rows of transactions with several phases.
+    versions: Sorter,
     /// The change notes that are read.
     notes: Option<Span>,
 }
@@ -35,14 +38,19 @@ pub(super) struct RoundBuilder<'s> {
 impl<'s> RoundBuilder<'s> {
     pub fn new(service: &'s Service, schemas: Vec<Arc<Schema>>, notes: Option<Oid>) -> RoundBuilder<'s> {
         let (sorter, notes) = (Sorter::new(service.txn.scratch()), notes.map(change_notes::span_of));
-        RoundBuilder { service, schemas, sorter, notes }
+        RoundBuilder { service, schemas, sorter, versions: Sorter::new(service.txn.scratch()), notes }
     }
 
     pub async fn read(mut self, stream: u64, after: Timestamp, at: Timestamp) -> SqlResult<Round> {
-        let schemas = self.schemas.clone();
-        let sources = schemas.iter().flat_map(|schema| &schema.sources);
-        let spans: BTreeMap<TableId, Span> = sources.map(|(storage, source)| (*storage, source.span())).collect();
-        let txn = &self.service.txn;
+        let (schemas, txn) = (self.schemas.clone(), &self.service.txn);
+        let mut spans: BTreeMap<TableId, Span> =
+            schemas[0].sources.values().map(|it| (it.storage, it.span())).collect();
+        let mut schema_changes = BTreeMap::new();
+        for schema in &schemas[1..] {
+            let phases = Phases::new(txn, Versions::around(&schemas, schema.since()));
+            spans.extend(phases.all.iter().flat_map(Versions::sources).map(|it| (it.storage, it.span())));
+            schema_changes.insert(phases.at, phases);
+        }
         let groups = txn.by_range(&spans.into_values().chain(self.notes.clone()).collect::<Vec<Span>>()).await?;
         let request = |spans| ChangesRequest { spans, after, at, first_key_at: at, stream };
         let mut requests: VecDeque<ChangesRequest> = groups.into_iter().map(request).collect();
@@ -55,17 +63,26 @@ impl<'s> RoundBuilder<'s> {
             }
             let Some(page) = pages.next().await.transpose()? else { break };
             for change in page.changes {
-                self.add_write(change).await?;
+                match schema_changes.get(&change.at) {
+                    Some(phases) if phases.are_several() => self.add_divided_write(phases, change)?,
+                    _ => self.add_write(change).await?,
+                }
             }
             page.resume.into_iter().for_each(|resume| requests.push_front(resume));
         }
-        for (before, schema) in schemas.iter().zip(&schemas[1..]) {
-            let mut sources: Vec<&TableSource> = schema.sources.values().collect();
-            sources.extend(schema.departed.iter().flat_map(|departed| departed.sources.values()));
-            sources.retain(|source| !before.has_storage(source));
-            for source in sources {
-                self.add_new_storage(before, source, schema.since()).await?;
+        for phases in schema_changes.values() {
+            for (phase, versions) in phases.all.iter().enumerate() {
+                let mut sources = versions.sources();
+                sources.retain(|source| !versions.before.has_storage(source));
+                for source in sources {
+                    self.add_new_storage(phases, phase, source).await?;
+                }
             }
+            phases.add_new_rows(&mut self.versions).await?;
+        }
+        let mut versions = self.versions.finish()?;
+        for phases in schema_changes.values() {
+            phases.add_changes(&mut versions, &mut self.sorter).await?;
         }
         Ok(Round { schemas, scratch: txn.scratch(), records: self.sorter.finish()?, open: None, resolved: at })
     }
@@ -83,41 +100,57 @@ impl<'s> RoundBuilder<'s> {
         }
         let key = Bytes::copy_from_slice(&key);
         let [old, new] = [old, new].map(|value| value.map(|value| Entry { key: key.clone(), value }));
-        self.add(at, Record { key, old, new, ..Record::of(if is_note { Kind::Note } else { Kind::Row }) })
+        self.add(at, 0, Record { key, old, new, ..Record::of(if is_note { Kind::Note } else { Kind::Row }) })
     }
 
-    /// Adds the effect of the transaction that created, truncated or rewrote a table.
-    async fn add_new_storage(&mut self, before: &Schema, new: &TableSource, at: Timestamp) -> SqlResult<()> {
-        let txn = &self.service.txn;
+    /// Like [`RoundBuilder::add_write`] for a transaction with several phases.
+    fn add_divided_write(&mut self, phases: &Phases<'_>, change: KeyChange) -> SqlResult<()> {
+        let is_note = self.notes.as_ref().is_some_and(|notes| notes.contains(&change.key));
+        let Some(note) = change.new.clone().filter(|_| is_note) else {
+            return phases.add_net_effect(change, &mut self.versions);
+        };
+        if let Some(NoteKind::CopiedWrite(copy)) = change_notes::decode(&note)? {
+            return phases.add_copy(copy, &mut self.versions);
+        }
+        let record = Record { kind: Kind::Note.into(), ..Record::row(None, Some(Entry::new(&change.key, note))) };
+        self.add(phases.at, phases.of_note(&change.key), record)
+    }
+
+    /// Adds the effect of the phase that created, truncated or rewrote a table.
+    async fn add_new_storage(&mut self, phases: &Phases<'_>, phase: usize, new: &TableSource) -> SqlResult<()> {
+        let (txn, at, versions) = (&self.service.txn, phases.at, &phases.all[phase]);
+        let (before, rows) = (&versions.before, phases.view(new, phase + 1));
         let old =
             before.catalog.table(new.table.oid).and_then(|table| TableSource::new(table.clone(), &before.catalog));
         if let Some(old) = old.as_ref().filter(|old| old.table.truncations == new.table.truncations) {
-            let rewrite = Rewrite { txn, old, new, at, follows_keys: self.notes.is_some() };
-            let (mut differences, versions) = (rewrite.differences().await?, Versions::around(&self.schemas, at));
+            let (before, after) = (phases.view(old, phase), [phases.view(old, phase + 1), rows]);
+            let rewrite = Rewrite { txn, old, new, before, after, follows_keys: self.notes.is_some() };
+            let mut differences = rewrite.differences().await?;
             while let Some(record) = differences.pop()? {
                 // The table may not have been followed under its old columns.
                 if versions.find(&record.key).is_ok() {
-                    self.add(at, record)?;
+                    self.add(at, phase, record)?;
                 }
                 tokio::task::coop::consume_budget().await;
             }
             return Ok(());
         }
         if old.is_some() {
-            self.add(at, Record { key: Bytes::copy_from_slice(&new.span().start), ..Record::of(Kind::Truncate) })?;
+            self.add(
+                at,
+                phase,
+                Record { key: Bytes::copy_from_slice(&new.span().start), ..Record::of(Kind::Truncate) },
+            )?;
         }
-        let mut scan = TableScan::new(new.span(), at);
-        while let Some(page) = scan.next_page(txn).await? {
-            for (key, value) in page {
-                self.add(at, Record::row(None, Some(Entry::new(&key, value))))?;
-            }
+        let mut scan = rows.scan(new.span());
+        while let Some(row) = scan.next_row().await? {
+            self.add(at, phase, Record::row(None, Some(row)))?;
         }
         Ok(())
     }
 
-    /// The notes of a transaction come before its rows.
-    fn add(&mut self, at: Timestamp, record: Record) -> SqlResult<()> {
-        self.sorter.push(Record { at: at.0, rank: u64::from(record.kind() != Kind::Note), ..record })
+    fn add(&mut self, at: Timestamp, phase: usize, record: Record) -> SqlResult<()> {
+        self.sorter.push(record.in_round(at, phase))
     }
 }
 
@@ -150,8 +183,8 @@ impl Round {
         tokio::task::coop::consume_budget().await;
         let next = self.records.peek().map(|record| Timestamp(record.at));
         if let Some(at) = next.filter(|_| self.open.is_none()) {
-            let versions = Versions::around(&self.schemas, at);
-            self.open = Some(Transaction::read(&mut self.records, at, versions, self.scratch.clone()).await?);
+            let phases = Versions::around(&self.schemas, at).phases();
+            self.open = Some(Transaction::read(&mut self.records, at, phases, self.scratch.clone()).await?);
         }
         let Some(event) = self.open.as_mut().map(Transaction::pop).transpose()? else { return Ok(None) };
         self.open.take_if(|_| matches!(event.change, Change::Commit));

@@ -5,13 +5,15 @@ use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Descriptor, Table};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
+use executor::change_notes::{self, Departure, PhaseEnd};
 use keyspace::encoding::take_uint;
-use keyspace::{TableId, Timestamp};
+use keyspace::{Key, TableId, Timestamp};
 use sqlstate::{SqlError, SqlResult};
 use txn::{ChangesRequest, KeyChange};
 use types::Oid;
 
 use super::Selection;
+use super::catalog_notes::CatalogNotes;
 use super::constraints::{Constraints, partition_root};
 use super::departures::Departures;
 use super::graph::cut_cycles;
@@ -25,17 +27,19 @@ const VERSIONS_MAX: usize = 256;
 pub(super) struct Schema {
     pub catalog: Arc<Catalog>,
     pub sources: BTreeMap<TableId, TableSource>,
-    /// The tables that the transaction which made this version has taken out of the stream.
+    /// The tables that the phase which made this version has taken out of the stream.
     pub departed: Vec<Schema>,
+    /// The versions at the ends of the transaction's earlier phases. They have only the tables whose rows they must decode.
+    earlier: Vec<(Arc<Schema>, PhaseEnd)>,
     selection: Arc<dyn Selection>,
     /// These are built on first use, because most versions see few changes.
     constraints: BTreeMap<TableId, OnceLock<Constraints>>,
     depths: OnceLock<BTreeMap<Oid, u64>>,
 }
 
-/// The versions before and after a transaction. They are the same unless it has changed the catalog.
+/// The versions before and after a transaction, or one of its phases. They are the same unless it has changed the catalog.
 pub(super) struct Versions {
-    before: Arc<Schema>,
+    pub before: Arc<Schema>,
     pub after: Arc<Schema>,
 }
 
@@ -49,19 +53,54 @@ impl Schema {
         let sources = tables.into_iter().filter_map(|table| TableSource::new(table, &catalog));
         let sources: BTreeMap<TableId, TableSource> = sources.map(|source| (source.storage, source)).collect();
         let constraints = sources.keys().map(|storage| (*storage, OnceLock::new())).collect();
-        let (departed, depths) = Default::default();
-        Schema { catalog, sources, departed, selection: selection.clone(), constraints, depths }
+        let (departed, earlier, depths) = Default::default();
+        Schema { catalog, sources, departed, earlier, selection: selection.clone(), constraints, depths }
     }
 
-    /// Adds the tables that only the preceding version follows.
-    async fn with_departed(mut self, before: &Schema, service: &Service, stream: u64) -> SqlResult<Schema> {
+    /// Adds the versions through which the transaction that made this one has passed.
+    async fn with_history(mut self, before: &Schema, mut notes: CatalogNotes) -> SqlResult<Schema> {
+        let ends = std::mem::take(&mut notes.phase_ends);
+        let (mut catalog, mut at) =
+            (Catalog::clone(&before.catalog), Timestamp(self.since().0 - 2 * ends.len() as u64));
+        let mut previous: Option<(Schema, PhaseEnd)> = None;
+        for mut end in ends.into_values() {
+            let descriptors = std::mem::take(&mut end.descriptors);
+            descriptors.iter().try_for_each(|it| apply(&mut catalog, at, &it.key, it.before.as_deref()))?;
+            catalog.set_base(at);
+            let mut schema = Schema::new(Arc::new(catalog.clone()), &self.selection)?;
+            schema.add_departed(previous.as_ref().map_or(before, |it| &it.0), notes.take_departures(Some(&end)))?;
+            if let Some((mut reduced, end)) = previous.take() {
+                reduced.retain_changed(&end, [self.earlier.last().map_or(before, |it| &*it.0), &schema]);
+                self.earlier.push((Arc::new(reduced), end));
+            }
+            (previous, at) = (Some((schema, end)), Timestamp(at.0 + 2));
+            descriptors.iter().try_for_each(|it| apply(&mut catalog, at, &it.key, it.after.as_deref()))?;
+            tokio::task::coop::consume_budget().await;
+        }
+        self.add_departed(previous.as_ref().map_or(before, |it| &it.0), notes.take_departures(None))?;
+        self.earlier.extend(previous.map(|(schema, end)| (Arc::new(schema), end)));
+        Ok(self)
+    }
+
+    /// Adds the tables that have left since the preceding version.
+    fn add_departed(&mut self, before: &Schema, notes: Vec<Departure>) -> SqlResult<()> {
         let tables = &before.table_oids() - &self.table_oids();
         let departures =
             Departures { before: &before.catalog, after: &self.catalog, selection: &*self.selection, tables };
-        for (catalog, tables) in departures.groups(&service.txn, stream).await? {
+        for (catalog, tables) in departures.groups(notes)? {
             self.departed.push(Schema::of_tables(catalog, tables, &self.selection));
         }
-        Ok(self)
+        Ok(())
+    }
+
+    /// Keeps the tables that the phase has written, or whose storage an adjacent version lacks. Otherwise the memory would grow
+    /// with the product of phases and tables.
+    fn retain_changed(&mut self, end: &PhaseEnd, adjacent: [&Schema; 2]) {
+        let written: BTreeSet<Oid> = end.tables.iter().copied().map(Oid).collect();
+        self.sources.retain(|_, source| {
+            written.contains(&source.table.oid) || adjacent.iter().any(|schema| !schema.has_storage(source))
+        });
+        self.constraints.retain(|storage, _| self.sources.contains_key(storage));
     }
 
     fn table_oids(&self) -> BTreeSet<Oid> {
@@ -117,6 +156,25 @@ impl Versions {
     pub fn around(schemas: &[Arc<Schema>], at: Timestamp) -> Versions {
         let version_at = |at| schemas[schemas.partition_point(|schema| schema.since() <= at).saturating_sub(1)].clone();
         Versions { before: version_at(at.before()), after: version_at(at) }
+    }
+
+    /// The versions around each phase of the transaction. Most transactions have one.
+    pub fn phases(&self) -> Vec<Versions> {
+        let (mut phases, mut before) = (Vec::new(), self.before.clone());
+        for after in self.phase_ends().iter().map(|(schema, _)| schema).chain([&self.after]) {
+            phases.push(Versions { before: std::mem::replace(&mut before, after.clone()), after: after.clone() });
+        }
+        phases
+    }
+
+    /// The ends of all phases of the transaction but the last.
+    pub fn phase_ends(&self) -> &[(Arc<Schema>, PhaseEnd)] {
+        if Arc::ptr_eq(&self.before, &self.after) { &[] } else { &self.after.earlier }
+    }
+
+    /// The tables whose changes are sent.
+    pub fn sources(&self) -> Vec<&TableSource> {
+        std::iter::once(&*self.after).chain(self.departed()).flat_map(|schema| schema.sources.values()).collect()
     }
 
     /// The followed table that has the key, and the newest version under which it does.
@@ -178,13 +236,21 @@ pub(super) async fn read_versions(
         page.changes.into_iter().for_each(|change| commits.entry(change.at).or_default().push(change));
         next = page.resume;
     }
+    let mut notes = BTreeMap::new();
+    let last_commit = commits.keys().take(VERSIONS_MAX).next_back().copied();
+    if let Some((database, at)) = selection.notes().zip(last_commit) {
+        let request =
+            ChangesRequest { spans: vec![change_notes::span_of(database)], after, at, first_key_at: at, stream };
+        notes = CatalogNotes::read(&service.txn, request).await?;
+    }
     let mut catalog = schemas.last().map(|last| Catalog::clone(&last.catalog)).unwrap_or_default();
     for (committed, changes) in commits {
-        changes.iter().try_for_each(|change| apply(&mut catalog, change))?;
+        changes.iter().try_for_each(|change| apply(&mut catalog, committed, &change.key, change.new.as_deref()))?;
         catalog.set_base(committed);
         match Schema::new(Arc::new(catalog.clone()), selection) {
             Ok(schema) if schemas.len() < VERSIONS_MAX => {
-                let schema = schema.with_departed(&schemas[schemas.len() - 1], service, stream).await?;
+                let notes = notes.remove(&committed).unwrap_or_default();
+                let schema = schema.with_history(&schemas[schemas.len() - 1], notes).await?;
                 schemas.push(Arc::new(schema));
             }
             Err(error) if committed.before() == after => return Err(error),
@@ -194,12 +260,13 @@ pub(super) async fn read_versions(
     Ok(at)
 }
 
-fn apply(catalog: &mut Catalog, change: &KeyChange) -> SqlResult<()> {
+fn apply(catalog: &mut Catalog, at: Timestamp, key: &[u8], value: Option<&[u8]>) -> SqlResult<()> {
     // A kind of object that a newer build has introduced is skipped.
-    let Some((kind, oid)) = parse_descriptor_key(&change.key) else { return Ok(()) };
-    let corrupt = || SqlError::new(sqlstate::DATA_CORRUPTED, format!("catalog row {} cannot be decoded", change.key));
-    match &change.new {
-        Some(value) => catalog.put(change.at, Descriptor::decode(value).ok_or_else(corrupt)?),
+    let Some((kind, oid)) = parse_descriptor_key(key) else { return Ok(()) };
+    let corrupt =
+        || SqlError::new(sqlstate::DATA_CORRUPTED, format!("catalog row {} cannot be decoded", Key::from(key)));
+    match value {
+        Some(value) => catalog.put(at, Descriptor::decode(value).ok_or_else(corrupt)?),
         None => catalog.remove(kind, oid),
     }
     Ok(())

@@ -5,6 +5,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use keyspace::Timestamp;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Scratch, ScratchFile};
@@ -85,6 +86,16 @@ impl Record {
     pub fn row(old: Option<Entry>, new: Option<Entry>) -> Record {
         let key = old.as_ref().or(new.as_ref()).map(|entry| entry.key.clone()).unwrap_or_default();
         Record { key, old, new, ..Record::of(Kind::Row) }
+    }
+
+    /// Sorts the record by its transaction and phase. The notes of a phase come before its rows.
+    pub fn in_round(self, at: Timestamp, phase: usize) -> Record {
+        Record { at: at.0, rank: 2 * phase as u64 + u64::from(self.kind() != Kind::Note), ..self }
+    }
+
+    /// True if [`Record::in_round`] has placed it in this phase.
+    pub fn is_in(&self, at: Timestamp, phase: usize) -> bool {
+        self.at == at.0 && self.rank / 2 == phase as u64
     }
 
     /// The key of the old row, or else of the new one.

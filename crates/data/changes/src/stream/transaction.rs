@@ -30,7 +30,8 @@ use super::{Change, Event, Truncated};
 /// The events of a transaction that have not been returned yet.
 pub(super) struct Transaction {
     at: Timestamp,
-    versions: Versions,
+    phases: Vec<Versions>,
+    /// Each has the number of its phase in place of a timestamp.
     records: Sorted,
     /// An upper bound of the number of its events, without the commit.
     pub size: u64,
@@ -50,13 +51,29 @@ impl Transaction {
     pub async fn read(
         round: &mut Sorted,
         at: Timestamp,
-        versions: Versions,
+        phases: Vec<Versions>,
         scratch: Option<Arc<dyn Scratch>>,
     ) -> SqlResult<Transaction> {
+        let mut records = Transaction::read_phase(round, (at, 0), &phases[0], scratch.clone()).await?;
+        for (phase, versions) in phases.iter().enumerate().skip(1) {
+            let mut later = Transaction::read_phase(round, (at, phase), versions, scratch.clone()).await?.finish()?;
+            while let Some(record) = later.pop()? {
+                records.push(Record { at: phase as u64, ..record })?;
+                consume_budget().await;
+            }
+        }
+        Ok(Transaction { at, phases, size: records.count(), records: records.finish()? })
+    }
+
+    async fn read_phase(
+        round: &mut Sorted,
+        (at, phase): (Timestamp, usize),
+        versions: &Versions,
+        scratch: Option<Arc<dyn Scratch>>,
+    ) -> SqlResult<Sorter> {
         let (by_table, mut lineage) = (Sorter::new(scratch.clone()), Lineage::new(Sorter::new(scratch.clone())));
-        let mut builder =
-            Builder { versions: &versions, scratch, by_table, has_constraints: false, reuses_keys: false };
-        while let Some(record) = round.pop_if(|record| record.at == at.0)? {
+        let mut builder = Builder { versions, scratch, by_table, has_constraints: false, reuses_keys: false };
+        while let Some(record) = round.pop_if(|record| record.is_in(at, phase))? {
             match record.kind() {
                 Kind::Note => builder.add_note(&record, &mut lineage)?,
                 Kind::Row if !lineage.is_empty() && versions.keeps_storage(&record.key) => lineage.add(record)?,
@@ -70,33 +87,35 @@ impl Transaction {
             builder.add(record)?;
             consume_budget().await;
         }
-        let records = builder.finish().await?;
-        Ok(Transaction { at, versions, size: records.count(), records: records.finish()? })
+        builder.finish().await
     }
 
     /// The next event. The last one is the commit.
     pub fn pop(&mut self) -> SqlResult<Event> {
-        let mut schema = &*self.versions.after;
+        let versions = &self.phases[self.records.peek().map_or(self.phases.len() - 1, |next| next.at as usize)];
+        let mut schema = &*versions.after;
         let change = match self.records.pop()? {
             None => Change::Commit,
             Some(record) if record.kind() == Kind::Message => Change::Message(decode::<LogicalMessage>(&record)?),
             Some(record) if record.kind() == Kind::Truncate => {
-                let mut tables = vec![self.truncated(&record)?];
-                while let Some(next) = self.records.pop_if(|next| next.kind() == Kind::Truncate)? {
-                    tables.push(self.truncated(&next)?);
+                let mut tables = vec![truncated(versions, &record)?];
+                while let Some(next) =
+                    self.records.pop_if(|next| next.kind() == Kind::Truncate && next.at == record.at)?
+                {
+                    tables.push(truncated(versions, &next)?);
                 }
                 Change::Truncate(tables)
             }
             Some(Record { old: Some(old), filled: Some(new), .. }) => {
-                schema = self.versions.find(&new.key)?.0;
-                self.filling_update(&old, &new)?
+                schema = versions.find(&new.key)?.0;
+                filling_update(versions, &old, &new)?
             }
             Some(record) => {
-                let (version, source) = self.versions.find(record.row_key())?;
+                let (version, source) = versions.find(record.row_key())?;
                 let [old, new] = source.rows_of(&record)?;
                 schema = version;
                 let needs_identity = old.is_some() || record.kind() == Kind::Half;
-                let table = match needs_identity && self.versions.may_have_had_identity(source, record.row_key()) {
+                let table = match needs_identity && versions.may_have_had_identity(source, record.row_key()) {
                     true => source.with_full_identity(),
                     false => &source.table,
                 };
@@ -105,31 +124,31 @@ impl Transaction {
         };
         Ok(Event { at: self.at, catalog: schema.catalog.clone(), change })
     }
+}
 
-    fn truncated(&self, record: &Record) -> SqlResult<Truncated> {
-        let (schema, source) = self.versions.find(&record.key)?;
-        Ok(Truncated { table: source.table.clone(), catalog: schema.catalog.clone() })
-    }
+fn truncated(versions: &Versions, record: &Record) -> SqlResult<Truncated> {
+    let (schema, source) = versions.find(&record.key)?;
+    Ok(Truncated { table: source.table.clone(), catalog: schema.catalog.clone() })
+}
 
-    /// An update of the columns that were added around a rewrite. The new key does not identify the old row, so all columns do.
-    fn filling_update(&self, old: &Entry, new: &Entry) -> SqlResult<Change> {
-        let (before, after) = (self.versions.find(&old.key)?.1, self.versions.find(&new.key)?.1);
-        let (earlier, new) = (before.decode(&old.key, &old.value)?, after.decode(&new.key, &new.value)?);
-        let mut old = new.clone();
-        Additions::between(before, after).reset(&mut old);
-        for (column, value) in after.table.visible_columns().zip(&mut old) {
-            let kept = before.table.visible_columns().enumerate().find(|(_, it)| it.id == column.id);
-            let Some((position, was)) = kept else { continue };
-            if was.ty == column.ty || earlier[position].is_null() {
-                value.clone_from(&earlier[position]);
-            } else if let Some(text) = before.text_of(position, &earlier[position])
-                && let Ok(converted) = after.with_context(|ctx| Datum::parse(&text, column.ty, ctx))
-            {
-                *value = converted;
-            }
+/// An update of the columns that were added around a rewrite. The new key does not identify the old row, so all columns do.
+fn filling_update(versions: &Versions, old: &Entry, new: &Entry) -> SqlResult<Change> {
+    let (before, after) = (versions.find(&old.key)?.1, versions.find(&new.key)?.1);
+    let (earlier, new) = (before.decode(&old.key, &old.value)?, after.decode(&new.key, &new.value)?);
+    let mut old = new.clone();
+    Additions::between(before, after).reset(&mut old);
+    for (column, value) in after.table.visible_columns().zip(&mut old) {
+        let kept = before.table.visible_columns().enumerate().find(|(_, it)| it.id == column.id);
+        let Some((position, was)) = kept else { continue };
+        if was.ty == column.ty || earlier[position].is_null() {
+            value.clone_from(&earlier[position]);
+        } else if let Some(text) = before.text_of(position, &earlier[position])
+            && let Ok(converted) = after.with_context(|ctx| Datum::parse(&text, column.ty, ctx))
+        {
+            *value = converted;
         }
-        Ok(Change::Row { table: after.with_full_identity().clone(), old: Some(old), new: Some(new), is_split: false })
     }
+    Ok(Change::Row { table: after.with_full_identity().clone(), old: Some(old), new: Some(new), is_split: false })
 }
 
 impl Builder<'_> {
@@ -152,7 +171,9 @@ impl Builder<'_> {
             Some(NoteKind::InterimRow(row)) if self.versions.keeps_definition(&row.key) => {
                 lineage.note_interim(row, order)?;
             }
-            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_) | NoteKind::Departure(_)) | None => {}
+            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_) | NoteKind::Departure(_))
+            | Some(NoteKind::PhaseEnd(_) | NoteKind::CopiedWrite(_))
+            | None => {}
         }
         Ok(())
     }

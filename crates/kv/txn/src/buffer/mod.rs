@@ -127,7 +127,7 @@ pub(crate) struct Buffer {
 
 /// A page of own writes, in scan order.
 #[derive(Debug, Default)]
-pub(crate) struct OwnPage {
+pub struct OwnPage {
     pub entries: Vec<(Key, Option<Bytes>)>,
     /// The part of the span that the entries do not cover.
     pub rest: Option<Span>,
@@ -482,6 +482,14 @@ impl Buffer {
             Break(())
         })?;
         Ok(page)
+    }
+
+    /// True if `span` may have a write at or above `since`. False positives are possible.
+    pub fn may_have_writes_since(&self, span: &Span, since: CommandId) -> bool {
+        let mut in_map = self.keys.range::<Key, _>(&span.start..&span.end).filter_map(|(_, versions)| versions.last());
+        self.all_runs().any(|run| run.last_command >= since && run.overlaps(span))
+            || self.needs_backlog(span, CommandId::MAX)
+            || in_map.any(|version| version.command >= since)
     }
 
     /// Like [`Buffer::page`] for all of `span`. `None` if that exceeds `bytes_max`.

@@ -1,13 +1,13 @@
-//! Notes for change streams the written tables that a statement drops, makes unlogged, or removes from a publication.
+//! Notes for change streams the written tables that a statement drops, and the tables that it makes unlogged.
 //!
-//! A stream sees only the catalogs before and after a transaction. They do not say whether the writes came before the
-//! statement, or under which definition.
+//! A stream sees only the catalogs before and after each phase of a transaction. They do not say whether the writes came
+//! before the statement, or under which definition.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use catalog::{Catalog, DescriptorId, DescriptorKind, Table};
-use executor::change_notes::{self, Departure, Kind};
+use executor::change_notes::{self, Departure, Kind, Phase};
 use keyspace::cluster_version::V8;
 use keyspace::{IndexId, index_span, table_span};
 use sqlstate::SqlResult;
@@ -22,9 +22,15 @@ impl Editor<'_> {
             return Ok(());
         }
         let mut tables = self.tables_with_edited_membership();
-        tables.retain(|table| (self.leaves_publication(table) || self.leaves_log(table)) && self.has_written(table));
-        if !tables.is_empty() {
-            // No consumer knows a table that the transaction has created.
+        let unlogged: Vec<u32> = tables.iter().filter(|it| self.makes_unlogged(it)).map(|it| it.oid.0).collect();
+        if !unlogged.is_empty() {
+            self.note_departure(Departure { unlogged, ..Departure::default() })?;
+        }
+        tables.retain(|table| {
+            self.catalog.table(table.oid).is_none() && self.needs_note(table) && self.has_written(table)
+        });
+        if !tables.is_empty() && Phase::current(txn, database)?.number == 0 {
+            // No consumer knows a table that the phase has created.
             let committed = self.cx.used.cache().at(txn.timestamp(), None).await?;
             tables.retain(|table| committed.table(table.oid).is_some());
         }
@@ -33,15 +39,27 @@ impl Editor<'_> {
         }
         tables.iter().filter_map(|table| table.storage()).for_each(|storage| txn.keep(table_span(storage)));
         let needed = definitions_of(before, database, &tables);
-        let changed = before.changed_since(&Catalog::default()).into_iter().filter(|id| needed.contains(id));
-        let departure = Departure {
-            tables: tables.iter().map(|table| table.oid.0).collect(),
-            descriptors: changed.filter_map(|(kind, oid)| Some(before.encode(&before.get(kind, oid)?.1))).collect(),
-        };
-        let sequence = self.cx.host.executor_context(before)?.shared.row_ids.fetch_add(1, Ordering::Relaxed);
-        // A stream gives the noted catalog the timestamp just below the commit.
+        let mut departure =
+            Departure { tables: tables.iter().map(|table| table.oid.0).collect(), ..Departure::default() };
+        for (kind, oid) in before.changed_since(&Catalog::default()) {
+            if needed.contains(&(kind, oid)) {
+                departure.descriptors.extend(before.get(kind, oid).map(|(_, descriptor)| before.encode(&descriptor)));
+            } else if kind == DescriptorKind::Publication {
+                departure.dropped_publications.push(oid.0);
+            }
+        }
+        self.note_departure(departure)
+    }
+
+    fn note_departure(&self, departure: Departure) -> SqlResult<()> {
+        let txn = self.cx.txn;
+        // A stream gives the noted catalog a timestamp just below the commit.
         txn.reserve_positions(1);
-        change_notes::write(txn, database, sequence, txn.snapshot().command, Kind::Departure(departure))
+        change_notes::write(txn, self.database(), self.next_note()?, txn.snapshot().command, Kind::Departure(departure))
+    }
+
+    pub(super) fn next_note(&self) -> SqlResult<u64> {
+        Ok(self.cx.host.executor_context(self.cx.catalog)?.shared.row_ids.fetch_add(1, Ordering::Relaxed))
     }
 
     /// The tables, as the statement found them, that it may have moved into or out of a stream.
@@ -55,21 +73,15 @@ impl Editor<'_> {
         oids.into_iter().filter_map(|oid| before.table(oid)).filter(|it| it.database == self.database()).collect()
     }
 
-    /// A consumer names its publications, so renaming one takes its tables out of the stream.
-    fn leaves_publication(&self, table: &Table) -> bool {
-        let includes = |catalog: &Catalog, name: &str| {
-            let both = catalog.publication(table.database, name).zip(catalog.table(table.oid));
-            both.is_some_and(|(publication, table)| catalog.published(publication, table).is_some())
-        };
-        let publications = self.cx.catalog.publications(table.database);
-        publications.iter().any(|it| includes(self.cx.catalog, &it.name) && !includes(&self.catalog, &it.name))
+    fn makes_unlogged(&self, table: &Table) -> bool {
+        table.is_publishable() && self.catalog.table(table.oid).is_some_and(|later| !later.is_publishable())
     }
 
-    /// True if the table ends for the consumers that need no publication, and they cannot tell its last definition.
-    fn leaves_log(&self, table: &Table) -> bool {
-        self.cx.catalog.has_own_changes()
-            && table.is_publishable()
-            && !self.catalog.table(table.oid).is_some_and(|later| later.is_publishable())
+    /// The consumers that need no publication read a dropped table without a note as the transaction found it.
+    fn needs_note(&self, table: &Table) -> bool {
+        let before = self.cx.catalog;
+        before.has_own_changes() && table.is_publishable()
+            || before.publications(table.database).into_iter().any(|it| before.published(it, table).is_some())
     }
 
     /// A truncation or a rewrite counts, and leaves the transaction as the owner of the storage.

@@ -8,8 +8,8 @@ mod key_formats;
 pub mod kinds;
 pub mod lookup;
 mod nested;
+mod phases;
 mod presplit;
-mod publication_changes;
 pub mod rewrite_uses;
 pub mod rewrites;
 pub mod roles;
@@ -536,8 +536,8 @@ impl<'a> Editor<'a> {
         self.adopt_nested_changes()?;
         self.flush().await?;
         self.check_other_sessions().await?;
+        self.end_phase_if_needed().await?;
         self.note_departures().await?;
-        self.warn_of_earlier_writes().await?;
         let (mut locks, mut replaces_definitions) = (Vec::new(), false);
         for old in self.replaced() {
             if let Descriptor::Relation(old) = old {

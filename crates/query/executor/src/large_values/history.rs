@@ -1,7 +1,7 @@
 //! Reads large values at a past timestamp, outside a transaction, for change streams.
 
 use bytes::Bytes;
-use keyspace::{Span, TableId, Timestamp};
+use keyspace::{Span, Timestamp};
 use sqlstate::SqlResult;
 use txn::{ExportRequest, TxnClient};
 use types::references::{self, Reference};
@@ -11,6 +11,14 @@ use super::chunks::{self, chunk_count, chunk_key, missing_chunk, storage_of};
 
 /// The row that was stored under `key` at this timestamp, with its large values in place of their references.
 pub async fn inline_at(client: &TxnClient, at: Timestamp, key: &[u8], row: Bytes) -> SqlResult<Bytes> {
+    inline_with(key, row, |span| Box::pin(chunks_at(client, at, span))).await
+}
+
+/// Like [`inline_at`]. `read` returns the chunks in a span.
+pub async fn inline_with<F>(key: &[u8], row: Bytes, read: impl Fn(Span) -> F) -> SqlResult<Bytes>
+where
+    F: Future<Output = SqlResult<Vec<Bytes>>>,
+{
     if !references::has_references(&row) {
         return Ok(row);
     }
@@ -23,7 +31,9 @@ pub async fn inline_at(client: &TxnClient, at: Timestamp, key: &[u8], row: Bytes
             stored::put_uint(&mut out, id);
             out.extend_from_slice(value);
         }
-        let value = Box::pin(value_at(client, at, storage_of(key)?, reference)).await?;
+        let storage = storage_of(key)?;
+        let span = Span::new(chunk_key(storage, reference, 0), chunk_key(storage, reference, chunk_count(reference)));
+        let value = join(reference, read(span).await?)?;
         stored::put_uint(&mut out, u64::from(reference.column));
         out.extend_from_slice(&value);
     }
@@ -31,15 +41,20 @@ pub async fn inline_at(client: &TxnClient, at: Timestamp, key: &[u8], row: Bytes
     Ok(out.into())
 }
 
-async fn value_at(client: &TxnClient, at: Timestamp, storage: TableId, reference: &Reference) -> SqlResult<Vec<u8>> {
-    let span = Span::new(chunk_key(storage, reference, 0), chunk_key(storage, reference, chunk_count(reference)));
-    let (mut next, mut value) = (Some(ExportRequest::new(span, None, at)), Vec::new());
+async fn chunks_at(client: &TxnClient, at: Timestamp, span: Span) -> SqlResult<Vec<Bytes>> {
+    let (mut next, mut chunks) = (Some(ExportRequest::new(span, None, at)), Vec::new());
     while let Some(request) = next {
         let page = client.export(request).await?;
-        for chunk in page.versions.into_iter().filter_map(|version| version.value) {
-            chunks::append(&mut value, reference, &chunk)?;
-        }
+        chunks.extend(page.versions.into_iter().filter_map(|version| version.value));
         next = page.resume;
+    }
+    Ok(chunks)
+}
+
+fn join(reference: &Reference, parts: Vec<Bytes>) -> SqlResult<Vec<u8>> {
+    let mut value = Vec::new();
+    for chunk in parts {
+        chunks::append(&mut value, reference, &chunk)?;
     }
     if value.len() != reference.length {
         return Err(missing_chunk());
