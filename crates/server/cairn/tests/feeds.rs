@@ -48,13 +48,15 @@ fn wait_for_job(url: &str, job: &str, column: &str, text: &str) {
 
 #[test]
 #[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
-fn a_compacted_topic_with_a_low_limit_gets_each_message_once() {
+fn a_compacted_topic_with_a_low_limit_and_a_quota_gets_each_message_once() {
     let (operator, broker) = (Operator::new(), Broker::start(3, 3000));
     let (url, address) = (&operator.node.url, broker.lock().address);
     let count = |op: &str| broker.lock().partitions.concat().iter().filter(|value| value["op"] == op).count();
     psql(url, "CREATE TABLE t (id int PRIMARY KEY, body text); INSERT INTO t SELECT generate_series(1, 200)");
     broker.lock().hides_topic = true;
-    let job = psql(url, &format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{address}' WITH (resolved = '1s')"));
+    broker.lock().throttle_ms = 5;
+    let options = "resolved = '1s', check_destination = false";
+    let job = psql(url, &format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{address}' WITH ({options})"));
     wait_for_job(url, &job, "error", "lists no partitions");
     broker.lock().hides_topic = false;
     wait_until(|| count("r") >= 200);

@@ -29,8 +29,10 @@ pub struct Broker {
     pub partitions: Vec<Vec<Value>>,
     /// The last SASL message.
     pub login: String,
-    /// The list of all topics lacks the topic, as just after it was created.
+    /// The metadata lacks the topic, as just after it was created.
     pub hides_topic: bool,
+    /// The throttle time of each response to a produce request.
+    pub throttle_ms: i32,
     batch_bytes_max: usize,
 }
 
@@ -43,6 +45,7 @@ impl Broker {
             partitions,
             login: String::new(),
             hides_topic: false,
+            throttle_ms: 0,
             batch_bytes_max,
         }));
         let shared = broker.clone();
@@ -75,19 +78,19 @@ impl Broker {
                 self.login = String::from_utf8_lossy(&request).into_owned();
                 out.extend([0; 8]);
             }
-            METADATA => self.describe(request.get_i32() < 0, &mut out),
+            METADATA => self.describe(&mut out),
             PRODUCE => self.produce(request, &mut out),
             _ => panic!("request {kind}"),
         }
         out
     }
 
-    fn describe(&self, lists_all: bool, out: &mut Vec<u8>) {
+    fn describe(&self, out: &mut Vec<u8>) {
         put_ints(out, &[0, 1, 1]); // no throttling, and one broker with the id 1
         put_string(out, "127.0.0.1");
         put_ints(out, &[self.address.port().into(), -1, 1, 1]); // no rack and cluster id, the controller, one topic
         out.put_i16(0);
-        put_string(out, if lists_all && self.hides_topic { "other" } else { TOPIC });
+        put_string(out, if self.hides_topic { "other" } else { TOPIC });
         out.put_u8(0);
         out.put_i32(self.partitions.len() as i32);
         for partition in 0..self.partitions.len() as i32 {
@@ -99,20 +102,30 @@ impl Broker {
     fn produce(&mut self, mut request: Bytes, out: &mut Vec<u8>) {
         request.advance(12); // the transaction, acks, the timeout, and the number of topics
         skip_string(&mut request);
-        let (_count, partition, size) = (request.get_i32(), request.get_i32(), request.get_u32() as usize);
-        let error = match values(request) {
+        let count = request.get_i32();
+        out.put_i32(1);
+        put_string(out, TOPIC);
+        out.put_i32(count);
+        for _ in 0..count {
+            let (partition, size) = (request.get_i32(), request.get_u32() as usize);
+            out.put_i32(partition);
+            out.put_i16(self.append(partition, request.split_to(size)));
+            out.extend([0; 16]); // the offset and the time
+        }
+        out.put_i32(self.throttle_ms);
+    }
+
+    /// Returns the error code.
+    fn append(&mut self, partition: i32, batch: Bytes) -> i16 {
+        let size = batch.len();
+        match values(batch) {
             _ if size > self.batch_bytes_max => MESSAGE_TOO_LARGE,
             None => INVALID_RECORD,
             Some(values) => {
                 self.partitions[partition as usize].extend(values);
                 0
             }
-        };
-        out.put_i32(1);
-        put_string(out, TOPIC);
-        put_ints(out, &[1, partition]);
-        out.put_i16(error);
-        out.extend([0; 20]); // the offset, the time, and no throttling
+        }
     }
 }
 

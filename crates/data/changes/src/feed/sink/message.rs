@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use keyspace::Timestamp;
@@ -44,6 +45,11 @@ pub(in crate::feed) trait Sink: Send + Sync {
 
     /// Tries the destination without delivering a message.
     async fn probe(&mut self) -> SqlResult<()>;
+
+    /// How much longer the destination has asked the feed to wait before it sends again.
+    fn throttle(&self) -> Option<Duration> {
+        None
+    }
 
     /// Returns once all messages are durable, in order for each key. The messages of a run are numbered consecutively,
     /// and `first` is the number of `batch[0]`. After an error the sink gets the same messages again, possibly in parts.

@@ -59,6 +59,10 @@ pub(super) async fn probe(env: &Env, sink: &mut dyn Sink) -> SqlResult<()> {
 }
 
 pub(super) async fn send(env: &Env, sink: &mut dyn Sink, first: u64, batch: &[Message]) -> Result<(), SendError> {
+    // This may take longer than the timeout.
+    if let Some(pause) = sink.throttle() {
+        env.sleep(pause).await;
+    }
     let outcome = env.timeout(SEND_TIMEOUT, sink.send(first, batch)).await;
     outcome.unwrap_or_else(|| Err(failed(sink.name(), TIMED_OUT).into()))
 }

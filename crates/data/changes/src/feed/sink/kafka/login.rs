@@ -56,7 +56,7 @@ impl Login {
         }))
     }
 
-    /// The login of a new client. Once its token has expired, a request fails, and the sink makes another client.
+    /// The login of a new connection. Once its token has expired, a request fails, and the sink connects again.
     pub async fn config(&self) -> Result<SaslConfig, String> {
         match self {
             Login::Password(config) => Ok(config.clone()),

@@ -1,5 +1,6 @@
 //! Kafka topics. A key's partition is the one that Kafka's Java producer would choose.
 
+mod connection;
 mod login;
 
 use std::collections::BTreeMap;
@@ -8,23 +9,23 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use env::{Env, Mono};
-use rskafka::BackoffConfig;
-use rskafka::chrono::DateTime;
-use rskafka::client::error::{Error, ProtocolError};
-use rskafka::client::partition::{Compression, PartitionClient, UnknownTopicHandling};
-use rskafka::client::{Client, ClientBuilder};
-use rskafka::record::Record;
+use rskafka::client::error::ProtocolError;
+use rskafka::protocol::record::{Record, RecordBatchCompression as Compression};
 use rustls::ClientConfig;
 use sqlstate::{SqlError, SqlResult};
 
+use self::connection::{Address, Batches, Connection, Produced};
 use self::login::Login;
 use super::message::{Message, MessageKind, SendError, Sink, failed, invalid};
 use super::transport;
 use crate::feed::definition::Feed;
 use crate::service::Service;
 
-/// How long the client retries a request by itself.
-const RETRY_TIME: Duration = Duration::from_secs(5);
+/// The pauses before the retries that show no error. They outlast the creation of a topic and a change of leader.
+const RETRY_PAUSES_MS: [u64; 5] = [100, 300, 600, 1500, 2500];
+
+/// It leaves time to try another broker.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Added partitions are looked for at this interval, and before each message that goes to all partitions.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(60);
@@ -32,40 +33,37 @@ const METADATA_AGE_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Kafka {
     env: Env,
     name: String,
-    brokers: Vec<String>,
+    /// The brokers of the URL, and the leaders that they have named. The first one is asked for the partitions.
+    brokers: Vec<Address>,
     tls: Option<Arc<ClientConfig>>,
     login: Option<Login>,
     compression: Compression,
-    topics: Vec<String>,
-    /// `None` before the first batch, and after a failure.
-    connected: Option<Producer>,
+    topics: BTreeMap<String, Vec<Partition>>,
+    /// An attempt takes it, and returns it only if it has had a response to each request.
+    session: Session,
+    throttled_until: Mono,
 }
 
-struct Producer {
-    client: Client,
-    topics: BTreeMap<String, Vec<Partition>>,
+#[derive(Default)]
+struct Session {
+    connections: BTreeMap<Address, Connection>,
     /// When the partitions were last listed.
     listed_at: Option<Mono>,
 }
 
+#[derive(Clone, Default)]
 struct Partition {
-    client: PartitionClient,
-    /// The partition has its messages below this number. It does not get them again if another one refuses its share.
+    leader: Option<Address>,
+    /// The partition has its messages below this number. It does not get them again if another one fails.
     acknowledged: u64,
 }
 
 impl Kafka {
     pub fn new(service: &Service, feed: &Feed) -> SqlResult<Kafka> {
         let url = &feed.destination.url;
-        let brokers: Vec<String> =
-            url.split_once("://").map_or("", |(_, rest)| rest).split(',').map(str::to_owned).collect();
-        let is_address = |broker: &String| {
-            !broker.contains(['@', '/', '?'])
-                && broker.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
-        };
-        if !brokers.iter().all(is_address) {
-            return Err(invalid("brokers are written as kafka://host:port,host:port"));
-        }
+        let list = url.split_once("://").map_or("", |(_, rest)| rest);
+        let brokers: Option<Vec<Address>> = list.split(',').map(parse_address).collect();
+        let brokers = brokers.ok_or_else(|| invalid("brokers are written as kafka://host:port,host:port"))?;
         let compression = match feed.destination.compression.as_deref().unwrap_or("none").to_ascii_lowercase().as_str()
         {
             "none" => Compression::NoCompression,
@@ -82,30 +80,107 @@ impl Kafka {
             tls: tls.map(Arc::new),
             login: Login::new(service, &feed.destination)?,
             compression,
-            topics: feed.tables.iter().map(|table| table.topic.clone()).collect(),
-            connected: None,
+            topics: feed.tables.iter().map(|table| (table.topic.clone(), Vec::new())).collect(),
+            session: Session::default(),
+            throttled_until: service.env.now(),
         })
     }
 
-    async fn connect(&self) -> SqlResult<Producer> {
-        let backoff = BackoffConfig { deadline: Some(RETRY_TIME), ..BackoffConfig::default() };
-        let mut builder = ClientBuilder::new(self.brokers.clone()).client_id("cairn").backoff_config(backoff);
-        if let Some(tls) = &self.tls {
-            builder = builder.tls_config(tls.clone());
+    async fn connect(&self, session: &mut Session, broker: &Address) -> SqlResult<()> {
+        if session.connections.contains_key(broker) {
+            return Ok(());
         }
-        if let Some(login) = &self.login {
-            builder = builder.sasl_config(login.config().await.map_err(|why| failed(&self.name, why))?);
-        }
-        Producer::open(builder, &self.topics).await.map_err(|error| self.failed(&error))
+        let login = match &self.login {
+            Some(login) => Some(login.config().await.map_err(|why| failed(&self.name, why))?),
+            None => None,
+        };
+        let opened = self.env.timeout(CONNECT_TIMEOUT, Connection::open(broker, self.tls.clone(), login)).await;
+        let opened = opened.unwrap_or_else(|| Err("the connection timed out".to_owned()));
+        session.connections.insert(broker.clone(), opened.map_err(|why| self.failed_at(broker, &why))?);
+        Ok(())
     }
 
-    fn failed(&self, error: &Error) -> SqlError {
-        match error {
-            Error::ServerError { protocol_error, request, .. } => {
-                failed(&self.name, format!("it answered {protocol_error} for {request:?}"))
+    async fn list_partitions(&mut self, session: &mut Session) -> SqlResult<()> {
+        // The next broker is asked if this one fails.
+        let broker = self.brokers[0].clone();
+        self.brokers.rotate_left(1);
+        self.connect(session, &broker).await?;
+        let names: Vec<String> = self.topics.keys().cloned().collect();
+        let listed = session.connections[&broker].leaders(&names).await.map_err(|why| self.failed_at(&broker, &why))?;
+        self.brokers.rotate_right(1);
+        for (partitions, leaders) in self.topics.values_mut().zip(listed) {
+            if partitions.len() != leaders.len() {
+                // Keys move, so a partition may now be given an earlier message that it does not have.
+                *partitions = vec![Partition::default(); leaders.len()];
             }
-            other => failed(&self.name, other),
+            for (partition, leader) in partitions.iter_mut().zip(leaders) {
+                let unknown = leader.clone().filter(|leader| !self.brokers.contains(leader));
+                self.brokers.extend(unknown);
+                partition.leader = leader;
+            }
         }
+        session.listed_at = Some(self.env.now());
+        Ok(())
+    }
+
+    /// Waits for all brokers, so that no request is under way when a retry begins.
+    async fn attempt(&mut self, first: u64, batch: &[Message]) -> Result<(), SendError> {
+        let (mut session, now) = (std::mem::take(&mut self.session), self.env.now());
+        if session.listed_at.is_none_or(|at| now >= at + METADATA_AGE_MAX) || !batch.iter().all(Message::is_row) {
+            self.list_partitions(&mut session).await?;
+        }
+        let (leaders, shares): (Vec<Address>, Vec<Batches>) = self.by_leader(first, batch)?.into_iter().unzip();
+        for leader in &leaders {
+            self.connect(&mut session, leader).await?;
+        }
+        let mut requests = Vec::new();
+        for (leader, share) in leaders.iter().zip(shares) {
+            requests.push(session.connections[leader].produce(share, self.env.wall_ms(), self.compression));
+        }
+        let (responses, mut errors) = (futures::future::join_all(requests).await, Vec::<SendError>::new());
+        for (leader, response) in leaders.iter().zip(responses) {
+            match response {
+                Ok(produced) => errors.extend(self.acknowledge(produced, first + batch.len() as u64)),
+                Err(why) => errors.push(self.failed_at(leader, &why).into()),
+            }
+        }
+        let error = errors.into_iter().max_by_key(|error| matches!(error, SendError::Unavailable(_)));
+        if !matches!(error, Some(SendError::Unavailable(_))) {
+            self.session = session;
+        }
+        error.map_or(Ok(()), Err)
+    }
+
+    fn by_leader(&self, first: u64, batch: &[Message]) -> SqlResult<BTreeMap<Address, Batches>> {
+        let mut shares: BTreeMap<Address, Batches> = BTreeMap::new();
+        for (topic, partitions) in &self.topics {
+            let routed = route(topic, partitions, first, batch).into_iter().enumerate();
+            for (number, records) in routed.filter(|(_, records)| !records.is_empty()) {
+                let no_leader = || failed(&self.name, format!("partition {number} of {topic} has no leader"));
+                let leader = partitions[number].leader.clone().ok_or_else(no_leader)?;
+                shares.entry(leader).or_default().entry(topic.clone()).or_default().push((number, records));
+            }
+        }
+        Ok(shares)
+    }
+
+    /// Notes the partitions that now have their messages below the number `end`, and returns the errors of the others.
+    fn acknowledge(&mut self, produced: Produced, end: u64) -> Vec<SendError> {
+        self.throttled_until = self.throttled_until.max(self.env.now() + produced.throttle);
+        let mut errors = Vec::new();
+        for (topic, number, error) in produced.outcomes {
+            if let Some(error) = error {
+                let cause = failed(&self.name, format!("it answered {error} for partition {number} of {topic}"));
+                errors.push(if is_refusal(error) { SendError::Refused(cause) } else { SendError::Unavailable(cause) });
+            } else {
+                self.topics.get_mut(&topic).expect("only the feed's topics are written")[number].acknowledged = end;
+            }
+        }
+        errors
+    }
+
+    fn failed_at(&self, (host, port): &Address, why: &str) -> SqlError {
+        failed(&self.name, format!("broker {host}:{port}: {why}"))
     }
 }
 
@@ -116,92 +191,47 @@ impl Sink for Kafka {
     }
 
     async fn probe(&mut self) -> SqlResult<()> {
-        self.connect().await.map(drop)
+        self.send(0, &[]).await.map_err(SendError::into_cause)?;
+        // A broker may advertise an address that the nodes cannot reach.
+        let leaders: Vec<Address> = self.topics.values().filter_map(|it| it.first()?.leader.clone()).collect();
+        let mut session = std::mem::take(&mut self.session);
+        for leader in &leaders {
+            self.connect(&mut session, leader).await?;
+        }
+        Ok(())
+    }
+
+    fn throttle(&self) -> Option<Duration> {
+        let now = self.env.now();
+        (now < self.throttled_until).then(|| self.throttled_until.since(now))
     }
 
     async fn send(&mut self, first: u64, batch: &[Message]) -> Result<(), SendError> {
-        let mut producer = match self.connected.take() {
-            Some(producer) => producer,
-            None => self.connect().await?,
-        };
-        let now = self.env.now();
-        if producer.listed_at.is_none_or(|at| now >= at + METADATA_AGE_MAX) || !batch.iter().all(Message::is_row) {
-            producer.add_partitions(now).await.map_err(|error| self.failed(&error))?;
+        for pause_ms in RETRY_PAUSES_MS {
+            let outcome = self.attempt(first, batch).await;
+            if !matches!(outcome, Err(SendError::Unavailable(_))) || self.throttle().is_some() {
+                return outcome;
+            }
+            self.env.sleep(Duration::from_millis(pause_ms)).await;
         }
-        let errors = producer.produce(first, batch, self.env.wall_ms(), self.compression).await;
-        if let Some(error) = errors.iter().find(|error| !is_refusal(error)) {
-            return Err(SendError::Unavailable(self.failed(error)));
-        }
-        self.connected = Some(producer);
-        errors.first().map_or(Ok(()), |error| Err(SendError::Refused(self.failed(error))))
+        self.attempt(first, batch).await
     }
 }
 
-impl Producer {
-    async fn open(builder: ClientBuilder, topics: &[String]) -> Result<Producer, Error> {
-        let mut producer = Producer { client: builder.build().await?, topics: BTreeMap::new(), listed_at: None };
-        for topic in topics {
-            // Asking for a topic creates it, if the broker allows that.
-            let first = Partition::open(&producer.client, topic, 0).await?;
-            producer.topics.insert(topic.clone(), vec![first]);
-        }
-        Ok(producer)
-    }
-
-    async fn add_partitions(&mut self, now: Mono) -> Result<(), Error> {
-        let listed = self.client.list_topics().await?;
-        for (name, partitions) in &mut self.topics {
-            // A broker may not know a new topic yet, and the library drops a topic's error. All keys would go to one partition.
-            let Some(topic) = listed.iter().find(|topic| topic.name == *name && !topic.partitions.is_empty()) else {
-                return Err(Error::InvalidResponse(format!("the broker lists no partitions of {name}")));
-            };
-            for number in partitions.len() as i32..topic.partitions.len() as i32 {
-                // Keys move, so a partition may now be given an earlier message that it does not have.
-                partitions.iter_mut().for_each(|partition| partition.acknowledged = 0);
-                partitions.push(Partition::open(&self.client, &topic.name, number).await?);
-            }
-        }
-        self.listed_at = Some(now);
-        Ok(())
-    }
-
-    /// Waits for all partitions, so that no request is under way when a retry begins, and returns their errors.
-    async fn produce(&mut self, first: u64, batch: &[Message], now_ms: u64, compression: Compression) -> Vec<Error> {
-        let (end, mut requests) = (first + batch.len() as u64, Vec::new());
-        for (topic, partitions) in &mut self.topics {
-            let records = route(topic, partitions, first, batch, now_ms);
-            for (partition, records) in partitions.iter_mut().zip(records) {
-                requests.push(partition.produce(records, end, compression));
-            }
-        }
-        let outcomes = futures::future::join_all(requests).await;
-        outcomes.into_iter().filter_map(Result::err).collect()
-    }
-}
-
-impl Partition {
-    async fn open(client: &Client, topic: &str, number: i32) -> Result<Partition, Error> {
-        let client = client.partition_client(topic.to_owned(), number, UnknownTopicHandling::Retry).await?;
-        Ok(Partition { client, acknowledged: 0 })
-    }
-
-    /// `records` are all that the partition lacks of the messages below the number `end`.
-    async fn produce(&mut self, records: Vec<Record>, end: u64, compression: Compression) -> Result<(), Error> {
-        self.client.produce(records, compression).await?;
-        self.acknowledged = self.acknowledged.max(end);
-        Ok(())
-    }
+fn parse_address(text: &str) -> Option<Address> {
+    let (host, port) = text.rsplit_once(':').filter(|_| !text.contains(['@', '/', '?']))?;
+    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
 }
 
 /// The records for each partition of a topic. A message that is not a row goes to all of them.
-fn route(topic: &str, partitions: &[Partition], first: u64, batch: &[Message], now_ms: u64) -> Vec<Vec<Record>> {
-    let timestamp = DateTime::from_timestamp_millis(now_ms.cast_signed()).unwrap_or_default();
-    let mut records = vec![Vec::new(); partitions.len()];
+fn route(topic: &str, partitions: &[Partition], first: u64, batch: &[Message]) -> Vec<Vec<Record>> {
+    let mut records: Vec<Vec<Record>> = partitions.iter().map(|_| Vec::new()).collect();
     for (number, message) in (first..).zip(batch).filter(|(_, it)| it.topic.as_deref().is_none_or(|it| it == topic)) {
         let key = message.key.as_bytes();
         let own = (murmur2(key) & 0x7fff_ffff) as usize % partitions.len();
         let chosen = if message.is_row() { own..own + 1 } else { 0..partitions.len() };
-        let record = |value| Record { key: Some(key.to_vec()), value, headers: BTreeMap::new(), timestamp };
+        let record =
+            |value| Record { key: Some(key.to_vec()), value, headers: Vec::new(), timestamp_delta: 0, offset_delta: 0 };
         for partition in chosen.filter(|partition| partitions[*partition].acknowledged <= number) {
             records[partition].push(record(Some(message.value.clone().into_bytes())));
             // The tombstone lets log compaction forget the key.
@@ -211,9 +241,9 @@ fn route(topic: &str, partitions: &[Partition], first: u64, batch: &[Message], n
     records
 }
 
-fn is_refusal(error: &Error) -> bool {
+fn is_refusal(error: ProtocolError) -> bool {
     use ProtocolError::{InvalidRecord, MessageTooLarge, RecordListTooLarge};
-    matches!(error, Error::ServerError { protocol_error: MessageTooLarge | RecordListTooLarge | InvalidRecord, .. })
+    matches!(error, MessageTooLarge | RecordListTooLarge | InvalidRecord)
 }
 
 /// MurmurHash2 with Kafka's seed.

@@ -1,0 +1,151 @@
+//! A connection to one Kafka broker.
+//!
+//! It uses the messages of `rskafka`, but not its client. That one takes a throttled response for a failure and repeats the
+//! request, although the broker has stored the records. Under a quota it never gets past a large batch.
+#![expect(clippy::disallowed_types, reason = "a broker is outside the cluster, and outside any simulation of it")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rskafka::client::SaslConfig;
+use rskafka::client::error::ProtocolError;
+use rskafka::messenger::Messenger;
+use rskafka::protocol::messages::{
+    MetadataRequest, MetadataRequestTopic, ProduceRequest, ProduceRequestPartitionData, ProduceRequestTopicData,
+};
+use rskafka::protocol::primitives::{Int16, Int32, NullableString, Records, String_};
+use rskafka::protocol::record::{
+    ControlBatchOrRecords, Record, RecordBatch, RecordBatchCompression, RecordBatchTimestampType,
+};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use security::{Peekable, Stream};
+use tokio::io::BufStream;
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsConnector, TlsStream};
+
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+/// The broker responds once all in-sync replicas have the records, or after this time.
+const ACKS_ALL: i16 = -1;
+const REPLICATION_TIMEOUT_MS: i32 = 25_000;
+
+/// A host and a port.
+pub(super) type Address = (String, u16);
+
+/// The records for one broker, by topic and partition.
+pub(super) type Batches = BTreeMap<String, Vec<(usize, Vec<Record>)>>;
+
+pub(super) struct Produced {
+    /// The topic, the partition and the error of each batch.
+    pub outcomes: Vec<(String, usize, Option<ProtocolError>)>,
+    /// The broker reads no further request for this time, because the client has exceeded its quota.
+    pub throttle: Duration,
+}
+
+pub(super) struct Connection(Messenger<BufStream<Stream<TcpStream>>>);
+
+impl Connection {
+    pub async fn open(
+        (host, port): &Address,
+        tls: Option<Arc<ClientConfig>>,
+        login: Option<SaslConfig>,
+    ) -> Result<Connection, String> {
+        let socket = TcpStream::connect((host.as_str(), *port)).await.map_err(text)?;
+        socket.set_nodelay(true).map_err(text)?;
+        let stream = match tls {
+            None => Stream::plain(socket),
+            Some(tls) => {
+                let name = ServerName::try_from(host.clone()).map_err(text)?;
+                let stream = TlsConnector::from(tls).connect(name, Peekable::new(socket)).await.map_err(text)?;
+                Stream::Tls(Box::new(TlsStream::Client(stream)))
+            }
+        };
+        let mut messenger = Messenger::new(BufStream::new(stream), RESPONSE_BYTES_MAX, Arc::from("cairn"));
+        messenger.sync_versions().await.map_err(text)?;
+        if let Some(login) = login {
+            messenger.do_sasl(login).await.map_err(text)?;
+        }
+        Ok(Connection(messenger))
+    }
+
+    /// For each topic, the leaders of its partitions. Asking for a topic creates it, if the broker allows that.
+    pub async fn leaders(&self, topics: &[String]) -> Result<Vec<Vec<Option<Address>>>, String> {
+        let names = topics.iter().map(|name| MetadataRequestTopic { name: String_(name.clone()) }).collect();
+        let request = MetadataRequest { topics: Some(names), allow_auto_topic_creation: None };
+        let response = self.0.request(request).await.map_err(text)?;
+        let address = |id: i32| -> Option<Address> {
+            let broker = response.brokers.iter().find(|broker| broker.node_id.0 == id)?;
+            Some((broker.host.0.clone(), u16::try_from(broker.port.0).ok()?))
+        };
+        let mut all = Vec::new();
+        for name in topics {
+            let topic = response.topics.iter().find(|topic| topic.name.0 == *name);
+            if let Some(error) = topic.and_then(|topic| topic.error) {
+                return Err(format!("it answered {error} for topic {name}"));
+            }
+            let partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
+            let leaders: BTreeMap<i32, i32> = partitions.map(|it| (it.partition_index.0, it.leader_id.0)).collect();
+            if leaders.is_empty() {
+                return Err(format!("the broker lists no partitions of {name}"));
+            }
+            all.push((0..leaders.len() as i32).map(|number| address(*leaders.get(&number)?)).collect());
+        }
+        Ok(all)
+    }
+
+    /// Sends one request, because a second one would have to wait for the throttling of the first.
+    pub async fn produce(
+        &self,
+        batches: Batches,
+        now_ms: u64,
+        compression: RecordBatchCompression,
+    ) -> Result<Produced, String> {
+        let (mut sent, mut topic_data) = (Vec::new(), Vec::new());
+        for (topic, partitions) in batches {
+            let mut partition_data = Vec::new();
+            for (partition, records) in partitions {
+                sent.push((topic.clone(), partition));
+                let records = Records(vec![record_batch(records, now_ms.cast_signed(), compression)]);
+                partition_data.push(ProduceRequestPartitionData { index: Int32(partition as i32), records });
+            }
+            topic_data.push(ProduceRequestTopicData { name: String_(topic), partition_data });
+        }
+        let (acks, timeout_ms) = (Int16(ACKS_ALL), Int32(REPLICATION_TIMEOUT_MS));
+        let request = ProduceRequest { transactional_id: NullableString(None), acks, timeout_ms, topic_data };
+        let response = self.0.request(request).await.map_err(text)?;
+        let mut outcomes = Vec::new();
+        for (topic, partition) in sent {
+            let of_topic = response.responses.iter().find(|it| it.name.0 == topic);
+            let found = of_topic.and_then(|it| it.partition_responses.iter().find(|it| it.index.0 == partition as i32));
+            let error = found.ok_or_else(|| format!("its response lacks partition {partition} of {topic}"))?.error;
+            outcomes.push((topic, partition, error));
+        }
+        let throttle_ms = response.throttle_time_ms.and_then(|ms| u64::try_from(ms.0).ok());
+        Ok(Produced { outcomes, throttle: Duration::from_millis(throttle_ms.unwrap_or_default()) })
+    }
+}
+
+/// A batch of a producer that is neither idempotent nor transactional.
+fn record_batch(mut records: Vec<Record>, timestamp: i64, compression: RecordBatchCompression) -> RecordBatch {
+    records.iter_mut().zip(0..).for_each(|(record, offset)| record.offset_delta = offset);
+    RecordBatch {
+        base_offset: 0,
+        partition_leader_epoch: 0,
+        last_offset_delta: records.len() as i32 - 1,
+        first_timestamp: timestamp,
+        max_timestamp: timestamp,
+        producer_id: -1,
+        producer_epoch: -1,
+        base_sequence: -1,
+        records: ControlBatchOrRecords::Records(records),
+        compression,
+        is_transactional: false,
+        timestamp_type: RecordBatchTimestampType::CreateTime,
+    }
+}
+
+fn text(error: impl ToString) -> String {
+    error.to_string()
+}
