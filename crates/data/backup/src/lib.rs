@@ -23,7 +23,7 @@ mod selection;
 mod service;
 mod time;
 
-pub use archive::{Access, Archive, BackupSummary, RestorePoint};
+pub use archive::{Access, Archive, BackupSummary, RestorePoint, SourceCluster};
 pub use detach::DETACH;
 pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds};
 pub use options::BackupOptions;

@@ -509,12 +509,13 @@ fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
         assert!(second.run("BACKUP TO 'file:a'").await.contains("has passed from cluster 0000000000000001"));
         assert!(first.fails("BACKUP TO 'file:a' WITH (take_over)").await.contains("a later one of another cluster"));
         first.sleep(20).await;
-        let restored = first.run("RESTORE DATABASE cairn AS other FROM 'file:a'").await;
-        assert!(restored.contains("a restored copy of cluster 0000000000000001"), "{restored}");
+        let restore = "RESTORE DATABASE cairn AS other FROM 'file:a'";
+        assert!(first.fails(restore).await.ends_with("are of clusters that have diverged"));
+        first.run(&format!("{restore} WITH (from_cluster = '0000000000000001')")).await;
         first.run("BACKUP TO 'file:a'").await;
         assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
-        let restored = first.run("RESTORE DATABASE cairn AS later FROM 'file:a'").await;
-        assert!(restored.contains("taken the destination back from cluster 0000000000000002"), "{restored}");
+        first.run("RESTORE DATABASE cairn AS later FROM 'file:a'").await;
+        assert!(second.fails(restore).await.ends_with("are of clusters that have diverged"));
         let listed = first.run("LIST BACKUPS IN 'file:a'").await;
         let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();
         assert_eq!(clusters, ["0000000000000001", "0000000000000002", "0000000000000001"]);

@@ -80,15 +80,6 @@ impl Archive {
         self.read_manifest(name).await?.ok_or_else(|| missing(&self.store, &format!("{name}/{MANIFEST}")))
     }
 
-    /// Chooses the backup that covers `as_of`, or by default the latest one.
-    pub async fn restore_point(&self, as_of: Option<Timestamp>) -> SqlResult<RestorePoint> {
-        let backups = self.backups().await?;
-        match as_of {
-            Some(as_of) => backups.covering(as_of),
-            None => backups.latest().map(|(name, manifest)| RestorePoint { backup: name.to_owned(), at: manifest.at }),
-        }
-    }
-
     /// Fails unless each file of the backup exists and has the right size.
     pub(crate) async fn check_files(&self, name: &str, manifest: &Manifest) -> SqlResult<()> {
         let sizes = self.store.files(name).await?;
@@ -137,7 +128,14 @@ impl Backups {
         Ok((name.as_str(), self.manifest(name)?))
     }
 
-    fn manifest(&self, name: &str) -> SqlResult<&Manifest> {
+    pub(super) fn restore_point(&self, as_of: Option<Timestamp>) -> SqlResult<RestorePoint> {
+        match as_of {
+            Some(as_of) => self.covering(as_of),
+            None => self.latest().map(|(name, manifest)| RestorePoint { backup: name.to_owned(), at: manifest.at }),
+        }
+    }
+
+    pub(super) fn manifest(&self, name: &str) -> SqlResult<&Manifest> {
         match self.all.get(name) {
             Some(Backup::Complete(manifest)) => Ok(manifest),
             Some(Backup::Unreadable(error)) => Err(error.clone()),

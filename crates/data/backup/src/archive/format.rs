@@ -64,6 +64,9 @@ pub struct Manifest {
     /// Set if the cluster has got the archive only by being restored from its former owner.
     #[prost(message, optional, tag = "8")]
     pub inherited: Option<Origin>,
+    /// The cluster has taken the archive over on request, and has owned it since.
+    #[prost(bool, tag = "9")]
+    pub is_confirmed: bool,
 }
 
 /// The cluster whose backup this cluster was restored from, as a whole.

@@ -21,6 +21,7 @@ pub use self::chain::RestorePoint;
 use self::cipher::Cipher;
 pub use self::format::{DataFile, Layer, Manifest, Origin};
 use self::format::{Encryption, HEADER, Header, VERSION, checksum, frame, unframe};
+pub use self::ownership::SourceCluster;
 pub use self::verify::BackupSummary;
 use crate::time::is_backup_name;
 

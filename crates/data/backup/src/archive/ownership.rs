@@ -6,12 +6,17 @@
 //!
 //! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
 //! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
-//! A restore prefers the backups of the latest owner, and warns if it reads one that may be a copy's or a replaced cluster's.
+//!
+//! Only the user knows which of the two has the real data. Until a backup with `take_over` says so, they are *rivals*, and a
+//! restore of a time after they diverged must name one, unless a cluster reads its own backup.
+
+use std::collections::BTreeMap;
 
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 
-use super::chain::Backups;
+use super::Archive;
+use super::chain::{Backup, Backups, RestorePoint};
 use super::format::{Manifest, Origin};
 use crate::protocol::ActiveJobs;
 use crate::time::format_timestamp;
@@ -25,10 +30,48 @@ impl Origin {
     }
 }
 
-impl Manifest {
-    /// The cluster that could still get the archive back when this backup was made.
-    pub(crate) fn original(&self) -> Option<u64> {
-        self.inherited.filter(|origin| origin.may_reclaim(Timestamp(self.at).unix_ms())).map(|origin| origin.cluster)
+/// Whose backups a restore reads.
+#[derive(Clone, Copy)]
+pub enum SourceCluster {
+    /// The user has named this cluster.
+    Named(u64),
+    /// The last owner among those whose backups cover the time.
+    Owner { restoring_cluster: u64 },
+}
+
+impl SourceCluster {
+    /// `name` is a cluster's id as the list of backups shows it.
+    pub fn new(name: Option<&str>, restoring_cluster: u64) -> SqlResult<SourceCluster> {
+        let Some(name) = name else { return Ok(SourceCluster::Owner { restoring_cluster }) };
+        u64::from_str_radix(name, 16).map(SourceCluster::Named).map_err(|_| {
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid cluster id \"{name}\""))
+                .with_hint("The list of the backups shows the ids of their clusters.")
+        })
+    }
+}
+
+impl Archive {
+    /// Chooses the backup that covers `as_of`, or by default the latest one.
+    pub async fn restore_point(&self, as_of: Option<Timestamp>, source: SourceCluster) -> SqlResult<RestorePoint> {
+        let mut backups = self.backups().await?;
+        match source {
+            SourceCluster::Named(cluster) => {
+                backups.all.retain(|_, backup| !matches!(backup, Backup::Complete(it) if it.cluster != cluster));
+                if backups.all.is_empty() {
+                    let message = format!("there is no backup of cluster {cluster:016x} in \"{}\"", self.name());
+                    return Err(SqlError::new(sqlstate::UNDEFINED_FILE, message));
+                }
+                backups.restore_point(as_of)
+            }
+            SourceCluster::Owner { restoring_cluster } => {
+                let point = backups.restore_point(as_of)?;
+                let cluster = backups.manifest(&point.backup)?.cluster;
+                if cluster != restoring_cluster {
+                    backups.check_rivals(cluster, point.at)?;
+                }
+                Ok(point)
+            }
+        }
     }
 }
 
@@ -60,20 +103,44 @@ impl Backups {
         }
     }
 
-    /// The restored cluster that has lost the archive to this backup's cluster, if that could still reclaim it at the time.
-    pub fn displaced_by(&self, backup: &Manifest) -> Option<u64> {
-        let at_ms = Timestamp(backup.at).unix_ms();
-        let is_reclaimed = |origin: Origin| origin.cluster == backup.cluster && origin.may_reclaim(at_ms);
-        let (_, displaced) =
-            self.complete().rfind(|(_, it)| it.at < backup.at && it.inherited.is_some_and(is_reclaimed))?;
-        Some(displaced.cluster)
+    /// True if the cluster has owned the archive since it took it over.
+    pub fn is_confirmed(&self, cluster: u64) -> bool {
+        self.complete().next_back().is_some_and(|(_, owner)| owner.cluster == cluster && owner.is_confirmed)
+    }
+
+    /// Fails if the cluster's state at `at` has diverged from that of a rival with backups in the archive.
+    fn check_rivals(&self, cluster: u64, at: u64) -> SqlResult<()> {
+        let latest: BTreeMap<u64, u64> = self.complete().map(|(_, it)| (it.cluster, it.at)).collect();
+        let confirmed = self.complete().rfind(|(_, it)| it.cluster == cluster && it.is_confirmed);
+        let is_unsettled = |other: u64| latest.get(&other).copied() > confirmed.map(|(_, it)| it.at);
+        for (copy, origin) in self.complete().filter_map(|(_, it)| Some((it.cluster, it.inherited?))) {
+            let original = origin.cluster;
+            if cluster == copy && is_unsettled(original)
+                || cluster == original && at > origin.restored_at && is_unsettled(copy)
+            {
+                let times = [origin.restored_at, latest[&copy], latest[&original]];
+                let [restored, of_copy, of_original] = times.map(|at| format_timestamp(Timestamp(at)));
+                let message = format!("the backups in \"{}\" are of clusters that have diverged", self.store.name());
+                let detail = format!(
+                    "Cluster {copy:016x} was restored from cluster {original:016x} at {restored}. Their latest backups \
+                     are as of {of_copy} and {of_original}."
+                );
+                let hint = "Choose one with --from-cluster ID, or WITH (from_cluster = 'ID'). To choose for all restores, \
+                            make one backup of the right cluster with --take-over, or WITH (take_over).";
+                let error = SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+                return Err(error.with_detail(detail).with_hint(hint));
+            }
+        }
+        Ok(())
     }
 
     /// A remark for the result of a backup that changes the owner.
     pub fn change_of_owner(&self, new: &Manifest) -> Option<String> {
         let (_, previous) = self.complete().rfind(|(_, it)| it.at < new.at)?;
         let name = previous.cluster_name();
-        (previous.cluster != new.cluster).then(|| format!("the destination has passed from cluster {name} to this one"))
+        let caveat = if new.is_confirmed { "" } else { ", which a backup with take_over must confirm" };
+        (previous.cluster != new.cluster)
+            .then(|| format!("the destination has passed from cluster {name} to this one{caveat}"))
     }
 
     /// Fails if a restore would prefer the backup of another cluster to the new one.

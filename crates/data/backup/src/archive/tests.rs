@@ -68,13 +68,14 @@ async fn a_restore_passes_over_an_incomplete_backup_but_not_over_a_newer_format(
     add(&archive, 10, 10, false).await;
     add(&archive, 10, 20, true).await;
     archive.save_progress(&name(30), &BackupPlan::default()).await.unwrap();
-    assert_eq!(archive.restore_point(None).await.unwrap().backup, name(20));
-    assert_eq!(archive.restore_point(Some(second(15))).await.unwrap().at, second(15).0);
+    let owner = crate::SourceCluster::Owner { restoring_cluster: 9 };
+    assert_eq!(archive.restore_point(None, owner).await.unwrap().backup, name(20));
+    assert_eq!(archive.restore_point(Some(second(15)), owner).await.unwrap().at, second(15).0);
     for uncovered in [9, 21] {
-        assert_eq!(archive.restore_point(Some(second(uncovered))).await.unwrap_err().state(), "22023");
+        assert_eq!(archive.restore_point(Some(second(uncovered)), owner).await.unwrap_err().state(), "22023");
     }
     archive.store.put(&format!("{}/manifest", name(30)), frame(VERSION + 1, &[])).await.unwrap();
-    assert!(archive.restore_point(None).await.unwrap_err().0.message.contains("is too new"));
+    assert!(archive.restore_point(None, owner).await.unwrap_err().0.message.contains("is too new"));
 }
 
 #[tokio::test(start_paused = true)]

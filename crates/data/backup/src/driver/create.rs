@@ -56,6 +56,7 @@ impl Driver<'_> {
                 backups = self.archive.backups().await?;
                 check_owner(&backups, &active, options)?;
                 manifest.inherited = backups.inheritance(&active).filter(|_| !options.take_over);
+                manifest.is_confirmed = options.take_over || backups.is_confirmed(active.cluster);
                 self.check_chain(&backups, &manifest).await?;
                 self.archive.complete(&name, &manifest).await?
             }

@@ -8,7 +8,7 @@ use sqlstate::SqlResult;
 use super::{Driver, REPORT_INTERVAL};
 use crate::archive::{DataFile, Layer, Manifest, RestorePoint};
 use crate::block::Block;
-use crate::protocol::{Call, Load, Position, Relocation, RestorePlan, Selection};
+use crate::protocol::{ActiveJobs, Call, Load, Position, Relocation, RestorePlan, Selection};
 use crate::selection::scope::Scope;
 
 const PARALLEL_LOADS: usize = 4;
@@ -25,11 +25,16 @@ impl Driver<'_> {
         self.supervise(self.run_restore(point, scope)).await
     }
 
+    /// The id of the cluster that runs the job.
+    pub async fn cluster_id(&self) -> SqlResult<u64> {
+        Ok(self.call::<ActiveJobs>(Call::ListJobs(())).await?.cluster)
+    }
+
     async fn run_restore(&self, point: &RestorePoint, scope: &Scope) -> SqlResult<Job> {
         let backups = self.archive.backups().await?;
         let chain = self.archive.whole_chain(&backups, &point.backup).await?;
         let (_, last) = chain.last().expect("a chain ends with the backup itself");
-        let selection = self.select(point, scope, last, backups.displaced_by(last)).await?;
+        let selection = self.select(point, scope, last).await?;
         let plan: RestorePlan = self.call(Call::PlanRestore(selection.clone())).await?;
         let stages = stages(&chain, &plan);
         let total = stages.iter().flat_map(|stage| &stage.files).map(|file| file.bytes).sum();
@@ -44,13 +49,7 @@ impl Driver<'_> {
         self.call(Call::Publish(selection)).await
     }
 
-    async fn select(
-        &self,
-        point: &RestorePoint,
-        scope: &Scope,
-        manifest: &Manifest,
-        successor: Option<u64>,
-    ) -> SqlResult<Selection> {
+    async fn select(&self, point: &RestorePoint, scope: &Scope, manifest: &Manifest) -> SqlResult<Selection> {
         let files = manifest.files_of(Layer::CatalogBase).chain(manifest.files_of(Layer::CatalogHistory));
         let mut catalog = Vec::new();
         for file in files.collect::<Vec<_>>() {
@@ -64,8 +63,6 @@ impl Driver<'_> {
             scope: scope.clone(),
             cluster_version: manifest.cluster_version,
             cluster: manifest.cluster,
-            original: manifest.original(),
-            successor,
         })
     }
 

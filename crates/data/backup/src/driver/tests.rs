@@ -16,6 +16,7 @@ use sqlstate::SqlResult;
 use tokio::sync::Notify;
 
 use super::Driver;
+use crate::SourceCluster;
 use crate::archive::{Archive, DataFile, Manifest, Origin};
 use crate::block::Block;
 use crate::options::BackupOptions;
@@ -203,11 +204,38 @@ async fn an_original_that_gets_its_archive_back_covers_the_time_of_its_copy() {
     site.back_up(1, BackupOptions::default()).await;
     site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
     site.back_up(2, BackupOptions::default()).await;
-    let of_copy = site.archive.restore_point(None).await.unwrap();
+    let owner = SourceCluster::Owner { restoring_cluster: 1 };
+    let of_copy = site.archive.restore_point(None, SourceCluster::Named(2)).await.unwrap();
     site.back_up(1, BackupOptions::default()).await;
     assert_eq!(site.verified().await, ["full", "full", "incremental"]);
-    let of_original = site.archive.restore_point(None).await.unwrap();
-    assert_eq!(site.archive.restore_point(Some(Timestamp(of_copy.at))).await.unwrap().backup, of_original.backup);
+    let of_original = site.archive.restore_point(None, owner).await.unwrap();
+    assert_eq!(
+        site.archive.restore_point(Some(Timestamp(of_copy.at)), owner).await.unwrap().backup,
+        of_original.backup
+    );
     site.back_up(3, BackupOptions { take_over: true, ..BackupOptions::default() }).await;
-    assert_eq!(site.archive.restore_point(Some(Timestamp(of_copy.at))).await.unwrap().backup, of_original.backup);
+    assert_eq!(
+        site.archive.restore_point(Some(Timestamp(of_copy.at)), owner).await.unwrap().backup,
+        of_original.backup
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_must_choose_between_a_cluster_and_its_copy_until_one_takes_over() {
+    for winner in [1, 2] {
+        let (site, elsewhere) = (Site::new().await, SourceCluster::Owner { restoring_cluster: 9 });
+        site.back_up(1, BackupOptions::default()).await;
+        let shared = site.archive.restore_point(None, elsewhere).await.unwrap();
+        site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
+        for cluster in [2, 1] {
+            site.back_up(cluster, BackupOptions::default()).await;
+            assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap_err().state(), "55000");
+            assert_eq!(site.archive.restore_point(Some(Timestamp(shared.at)), elsewhere).await.unwrap().at, shared.at);
+        }
+        for take_over in [true, false] {
+            site.back_up(winner, BackupOptions { take_over, ..replacing() }).await;
+            let named = site.archive.restore_point(None, SourceCluster::Named(winner)).await.unwrap();
+            assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap(), named);
+        }
+    }
 }

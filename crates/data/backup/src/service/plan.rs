@@ -34,6 +34,7 @@ impl Service {
             job: lease.job,
             files: Vec::new(),
             inherited: None,
+            is_confirmed: false,
         };
         Ok(BackupPlan { manifest, total_bytes: tasks.iter().map(|task| task.bytes).sum(), tasks })
     }

@@ -181,15 +181,6 @@ fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<St
     if !omissions.is_empty() {
         result += &format!(", without {}", omissions.join(", "));
     }
-    if let Some(original) = selection.original {
-        let copy = selection.cluster;
-        result +=
-            &format!("; the backup is of cluster {copy:016x}, which is a restored copy of cluster {original:016x}");
-    }
-    if let Some(successor) = selection.successor {
-        let cluster = selection.cluster;
-        result += &format!("; cluster {cluster:016x} has taken the destination back from cluster {successor:016x}");
-    }
     remark.into_iter().fold(result, |result, remark| format!("{result}; {remark}"))
 }
 

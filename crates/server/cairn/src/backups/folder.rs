@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use backup::driver::{self, Driver};
-use backup::{Archive, BackupOptions, BackupSummary, Scope, format_timestamp};
+use backup::{Archive, BackupOptions, BackupSummary, Scope, SourceCluster, format_timestamp};
 use env::Env;
 use external::Store;
 use jobs::Job;
@@ -42,7 +42,8 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
     let started = driver::start(&remote, true, format!("from the client's folder {}", archive.name())).await?;
     let driver = Driver::new(&env, &remote, &archive, started.job.lease());
     let work = async {
-        let point = archive.restore_point(started.as_of.map(Timestamp)).await?;
+        let source = SourceCluster::new(arguments.from_cluster.as_deref(), driver.cluster_id().await?)?;
+        let point = archive.restore_point(started.as_of.map(Timestamp), source).await?;
         driver.restore(&point, &scope(arguments, &started.database)?).await
     };
     watch(&driver, work).await

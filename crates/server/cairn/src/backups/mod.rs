@@ -104,6 +104,9 @@ pub struct RestoreArguments {
     /// The new name of the database or table
     #[arg(long = "as", value_name = "NAME", requires = "object")]
     new_name: Option<String>,
+    /// Read the backups of this cluster, if the destination has those of several
+    #[arg(long, value_name = "ID")]
+    from_cluster: Option<String>,
     /// Return once the job has started; DEST must be a URL
     #[arg(long)]
     detach: bool,

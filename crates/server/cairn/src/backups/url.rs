@@ -46,7 +46,9 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
         (None, None) => String::new(),
     };
     let remote = arguments.source.remote(arguments.as_of.as_deref())?;
-    let source = arguments_of(&arguments.source, &remote, vec!["detached".to_owned()])?;
+    let mut options = vec!["detached".to_owned()];
+    options.extend(arguments.from_cluster.as_deref().map(|id| format!("from_cluster = {}", escape_literal(id))));
+    let source = arguments_of(&arguments.source, &remote, options)?;
     run_job(&remote, &format!("RESTORE {scope} FROM {source}"), arguments.detach).await
 }
 

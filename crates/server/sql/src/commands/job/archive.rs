@@ -1,6 +1,6 @@
 //! The statements that open an archive. They check the destination and the passphrase before they create a job.
 
-use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope};
+use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope, SourceCluster};
 use external::Store;
 use jobs::NewJob;
 use keyspace::Timestamp;
@@ -20,7 +20,7 @@ pub async fn back_up(
     as_of: Option<Timestamp>,
     options: &[Setting],
 ) -> SqlResult<Row> {
-    let Options { passphrase, detached, backup: mut options } = Options::check(options, options::OF_BACKUP)?;
+    let Options { passphrase, detached, backup: mut options, .. } = Options::check(options, options::OF_BACKUP)?;
     options.as_of = as_of.map(|at| at.0);
     let is_schedule = options.every_ms.is_some();
     if is_schedule && as_of.is_some() {
@@ -58,7 +58,8 @@ pub async fn restore(
         }
     };
     let archive = cx.guard(open(cx, service, url, &options)).await?;
-    let point = cx.guard(archive.restore_point(as_of)).await?;
+    let source = SourceCluster::new(options.from_cluster.as_deref(), service.backup.cluster)?;
+    let point = cx.guard(archive.restore_point(as_of, source)).await?;
     let details = RestoreDetails { access: archive.access(url), point, scope };
     run_job(cx, service, details.to_job(&archive, user(cx)), options.detached).await
 }

@@ -9,7 +9,7 @@ use syntax::ast::{Setting, SettingValue};
 use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
-pub const OF_RESTORE: &[&str] = &["passphrase", "detached"];
+pub const OF_RESTORE: &[&str] = &["passphrase", "detached", "from_cluster"];
 pub const OF_BACKUP: &[&str] = &["passphrase", "detached", "full", "full_every", "keep", "hold", "every", "take_over"];
 
 const SHORTEST_INTERVAL_MS: u64 = 1000;
@@ -19,6 +19,7 @@ pub struct Options {
     pub passphrase: Option<String>,
     /// The statement returns once the job exists.
     pub detached: bool,
+    pub from_cluster: Option<String>,
     pub backup: BackupOptions,
 }
 
@@ -31,6 +32,7 @@ impl Options {
             match option.name.as_str() {
                 "passphrase" => options.passphrase = Some(secret(option)?),
                 "detached" => options.detached = flag(option)?,
+                "from_cluster" => options.from_cluster = Some(text(option)?),
                 "full" => options.backup.full = flag(option)?,
                 "take_over" => options.backup.take_over = flag(option)?,
                 "full_every" => options.backup.full_every_ms = duration()?,
