@@ -281,6 +281,9 @@ pub struct OidColumns {
     pub columns: Vec<u32>,
     #[prost(message, repeated, tag = "2")]
     pub keys: Vec<OidKey>,
+    /// If set, a value outside its row fails the restore, because it would keep its OIDs. It is the table's name.
+    #[prost(string, optional, tag = "3")]
+    pub refused_table: Option<String>,
 }
 
 /// The key of an index, up to the last part that is replaced.

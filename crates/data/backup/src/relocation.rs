@@ -12,8 +12,8 @@ use types::keys::{self, KeyColumn};
 use types::stored::{self, Malformed, remap_row};
 use types::{Datum, Oid, references, rows};
 
-use crate::protocol::{KeyPart, Relocation, RestorePlan};
-use crate::selection::{Restored, translate};
+use crate::protocol::{KeyPart, OidColumns, Relocation, RestorePlan};
+use crate::selection::{Restored, foreign_oids, translate};
 
 /// `None` deletes.
 pub(crate) type Write = (Key, Option<Bytes>);
@@ -106,6 +106,9 @@ pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan
     };
     let value = match (value, &relocation.oids) {
         (Some(row), Some(oids)) if index != IndexId::LARGE_VALUES.0 && !row.is_empty() => {
+            if let Some(table) = oids.refused_table.as_ref().filter(|_| has_oids_outside(&row, oids)) {
+                return Err(foreign_oids(&format!("a large array of \"{table}\"")));
+            }
             Some(with_new_oids(&row, &oids.columns, &plan.objects).map_err(|_| malformed())?)
         }
         (value, _) => value,
@@ -130,6 +133,11 @@ fn copy_key_parts(input: &mut &[u8], out: &mut Vec<u8>, parts: &[KeyPart], objec
         }
     }
     Some(())
+}
+
+/// True if one of the columns is stored outside the row.
+pub(crate) fn has_oids_outside(row: &[u8], oids: &OidColumns) -> bool {
+    references::split(row).is_ok_and(|(outside, _)| outside.iter().any(|value| oids.columns.contains(&value.column)))
 }
 
 /// A value that is stored outside the row stays as it is.

@@ -53,6 +53,6 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
     let mut objects = if oids.is_same_cluster { BTreeMap::new() } else { roles.clone() };
     objects.extend(oids.objects());
     oids.retire_missing(&mut objects, namesakes::all_roles(oids.source));
-    let stored_oids = StoredOids::find(oids.source, &members, objects);
+    let stored_oids = StoredOids::find(oids.source, &members, objects, oids.is_strict);
     Ok(Restored { omissions, roles, stored_oids, ..oids.finish(&members) })
 }

@@ -26,6 +26,7 @@ use sqlstate::SqlResult;
 use self::oids::Renumbering;
 pub(crate) use self::oids::{highest_oid, translate};
 use self::scope::Scope;
+pub(crate) use self::stored_oids::foreign_oids;
 
 /// New OIDs are consecutive from `first_oid` on. `is_foreign` is true for the backup of another cluster.
 pub(crate) fn select(
@@ -38,6 +39,7 @@ pub(crate) fn select(
     let source = &without_rewrites(source);
     let mut oids = Renumbering::new(source, target, first_oid);
     oids.is_foreign = is_foreign;
+    oids.is_strict = is_foreign && !scope.keeps_oids;
     let mut restored = match (&scope.database, &scope.table) {
         (Some(database), _) => database::select(oids, database),
         (_, Some(table)) => table::select(oids, table),

@@ -43,6 +43,8 @@ pub(super) struct Renumbering<'c> {
     pub is_same_cluster: bool,
     /// The backup is of another cluster, so any of its OIDs may name an unrelated object here, now or later.
     pub is_foreign: bool,
+    /// No value may keep its old OID.
+    pub is_strict: bool,
     objects: BTreeMap<u32, u32>,
     /// The keys of `objects` that were used as types.
     types: BTreeSet<u32>,
@@ -53,7 +55,17 @@ pub(super) struct Renumbering<'c> {
 impl<'c> Renumbering<'c> {
     pub fn new(source: &'c Catalog, target: &'c Catalog, first_oid: u32) -> Renumbering<'c> {
         let (objects, types, restored) = Default::default();
-        Renumbering { source, target, is_same_cluster: false, is_foreign: false, objects, types, first_oid, restored }
+        Renumbering {
+            source,
+            target,
+            is_same_cluster: false,
+            is_foreign: false,
+            is_strict: false,
+            objects,
+            types,
+            first_oid,
+            restored,
+        }
     }
 
     /// True unless the OID is built in or already mapped.

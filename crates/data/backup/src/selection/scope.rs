@@ -4,13 +4,16 @@ use std::fmt;
 
 use sqlstate::{SqlError, SqlResult};
 
-/// With neither field, the whole cluster.
+/// With neither a database nor a table, the whole cluster.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Scope {
     #[prost(message, optional, tag = "1")]
     pub(super) database: Option<DatabaseScope>,
     #[prost(message, optional, tag = "2")]
     pub(super) table: Option<TableScope>,
+    /// The user accepts another cluster's OIDs in the values that cannot be replaced.
+    #[prost(bool, tag = "3")]
+    pub keeps_oids: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -53,7 +56,7 @@ impl Scope {
 
     pub fn database(name: &str, new_name: Option<&str>) -> SqlResult<Scope> {
         let target = checked(new_name.unwrap_or(name))?;
-        Ok(Scope { database: Some(DatabaseScope { source: name.to_owned(), target }), table: None })
+        Ok(Scope { database: Some(DatabaseScope { source: name.to_owned(), target }), ..Scope::default() })
     }
 
     /// Names have up to three parts, and `new_name` may have none. The source is by default in the schema `public` of the
@@ -61,7 +64,7 @@ impl Scope {
     pub fn table(name: &[&str], new_name: &[&str], session_database: &str) -> SqlResult<Scope> {
         let source = TableName::completed(name, [session_database, "public", ""])?;
         let target = TableName::completed(new_name, [session_database, &source.schema, &source.name])?;
-        Ok(Scope { database: None, table: Some(TableScope { source, target }) })
+        Ok(Scope { table: Some(TableScope { source, target }), ..Scope::default() })
     }
 }
 

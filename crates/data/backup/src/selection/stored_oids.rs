@@ -11,6 +11,7 @@ use catalog::{
 };
 use keyspace::TableId;
 use planner::plan::write::inverted_classes;
+use sqlstate::{SqlError, SqlResult};
 use types::keys::KeyForm;
 use types::{Collation, Definitions, KeyFormat, OBJECT_OID_MAX, Oid, SqlType, TypeShape};
 
@@ -29,18 +30,25 @@ pub(crate) struct StoredOids {
     pub obstacle: Option<String>,
     /// The description of each column, and whether it is an array.
     columns: Vec<(String, bool)>,
+    /// Old OIDs fail the restore.
+    is_strict: bool,
 }
 
 impl StoredOids {
     /// `objects` maps the old OIDs of whatever the rows of `members` may name to the new ones.
-    pub(super) fn find(source: &Catalog, members: &[Descriptor], mut objects: BTreeMap<u32, u32>) -> StoredOids {
+    pub(super) fn find(
+        source: &Catalog,
+        members: &[Descriptor],
+        mut objects: BTreeMap<u32, u32>,
+        is_strict: bool,
+    ) -> StoredOids {
         objects.retain(|old, new| *old != *new);
         let finder = Finder {
             source,
             has_text_search: objects.keys().any(|old| source.get(DescriptorKind::TextSearch, Oid(*old)).is_some()),
             has_new_roles: objects.keys().any(|old| source.role_by_oid(Oid(*old)).is_some()),
         };
-        let mut found = StoredOids::default();
+        let mut found = StoredOids { is_strict, ..StoredOids::default() };
         for member in members {
             if let Descriptor::Relation(table) = member
                 && (table.stores_rows() || table.partition_scheme().is_some())
@@ -61,14 +69,33 @@ impl StoredOids {
         self.tables.clear();
     }
 
+    /// Fails if values would keep OIDs that may name unrelated objects. `can_replace` is false before cluster version 8.
+    pub fn check(&self, can_replace: bool) -> SqlResult<()> {
+        let Some((column, _)) = self.columns.first().filter(|_| self.is_strict) else { return Ok(()) };
+        match &self.obstacle {
+            Some(obstacle) => Err(foreign_oids(obstacle)),
+            None if can_replace => Ok(()),
+            None => Err(foreign_oids(&format!("{column} before cluster version 8"))),
+        }
+    }
+
     /// Names the columns that may keep old OIDs, for the result of a restore.
     pub fn omissions(&self) -> Vec<String> {
         let omission = |(column, is_array): &(String, bool)| match self.tables.is_empty() {
             true => Some(format!("new OIDs in {column}")),
-            false => is_array.then(|| format!("new OIDs in any large values of {column}")),
+            false => (*is_array && !self.is_strict).then(|| format!("new OIDs in any large values of {column}")),
         };
         self.columns.iter().filter_map(omission).collect()
     }
+}
+
+pub(crate) fn foreign_oids(place: &str) -> SqlError {
+    SqlError::not_supported(format!("replacing the OIDs in {place}"))
+        .with_detail("The backup is of another cluster, so its OIDs may name unrelated roles or objects here.")
+        .with_hint(
+            "Restore the whole backup into a new cluster and copy the data with pg_dump. Or restore with --keep-oids, or \
+             WITH (keep_oids), and correct the columns that the result names.",
+        )
 }
 
 /// A row may hold the OID of a dropped object, and in another cluster a restored object may get that OID. Such a value gets
@@ -155,7 +182,9 @@ impl Finder<'_> {
                     keys.push(OidKey { index: index.id.0, parts });
                 }
             }
-            found.tables.insert(storage, OidColumns { columns: columns.iter().map(|it| it.id.0).collect(), keys });
+            let (columns, refused_table) =
+                (columns.iter().map(|it| it.id.0).collect(), found.is_strict.then(|| table.name.clone()));
+            found.tables.insert(storage, OidColumns { columns, keys, refused_table });
         }
         Ok(())
     }

@@ -39,7 +39,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     named.extend(namesakes::roles(oids.source, oids.target));
     named.extend(namesakes::objects((oids.source, root.database), (oids.target, schema.database)));
     oids.retire_missing(&mut named, namesakes::all_objects(oids.source, root.database));
-    let stored_oids = StoredOids::find(oids.source, &members, named);
+    let stored_oids = StoredOids::find(oids.source, &members, named, oids.is_strict);
     let mut restored = oids.finish(&members);
     for (position, descriptor) in restored.descriptors.iter_mut().enumerate() {
         if let Descriptor::Relation(table) = descriptor {

@@ -10,13 +10,12 @@ use keyspace::{IndexId, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
 use sqlstate::{SqlError, SqlResult};
 use txn::{IdKind, ScanSpec, Transaction, TxnClient};
-use types::references;
 
 use super::catalog_history::Source;
 use super::publish::allocate_oids;
 use super::{Service, branch, statistics};
 use crate::protocol::{OidColumns, Position, RestorePlan};
-use crate::relocation::{move_storage, relocate, relocations};
+use crate::relocation::{has_oids_outside, move_storage, relocate, relocations};
 use crate::selection::scope::Scope;
 use crate::selection::{Restored, select_template};
 
@@ -126,10 +125,7 @@ async fn copy_span(
     let (mut scan, mut has_rows) = (reader.scan(ScanSpec::new(reader.snapshot(), span)), false);
     while !scan.has_ended() {
         for row in scan.next_page().await? {
-            if let Some(oids) = oids
-                && let Ok((outside, _)) = references::split(&row.value)
-                && outside.iter().any(|value| oids.columns.contains(&value.column))
-            {
+            if oids.is_some_and(|oids| has_oids_outside(&row.value, oids)) {
                 return Err(keeps_old_oids("a large array of regclass or a similar type"));
             }
             let (key, value) = relocate(&row.key, Some(&row.value), plan)?.expect("the span is part of the plan");

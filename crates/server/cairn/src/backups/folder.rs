@@ -44,7 +44,9 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
     let work = async {
         let source = SourceCluster::new(arguments.from_cluster.as_deref(), driver.cluster_id().await?)?;
         let point = archive.restore_point(started.as_of.map(Timestamp), source).await?;
-        driver.restore(&point, &scope(arguments, &started.database)?).await
+        let mut scope = scope(arguments, &started.database)?;
+        scope.keeps_oids = arguments.keep_oids;
+        driver.restore(&point, &scope).await
     };
     watch(&driver, work).await
 }

@@ -107,6 +107,9 @@ pub struct RestoreArguments {
     /// Read the backups of this cluster, if the destination has those of several
     #[arg(long, value_name = "ID")]
     from_cluster: Option<String>,
+    /// Accept old OIDs in those regclass and similar columns whose values cannot be replaced
+    #[arg(long, requires = "object")]
+    keep_oids: bool,
     /// Return once the job has started; DEST must be a URL
     #[arg(long)]
     detach: bool,

@@ -48,6 +48,7 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
     let remote = arguments.source.remote(arguments.as_of.as_deref())?;
     let mut options = vec!["detached".to_owned()];
     options.extend(arguments.from_cluster.as_deref().map(|id| format!("from_cluster = {}", escape_literal(id))));
+    options.extend(arguments.keep_oids.then(|| "keep_oids".to_owned()));
     let source = arguments_of(&arguments.source, &remote, options)?;
     run_job(&remote, &format!("RESTORE {scope} FROM {source}"), arguments.detach).await
 }

@@ -48,7 +48,7 @@ pub async fn restore(
     options: &[Setting],
 ) -> SqlResult<Row> {
     let options = Options::check(options, options::OF_RESTORE)?;
-    let scope = match scope {
+    let mut scope = match scope {
         RestoreScope::Cluster => Scope::cluster(),
         RestoreScope::Database { name, new_name } => {
             Scope::database(name.as_str(), new_name.as_ref().map(Name::as_str))?
@@ -57,6 +57,7 @@ pub async fn restore(
             Scope::table(&parts(name), &new_name.as_ref().map(parts).unwrap_or_default(), &cx.state().database.name)?
         }
     };
+    scope.keeps_oids = options.keep_oids;
     let archive = cx.guard(open(cx, service, url, &options)).await?;
     let source = SourceCluster::new(options.from_cluster.as_deref(), service.backup.cluster)?;
     let point = cx.guard(archive.restore_point(as_of, source)).await?;

@@ -9,7 +9,7 @@ use syntax::ast::{Setting, SettingValue};
 use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
-pub const OF_RESTORE: &[&str] = &["passphrase", "detached", "from_cluster"];
+pub const OF_RESTORE: &[&str] = &["passphrase", "detached", "from_cluster", "keep_oids"];
 pub const OF_BACKUP: &[&str] = &["passphrase", "detached", "full", "full_every", "keep", "hold", "every", "take_over"];
 
 const SHORTEST_INTERVAL_MS: u64 = 1000;
@@ -20,6 +20,7 @@ pub struct Options {
     /// The statement returns once the job exists.
     pub detached: bool,
     pub from_cluster: Option<String>,
+    pub keep_oids: bool,
     pub backup: BackupOptions,
 }
 
@@ -33,6 +34,7 @@ impl Options {
                 "passphrase" => options.passphrase = Some(secret(option)?),
                 "detached" => options.detached = flag(option)?,
                 "from_cluster" => options.from_cluster = Some(text(option)?),
+                "keep_oids" => options.keep_oids = flag(option)?,
                 "full" => options.backup.full = flag(option)?,
                 "take_over" => options.backup.take_over = flag(option)?,
                 "full_every" => options.backup.full_every_ms = duration()?,
