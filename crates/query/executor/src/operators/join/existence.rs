@@ -1,6 +1,7 @@
 //! A semi or anti join without keys, which reads its right input only as far as a left row needs it.
 //!
-//! The first match decides a left row. The join can therefore end although its right input is a recursion that does not.
+//! The first match decides a left row. The join can therefore end although its right input is huge, or a recursion without
+//! an end.
 
 use columnar::fragment::KeyFilter;
 use planner::plan::{self, JoinKind, Node};
@@ -29,16 +30,16 @@ pub struct ExistenceJoin {
 }
 
 impl ExistenceJoin {
-    /// Only a CTE can be without an end. Other inputs are read faster at once.
     pub fn suits(join: &plan::Join) -> bool {
-        matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
-            && join.equal.is_empty()
-            && join.right.nodes().any(|node| matches!(node, Node::CteScan { .. }))
+        matches!(join.kind, JoinKind::Semi | JoinKind::Anti) && join.equal.is_empty()
     }
 
     pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<ExistenceJoin> {
         let node = node_part!(plan, Node::Join(join) => join);
-        let right_demand = Demand::at_most(1);
+        // An input that generates its rows may never fill a batch. Tables are read faster in full batches.
+        let generates = |node: &Node| matches!(node, Node::CteScan { .. } | Node::ProjectSet { .. });
+        let is_stepwise = node.right.nodes().any(generates) || !node.right.is_repeatable();
+        let right_demand = if is_stepwise { Demand::at_most(1) } else { Demand::default() };
         Ok(ExistenceJoin {
             left: BufferedInput::new(opener(&plan.input(0), scope, demand)?),
             right: Some(opener(&plan.input(1), scope, &right_demand)?),
