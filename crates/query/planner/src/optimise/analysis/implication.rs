@@ -126,6 +126,10 @@ impl Prover {
             (_, Formula::Other(Expr::IsNull { arg, negated: true })) if !arg.ty().is_row() => match premise {
                 Formula::Comparison(known) => is_null_without(known.operand, arg),
                 Formula::Other(Expr::IsNull { arg: known, negated: true }) => is_null_without(known, arg),
+                // For an empty array the result is false and not NULL, so this holds only for a whole condition.
+                Formula::Other(Expr::AnyAll { left, operator, quantifier: Quantifier::Any, .. }) => {
+                    is_strict(*operator) && is_null_without(left, arg)
+                }
                 Formula::Other(known) => is_null_without(known, arg),
                 Formula::All(_) | Formula::Any(_) => false,
             },
