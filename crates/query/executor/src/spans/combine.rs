@@ -8,7 +8,7 @@ use planner::plan::{KeyBound, KeyRanges, Scan, like_prefix};
 use sqlstate::SqlResult;
 use types::Datum;
 
-use super::{Entries, Targets, targets};
+use super::{Entries, Targets, inverted, targets};
 use crate::Context;
 use crate::row_format::{TableFormat, missing_index};
 
@@ -45,13 +45,18 @@ pub(super) async fn intersection(ctx: &Context, table: &TableFormat, scans: &[Sc
     Ok(common.map_or_else(|| Targets::of_index(table.primary()), |keys| Targets::of(table.primary(), keys, Vec::new())))
 }
 
-/// The primary keys of the rows that the scan finds; `None` if they do not fit into memory.
+/// The primary keys of the rows that the scan finds; `None` if they do not fit into memory, or the index cannot tell.
 async fn row_keys(
     ctx: &Context,
     table: &TableFormat,
     scan: &Scan,
     held: &mut Reservation,
 ) -> SqlResult<Option<Vec<Key>>> {
+    if let KeyRanges::Inverted(search) = &scan.ranges {
+        let Some(keys) = Box::pin(inverted::candidates(ctx, table, search)).await? else { return Ok(None) };
+        let bytes: usize = keys.iter().map(|key| size_of::<Key>() + key.len()).sum();
+        return Ok(held.grow(bytes).is_ok().then_some(keys));
+    }
     let index = table.index(scan.index).ok_or_else(missing_index)?;
     let (locator, mut keys) = (table.locator(index)?, Vec::new());
     let mut entries = Entries::new(targets(ctx, index, &scan.ranges, &[]).await?, false);

@@ -25,6 +25,9 @@ use crate::plan::{Join, Node, Plan, deeper};
 /// Each execution evaluates all tests. Any further ones stay in the plan.
 const TESTS_MAX: usize = 64;
 
+/// The alternatives of a longer OR are not tested against index predicates, because they would have too many outcomes.
+const ALTERNATIVES_MAX: usize = 8;
+
 #[derive(Default)]
 pub struct ParameterTests(Vec<Test>);
 
@@ -137,7 +140,7 @@ impl Finder<'_, '_> {
     fn visit(&mut self, plan: &mut Plan, sorted: &mut ColumnSet) {
         match &mut plan.node {
             Node::Filter { condition, .. } | Node::Join(Join { condition: Some(condition), .. }) => {
-                self.filter(condition)
+                self.filter(condition, false)
             }
             Node::Apply(apply) => {
                 if let Some(guard) = &mut apply.guard {
@@ -160,15 +163,22 @@ impl Finder<'_, '_> {
     }
 
     /// Visits a condition of which it only matters whether it is true.
-    fn filter(&mut self, condition: &mut Expr) {
-        if let Expr::And(terms) = condition {
-            return terms.iter_mut().for_each(|term| deeper(|| self.filter(term)));
+    fn filter(&mut self, condition: &mut Expr, is_in_branch: bool) {
+        if is_in_branch && is_row_free(condition) {
+            return self.branches(condition, true);
+        }
+        match condition {
+            Expr::And(terms) => return terms.iter_mut().for_each(|term| deeper(|| self.filter(term, is_in_branch))),
+            Expr::Or(terms) if terms.len() <= ALTERNATIVES_MAX => {
+                return terms.iter_mut().for_each(|term| deeper(|| self.filter(term, true)));
+            }
+            _ => {}
         }
         let is_comparison = matches!(condition, Expr::Call { .. } | Expr::InList { .. } | Expr::AnyAll { .. });
         match !self.terms.is_empty() && is_comparison && is_leakproof(condition) && self.varies_by_parameters(condition)
         {
             true => self.add_implied_terms(condition),
-            false => self.branches(condition, false),
+            false => self.branches(condition, is_in_branch),
         }
     }
 

@@ -56,7 +56,7 @@ impl TableUsage {
         match &scan.ranges {
             KeyRanges::All if table.primary().is_some_and(|primary| primary.id == scan.index) => count(NO_INDEX),
             KeyRanges::Union(parts) | KeyRanges::Intersection(parts) => {
-                parts.iter().for_each(|part| count(oid_of(part.index)))
+                parts.iter().for_each(|part| self.count_reads(session, part, scans, rows))
             }
             KeyRanges::Nearest(term) => count(oid_of(term.index)),
             KeyRanges::Inverted(search) => search.terms().iter().for_each(|term| count(oid_of(term.index))),

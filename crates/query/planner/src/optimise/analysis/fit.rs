@@ -50,6 +50,13 @@ impl Fit {
         Fit { ranges: vec![range], consumed }
     }
 
+    /// For the search arguments of one alternative of an OR, and those that are `common` to all.
+    pub fn of_alternative(candidate: &Candidate<'_>, own: &[Sarg], common: &[Sarg]) -> Fit {
+        // A list would be copied into each alternative.
+        let common = common.iter().filter(|sarg| !matches!(&sarg.kind, SargKind::Match(list) if most_values(list) > 1));
+        Fit::of(&candidate.index.columns, own.iter().chain(common))
+    }
+
     pub fn is_whole(&self) -> bool {
         self.ranges.iter().any(KeyRange::is_whole)
     }
@@ -96,13 +103,14 @@ impl<'e> Disjunction<'e> {
         self.alternatives.len()
     }
 
+    pub fn terms(&self, number: usize) -> &[&'e Expr] {
+        &self.alternatives[number]
+    }
+
     /// The range of one alternative, together with the scan's other conditions; `None` if that is the whole index.
     pub fn fit_one(&self, number: usize, candidate: &Candidate<'_>, common: &[Sarg]) -> Option<Fit> {
         let own = candidate.keys.sargs(self.alternatives[number].iter().copied(), self.first_term);
-        // A list would be copied into each alternative.
-        let common = common.iter().filter(|sarg| !matches!(&sarg.kind, SargKind::Match(list) if most_values(list) > 1));
-        Some(Fit::of(&candidate.index.columns, own.iter().chain(common)))
-            .filter(|fit| !own.is_empty() && !fit.is_whole())
+        Some(Fit::of_alternative(candidate, &own, common)).filter(|fit| !own.is_empty() && !fit.is_whole())
     }
 }
 

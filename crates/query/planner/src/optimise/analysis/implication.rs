@@ -15,8 +15,9 @@ use super::sargs::without_widening;
 const PAIRS_MAX: usize = 100_000;
 
 /// Whether `conclusion` is true for every row for which all `premises` are. False if that cannot be proved.
-pub fn implies(premises: &[Expr], conclusion: &Expr) -> bool {
-    let (premise, conclusion) = (Formula::All(premises.iter().map(Formula::of).collect()), Formula::of(conclusion));
+pub fn implies<'e>(premises: impl IntoIterator<Item = &'e Expr>, conclusion: &Expr) -> bool {
+    let (premise, conclusion) =
+        (Formula::All(premises.into_iter().map(Formula::of).collect()), Formula::of(conclusion));
     Prover { budget: PAIRS_MAX }.implies(&premise, &conclusion)
 }
 

@@ -16,7 +16,7 @@ pub struct TableScan<'p> {
     pub ids: &'p [usize],
 }
 
-/// An index that has an entry for every row that a scan must return.
+/// An index that a scan can read for the rows that meet its predicate.
 pub struct Candidate<'p> {
     pub index: &'p IndexDescriptor,
     /// Recognises its key parts in the conditions of the scan.
@@ -57,12 +57,20 @@ impl<'p> TableScan<'p> {
     /// The indexes of any kind that the scan may read for the rows that meet `conditions`. A partial index is one only if
     /// these imply its predicate.
     pub fn candidates_given(self, conditions: &'p [Expr]) -> impl Iterator<Item = Candidate<'p>> {
+        self.candidates_if(move |predicate| predicate.is_none_or(|predicate| implies(conditions, predicate)))
+    }
+
+    /// The readable indexes whose predicate, or lack of one, passes a test.
+    pub fn candidates_if(self, accepts: impl Fn(Option<&Expr>) -> bool) -> impl Iterator<Item = Candidate<'p>> {
         let readable = |index: &&IndexDescriptor| index.state == IndexState::Public && index.is_stored_as_declared();
         self.scan.table.indexes.iter().filter(readable).filter_map(move |index| {
             let predicate = match &index.predicate {
                 None => None,
-                Some(stored) => Some(self.keys().bind(stored).filter(|predicate| implies(conditions, predicate))?),
+                Some(stored) => Some(self.keys().bind(stored)?),
             };
+            if !accepts(predicate.as_ref()) {
+                return None;
+            }
             let keys = self.keys_of(index);
             // An exclusion constraint that begins with a shape has the keys of an inverted index on it.
             let classes = match self.scan.table.spatial_parts(index).first() {

@@ -100,8 +100,12 @@ impl InvertedSize {
 }
 
 /// A search of `indexes` that finds at least the rows which satisfy all `conditions`; `None` if no index helps.
-pub fn search_for(indexes: &[Candidate<'_>], conditions: &[Expr]) -> Option<InvertedSearch> {
-    let mut searches: Vec<_> = conditions.iter().filter_map(|condition| search_for_one(indexes, condition)).collect();
+pub fn search_for<'e>(
+    indexes: &[Candidate<'_>],
+    conditions: impl IntoIterator<Item = &'e Expr>,
+) -> Option<InvertedSearch> {
+    let mut searches: Vec<_> =
+        conditions.into_iter().filter_map(|condition| search_for_one(indexes, condition)).collect();
     if searches.len() > 1 { Some(InvertedSearch::Intersection(searches)) } else { searches.pop() }
 }
 

@@ -5,6 +5,8 @@
 //! search of the inverted indexes, and a list of `ctid`s. If the entries lack a column, each row is also fetched by its
 //! primary key.
 
+mod unions;
+
 use std::rc::Rc;
 
 use catalog::{ColumnId, IndexDescriptor, SystemColumn};
@@ -183,7 +185,7 @@ impl<'g> Generator<'g> {
             let access = self.by_ranges(index, fit);
             if let (true, KeyRanges::Some(ranges)) = (access.is_only_for_order, &access.ranges) {
                 // A union falls back to reading the table when the pattern turns out to have no prefix.
-                all.extend(self.union(vec![(index.candidate.index, ranges.clone())]));
+                all.extend(self.union(vec![(&index.candidate, ranges.clone())], Vec::new()));
             }
             all.push(access);
             all.extend(skipping);
@@ -193,8 +195,9 @@ impl<'g> Generator<'g> {
             all.extend(
                 indexes.iter().filter_map(|index| Some(self.by_ranges(index, or.fit(&index.candidate, &index.sargs)?))),
             );
-            all.extend(self.union_of(&or, &indexes));
+            all.extend(self.union_of(&or, &indexes, &inverted));
         }
+        all.extend(self.conditions.iter().filter_map(|condition| self.union_of_list(condition)));
         all.extend(self.intersection(&indexes));
         all.extend(self.inverted(&inverted));
         // A table whose primary key cannot be searched can still be read.
@@ -325,31 +328,6 @@ impl<'g> Generator<'g> {
             .map(|(_, condition)| condition)
     }
 
-    /// Each alternative through its best index.
-    fn union_of(&self, or: &Disjunction<'_>, indexes: &[OrderedIndex<'_>]) -> Option<Access> {
-        let mut branches: Vec<(&IndexDescriptor, Vec<KeyRange>)> = Vec::new();
-        for number in 0..or.len() {
-            let fits = indexes.iter().filter_map(|OrderedIndex { candidate, sargs }| {
-                let fit = or.fit_one(number, candidate, sargs)?;
-                Some((self.size(candidate.index, &fit.ranges).rows, candidate.index, fit.ranges))
-            });
-            let (_, index, ranges) = fits.min_by(|a, b| a.0.total_cmp(&b.0))?;
-            match branches.iter_mut().find(|(known, _)| known.id == index.id) {
-                Some((_, known)) => known.extend(ranges),
-                None => branches.push((index, ranges)),
-            }
-        }
-        self.union(branches)
-    }
-
-    fn union(&self, branches: Vec<(&IndexDescriptor, Vec<KeyRange>)>) -> Option<Access> {
-        let sizes = branches.iter().map(|(index, ranges)| self.size(index, ranges));
-        let (seeks, rows) = sizes.fold((0.0, 0.0), |(seeks, rows), size| (seeks + size.seeks, rows + size.rows));
-        let trips = branches.len() as f64;
-        let scans = branches.into_iter().map(|(index, ranges)| self.key_scan(index, ranges)).collect::<Option<_>>()?;
-        Some(self.by_primary_keys(KeyRanges::Union(scans), seeks * SEEK + rows * COLLECT, trips, rows))
-    }
-
     /// The most selective secondary index, and the most selective one that serves other conditions.
     fn intersection(&self, indexes: &[OrderedIndex<'_>]) -> Option<Access> {
         let scan = self.table.scan;
@@ -370,7 +348,10 @@ impl<'g> Generator<'g> {
         let work = (first.0.seeks + second.0.seeks) * SEEK + (first.0.rows + second.0.rows) * COLLECT;
         let served = first.2.consumed.iter().chain(&second.2.consumed).map(|number| &self.conditions[*number]);
         let rows = (table_rows(scan) * self.cx.estimator().of_all(served)).max(1.0);
-        let scans = vec![self.key_scan(first.1, first.2.ranges)?, self.key_scan(second.1, second.2.ranges)?];
+        let scans = vec![
+            self.key_scan(first.1.id, KeyRanges::Some(first.2.ranges))?,
+            self.key_scan(second.1.id, KeyRanges::Some(second.2.ranges))?,
+        ];
         Some(self.by_primary_keys(KeyRanges::Intersection(scans), work + INTERSECTION_COST_MIN, 2.0, rows))
     }
 
@@ -382,11 +363,10 @@ impl<'g> Generator<'g> {
     }
 
     /// A scan of an index that returns primary keys.
-    fn key_scan(&self, index: &IndexDescriptor, ranges: Vec<KeyRange>) -> Option<Scan> {
+    fn key_scan(&self, index: IndexId, ranges: KeyRanges) -> Option<Scan> {
         let Scan { table, statistics, .. } = self.table.scan;
         let primary_key = table.primary()?.columns.iter().map(|part| part.column).collect();
-        let (ranges, statistics) = (KeyRanges::Some(ranges), statistics.clone());
-        Some(Scan { index: index.id, ranges, statistics, ..Scan::new(table.clone(), primary_key) })
+        Some(Scan { index, ranges, statistics: statistics.clone(), ..Scan::new(table.clone(), primary_key) })
     }
 
     /// An access that first collects primary keys, with so much work and so many requests, and then fetches their rows.

@@ -24,7 +24,11 @@ pub(super) fn condition(catalog: Deparser<'_>, scan: &Scan, outer: &[String]) ->
         (KeyRanges::Union(scans) | KeyRanges::Intersection(scans), _) => {
             let branch = |scan: &Scan| {
                 let name = scan.table.index(scan.index).map_or("?", |index| &index.name);
-                format!("{} using {name}", condition(catalog, scan, outer))
+                match scan.ranges {
+                    KeyRanges::All => format!("all of {name}"),
+                    KeyRanges::Inverted(_) => condition(catalog, scan, outer),
+                    _ => format!("{} using {name}", condition(catalog, scan, outer)),
+                }
             };
             let word = if matches!(scan.ranges, KeyRanges::Union(_)) { " OR " } else { " AND " };
             scans.iter().map(branch).collect::<Vec<_>>().join(word)
