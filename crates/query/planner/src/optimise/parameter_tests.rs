@@ -5,6 +5,7 @@
 //! owner = coalesce($1, owner)                 owner = owner, or owner = $1
 //! ORDER BY CASE WHEN $1 = 'age' THEN age END  age, or NULL
 //! state = $1                                  state = 'open', if that is the value and a partial index has this predicate
+//! data ->> $1                                 data ->> 'sku', if that is the value and an index has this key
 //! ```
 //!
 //! Only the outcomes of such *tests* enter the plan, so it serves all values with the same outcomes. Which tests a plan has
@@ -40,6 +41,8 @@ enum Test {
     Condition(Expr),
     /// Whether a comparison of a column with parameters implies a term of an index predicate.
     Implication { comparison: Expr, term: Expr },
+    /// Whether an expression with parameters is the key expression of an index.
+    Key { written: Expr, key: Expr },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +58,10 @@ impl ParameterTests {
     /// Finds the tests of a bound plan whose first `parameters` slots are fixed when it starts. With `values`, it also
     /// simplifies the plan by their outcomes.
     pub fn settle(plan: &mut Plan, parameters: usize, values: Option<&EvalContext<'_>>) -> ParameterTests {
-        let mut finder = Finder { parameters, values, terms: Vec::new(), tests: Vec::new() };
+        let mut finder = Finder { parameters, values, terms: Vec::new(), keys: Vec::new(), tests: Vec::new() };
         if parameters > 0 && plan.nodes().any(|node| node.scan().is_some()) {
             predicate_terms(plan, &mut finder.terms);
+            key_expressions(plan, &mut finder.keys);
             finder.visit(plan, &mut ColumnSet::default());
         }
         ParameterTests(finder.tests)
@@ -80,6 +84,8 @@ impl Test {
                 Ok(Datum::Null) => Outcome::Value(None),
                 _ => Outcome::Undecided,
             },
+            Test::Key { written, key } if with_values(written, values).same_as(key) => Outcome::Equivalent,
+            Test::Key { .. } => Outcome::Undecided,
             Test::Implication { comparison, term } => {
                 let comparison = with_values(comparison, values);
                 if !implies(std::slice::from_ref(&comparison), term) {
@@ -122,6 +128,34 @@ fn predicate_terms(plan: &Plan, terms: &mut Vec<(usize, Expr)>) {
     plan.node.input_list().into_iter().for_each(|input| deeper(|| predicate_terms(input, terms)));
 }
 
+/// Collects the key expressions of indexes that contain a constant.
+fn key_expressions(plan: &Plan, keys: &mut Vec<Expr>) {
+    if let Some(table) = TableScan::of(plan) {
+        let stored = table.scan.table.indexes.iter().flat_map(|index| &index.expressions);
+        let bound = stored.filter_map(|stored| table.keys().bind(stored));
+        keys.extend(bound.filter(|key| !is_row_free(key) && key.any(&mut |part| matches!(part, Expr::Const { .. }))));
+    }
+    plan.node.input_list().into_iter().for_each(|input| deeper(|| key_expressions(input, keys)));
+}
+
+fn has_same_operation(a: &Expr, b: &Expr) -> bool {
+    std::mem::discriminant(a) == std::mem::discriminant(b) && a.builtin_function() == b.builtin_function()
+}
+
+/// Whether a simplified expression has the operations and columns of `key`, whatever its other operands are.
+fn has_shape_of(expr: &Expr, key: &Expr) -> bool {
+    match key {
+        Expr::Const { .. } => is_row_free(expr),
+        Expr::Column { .. } => expr.same_as(key),
+        _ => {
+            let (own, others) = (expr.children(), key.children());
+            has_same_operation(expr, key)
+                && own.len() == others.len()
+                && own.into_iter().zip(others).all(|(part, other)| deeper(|| has_shape_of(part, other)))
+        }
+    }
+}
+
 fn only_column(expr: &Expr) -> Option<usize> {
     let mut read = Vec::new();
     columns(expr, &mut |id| read.push(id));
@@ -132,6 +166,7 @@ struct Finder<'f, 'e> {
     parameters: usize,
     values: Option<&'f EvalContext<'e>>,
     terms: Vec<(usize, Expr)>,
+    keys: Vec<Expr>,
     tests: Vec<Test>,
 }
 
@@ -212,10 +247,28 @@ impl Finder<'_, '_> {
             if self.record(Test::Condition(is_null)) == Outcome::Value(Some(false)) {
                 *expr = first;
             }
-        } else if !matches!(expr, Expr::Let { .. }) {
+        } else if !matches!(expr, Expr::Let { .. }) && !self.match_keys(expr) {
             let is_in_branch = is_in_branch || matches!(expr, Expr::Or(_) | Expr::Case { .. });
             expr.for_each_child_mut(&mut |part| deeper(|| self.branches(part, is_in_branch)));
         }
+    }
+
+    /// Replaces an expression by the index key that it is for the values. Returns whether any values could make it one.
+    fn match_keys(&mut self, expr: &mut Expr) -> bool {
+        let mut keys: Vec<Expr> =
+            self.keys.iter().filter(|key| has_same_operation(expr, key) && key.ty() == expr.ty()).cloned().collect();
+        if keys.is_empty() || !self.has_fixed_parameters(expr) {
+            return false;
+        }
+        let mut written = expr.clone();
+        simplify_expr(&mut written);
+        keys.retain(|key| has_shape_of(&written, key));
+        for key in &keys {
+            if self.record(Test::Key { written: written.clone(), key: key.clone() }) == Outcome::Equivalent {
+                expr.clone_from(key);
+            }
+        }
+        !keys.is_empty()
     }
 
     /// The parameter of `coalesce($1, column)`.
@@ -232,10 +285,13 @@ impl Finder<'_, '_> {
 
     /// Whether an expression has parameters, depends on nothing else but columns, and cannot fail.
     fn varies_by_parameters(&self, expr: &Expr) -> bool {
+        self.has_fixed_parameters(expr) && !can_fail(expr) && expr.volatility() == Volatility::Immutable
+    }
+
+    /// Whether an expression has parameters, all of which are fixed when the plan starts.
+    fn has_fixed_parameters(&self, expr: &Expr) -> bool {
         expr.any(&mut |part| matches!(part, Expr::Param { .. }))
             && !expr.any(&mut |part| matches!(part, Expr::Param { index, .. } if *index >= self.parameters))
-            && !can_fail(expr)
-            && expr.volatility() == Volatility::Immutable
     }
 
     fn record(&mut self, test: Test) -> Outcome {
