@@ -62,7 +62,7 @@ pub(super) async fn candidates(
     let mut queries = Vec::new();
     for term in search.terms() {
         let operand = ctx.value(&term.operand, &[]).await?;
-        queries.push(term.class.query(term.function, &operand, term.operand.ty(), &ctx.eval())?);
+        queries.push(term.query(&operand, &ctx.eval())?);
     }
     let mut postings = Postings::of_search(table, search, &mut queries.into_iter())?;
     if matches!(postings, Postings::All) {

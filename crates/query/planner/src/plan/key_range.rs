@@ -4,10 +4,11 @@
 //! row. They are evaluated when the scan starts, and need not have the type of the index column ([`Conversion`]).
 
 use functions::Expr;
-use functions::inverted::OperatorClass;
+use functions::inverted::{OperatorClass, Query};
 use keyspace::IndexId;
+use sqlstate::SqlResult;
 use types::range_keys::RangeRelation;
-use types::{FunctionId, SqlType};
+use types::{Datum, EvalContext, FunctionId, SqlType};
 
 use super::Scan;
 
@@ -53,6 +54,26 @@ pub struct InvertedTerm {
     pub class: OperatorClass,
     pub function: FunctionId,
     pub operand: Expr,
+    /// The operand is the array of an ANY.
+    pub is_any: bool,
+}
+
+/// The posting lists for a longer array would take too much memory.
+const ANY_ELEMENTS_MAX: usize = 10_000;
+
+impl InvertedTerm {
+    /// The entries to look for, given the value of the operand.
+    pub fn query(&self, operand: &Datum, eval: &EvalContext<'_>) -> SqlResult<Query> {
+        match operand {
+            Datum::Array(array) if self.is_any && array.elements.len() > ANY_ELEMENTS_MAX => Ok(Query::All),
+            Datum::Array(array) if self.is_any => {
+                let each =
+                    array.elements.iter().map(|value| self.class.query(self.function, value, array.element, eval));
+                each.collect::<SqlResult<Vec<Query>>>().map(Query::Or)
+            }
+            _ => self.class.query(self.function, operand, self.operand.ty(), eval),
+        }
+    }
 }
 
 impl InvertedSearch {

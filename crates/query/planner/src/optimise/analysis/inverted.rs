@@ -1,8 +1,8 @@
 //! Matches conditions with inverted indexes, and estimates the work of a search.
 
-use functions::Expr;
 use functions::distance::Distance;
 use functions::inverted::{OperatorClass, Query, spatial};
+use functions::{Expr, Quantifier};
 use types::{FunctionId, KeyFidelity, SqlType, operators};
 
 use super::indexes::Candidate;
@@ -45,11 +45,15 @@ impl Estimator<'_> {
         let (rows, operand, index) = (table_rows(scan), self.value(&term.operand), scan.table.index(term.index));
         let column = index.and_then(|index| unprotected_key_statistics(scan, index, index.columns[term.part].column));
         let terms = column.and_then(|column| column.terms.as_ref()).filter(|terms| terms.covers(term.class));
-        let query = |value| term.class.query(term.function, value, term.operand.ty(), self.eval).ok();
+        let query = |value| term.query(value, self.eval).ok();
         match (column, terms.and_then(|terms| Some((terms, query(operand.as_ref()?)?)))) {
             (_, Some((terms, query))) => InvertedSize::of_query(terms, &query, rows),
             (Some(column), None) if term.class == OperatorClass::Scalar && column.distinct > 0.0 => {
-                InvertedSize::of_list(rows * column.equal_fraction(operand.as_ref()))
+                let fraction = match term.is_any {
+                    true => self.of_array(column, &term.operand),
+                    false => column.equal_fraction(operand.as_ref()),
+                };
+                InvertedSize::of_list(rows * fraction)
             }
             _ if scan.statistics.is_some() => InvertedSize::of_list(rows * EQUALITY),
             _ => InvertedSize::of_list(UNANALYSED_ROWS),
@@ -115,6 +119,10 @@ fn search_for_one(indexes: &[Candidate<'_>], condition: &Expr) -> Option<Inverte
         Expr::Or(terms) => {
             terms.iter().map(|term| search_for_one(indexes, term)).collect::<Option<_>>().map(InvertedSearch::Union)
         }
+        Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any } => {
+            let term = term(indexes, *operator, left, array, OperatorClass::supports)?;
+            Some(InvertedSearch::Term(InvertedTerm { is_any: true, ..term }))
+        }
         _ => term_of_call(indexes, condition, OperatorClass::supports).map(InvertedSearch::Term),
     }
 }
@@ -158,7 +166,14 @@ fn term(
         }
         let mut parts = index.columns.iter().zip(classes);
         let part = parts.position(|(part, class)| part.column == column && serves(*class, function))?;
-        Some(InvertedTerm { index: index.id, part, class: classes[part], function, operand: operand.clone() })
+        Some(InvertedTerm {
+            index: index.id,
+            part,
+            class: classes[part],
+            function,
+            operand: operand.clone(),
+            is_any: false,
+        })
     })
 }
 

@@ -287,7 +287,7 @@ impl<'e> Estimator<'e> {
         extrapolated(list, |item| column.equal_fraction(self.value(item).as_ref()))
     }
 
-    fn of_array(self, column: &ColumnStatistics, array: &Expr) -> f64 {
+    pub(super) fn of_array(self, column: &ColumnStatistics, array: &Expr) -> f64 {
         match self.value(array) {
             Some(Datum::Array(array)) => extrapolated(&array.elements, |value| column.equal_fraction(Some(value))),
             _ => column.equal_fraction(None) * UNKNOWN_COUNT as f64,

@@ -56,12 +56,9 @@ fn inverted(catalog: Deparser<'_>, table: &Table, search: &InvertedSearch) -> St
         InvertedSearch::Union(parts) => joined(parts, " OR "),
         InvertedSearch::Term(term) => table.index(term.index).map_or(String::new(), |index| {
             let part = &part_names(catalog, table, &index.columns, &index.expressions)[term.part];
-            format!(
-                "({part} {} {}) using {}",
-                symbol(term.function),
-                expression(catalog, &term.operand, &[]),
-                index.name
-            )
+            let operand = expression(catalog, &term.operand, &[]);
+            let operand = if term.is_any { format!("ANY ({operand})") } else { operand };
+            format!("({part} {} {operand}) using {}", symbol(term.function), index.name)
         }),
     }
 }
