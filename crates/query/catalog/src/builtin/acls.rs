@@ -7,8 +7,13 @@ use types::{FunctionId, Oid};
 use super::{CAIRN, ROOT, is_builtin_schema, relation, roles};
 use crate::descriptor::{Acl, AclClass, AclItem, PUBLIC_ROLE, Privileges, Securable, TableDescriptor};
 
-/// The relations of `pg_catalog` that only superusers may read: they can hold secrets or users' data.
-const PRIVATE: [&str; 11] = [
+/// The relations that only superusers may read, as in PostgreSQL. Most can hold secrets or users' data.
+const PRIVATE: [&str; 18] = [
+    "_pg_foreign_data_wrappers",
+    "_pg_foreign_servers",
+    "_pg_foreign_table_columns",
+    "_pg_foreign_tables",
+    "_pg_user_mappings",
     "pg_authid",
     "pg_config",
     "pg_file_settings",
@@ -20,7 +25,12 @@ const PRIVATE: [&str; 11] = [
     "pg_statistic",
     "pg_statistic_ext_data",
     "pg_user_mapping",
+    "sql_parts",
+    "transforms",
 ];
+
+/// The relations of `pg_catalog` that need `pg_read_all_stats`.
+const MEMORY_VIEWS: [&str; 2] = ["pg_backend_memory_contexts", "pg_shmem_allocations"];
 
 /// The relations of `cairn` that every role may read. The others show keys and statements of all roles.
 const PUBLIC_IN_CAIRN: [&str; 4] = ["branches", "fast_paths", "nodes", "settings"];
@@ -122,8 +132,9 @@ fn callers(function: FunctionId) -> Option<&'static [Oid]> {
 
 fn readers(table: &TableDescriptor) -> Option<AclItem> {
     let name = table.name.as_str();
-    let grantee =
-        if table.schema == CAIRN && !PUBLIC_IN_CAIRN.contains(&name) { roles::READ_ALL_STATS } else { PUBLIC_ROLE };
+    let is_for_monitoring =
+        if table.schema == CAIRN { !PUBLIC_IN_CAIRN.contains(&name) } else { MEMORY_VIEWS.contains(&name) };
+    let grantee = if is_for_monitoring { roles::READ_ALL_STATS } else { PUBLIC_ROLE };
     (!PRIVATE.contains(&name)).then(|| AclItem::new(grantee, ROOT, Privileges::SELECT))
 }
 
