@@ -66,6 +66,8 @@ pub struct Predicate {
     pub selectivity: f64,
     /// The condition as a hash key, with the relations that its left and its right side read.
     pub key: Option<(JoinKey, RelationSet, RelationSet)>,
+    /// Of that key alone.
+    pub key_selectivity: f64,
 }
 
 pub struct Class {
@@ -186,6 +188,17 @@ impl JoinGraph {
                 known[a.min(b).min(known.len() - 1)]
             }
         }
+    }
+
+    /// The fraction of all pairs of rows that have equal hash keys. `None` unless the join has both keys and other conditions.
+    pub fn tested_share(&self, link: &Link) -> Option<f64> {
+        let keys = link.terms.iter().filter(|term| self.key(**term, link.left, link.right).is_some());
+        let selectivity = |term: &Term| match *term {
+            Term::Predicate(number) => self.predicates[number].key_selectivity,
+            Term::Class(_) => self.selectivity(*term, link),
+        };
+        let has_both = link.terms.len() > 1 && (1..link.terms.len()).contains(&keys.clone().count());
+        has_both.then(|| keys.map(selectivity).product::<f64>())
     }
 
     /// The expressions over `left` and over `right` that a term equates, if rows can be hashed by them.

@@ -97,6 +97,11 @@ impl GraphBuilder {
             let selectivity = equalities.selectivity(&keys) * self.selectivity_on(largest, others, equalities);
             self.graph.predicates[numbers[0]].selectivity = selectivity;
         }
+        for predicate in &mut self.graph.predicates {
+            if let Some((key, ..)) = &predicate.key {
+                predicate.key_selectivity = equalities.selectivity(&[(&key.left, &key.right)]);
+            }
+        }
         for number in 0..self.graph.classes.len() {
             let class = &mut self.graph.classes[number];
             class.parameter = parameters::of_class(*classes + number);
@@ -133,7 +138,7 @@ impl GraphBuilder {
             let (left, right) = (self.relations_of(&key.left), self.relations_of(&key.right));
             (key, left, right)
         });
-        Predicate { needs: self.relations_of(&condition), selectivity: 1.0, key, condition }
+        Predicate { needs: self.relations_of(&condition), selectivity: 1.0, key, key_selectivity: 1.0, condition }
     }
 
     /// Estimates predicates as conditions on one relation, with unknown values for the columns of the others.

@@ -34,6 +34,12 @@ const READ_AHEAD_RATIO: f64 = 4.0;
 /// A join that discards rows is charged up to this fraction before its first one.
 const HEDGED_FRACTION: f64 = 0.001;
 
+/// The prices of hashing and merging a row include testing so many pairs with equal keys.
+const INCLUDED_PAIRS: f64 = 8.0;
+
+/// A semi or anti join stops at the first match. Like a filtered scan, it is charged a fraction of the search for it.
+const SEARCHED_FRACTION: f64 = 0.015;
+
 /// Against a table without statistics, a list of values counts as no longer than this. The table's size is a guess, and a
 /// long list is a sign of a large one.
 const LIST_ROWS_MAX: f64 = 100.0;
@@ -214,7 +220,18 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         };
         let each = if keys().next().is_some() { PROBE } else { inner_rows * PAIR };
         let cost = outer_cost.after(inner_cost).upfront(inner_rows * BUILD).streaming(outer_rows * each);
-        self.offer(sides, JoinMethod::Hash, [outer, inner], cost, paths);
+        self.offer(sides, JoinMethod::Hash, [outer, inner], cost.streaming(self.pair_tests(sides)), paths);
+    }
+
+    /// The work of testing the other conditions on the pairs with equal keys. It is quadratic if the keys have few values.
+    fn pair_tests(&self, sides: &Sides<'_, 'm>) -> f64 {
+        let Some(share) = self.graph.tested_share(sides.link) else { return 0.0 };
+        let (outer, inner) = (sides.outer.rows, sides.inner.rows);
+        let work = (outer * inner * share - (outer + inner) * INCLUDED_PAIRS).max(0.0) * PAIR;
+        match sides.link.kind.returns_right() {
+            true => work,
+            false => outer * Cost::default().streaming(work / outer.max(1.0)).hedged(SEARCHED_FRACTION).startup,
+        }
     }
 
     /// Merges by the term at `position`, if both inputs have its order without a sort.
@@ -232,7 +249,13 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         for outer in outers.iter() {
             // The first outer row may match the last inner one.
             let cost = outer.cost.after(inner.cost).upfront(inner.rows * MERGE).streaming(outer.rows * PROBE);
-            self.offer(sides, JoinMethod::Merge(position), [outer, &inner], cost, paths);
+            self.offer(
+                sides,
+                JoinMethod::Merge(position),
+                [outer, &inner],
+                cost.streaming(self.pair_tests(sides)),
+                paths,
+            );
         }
         Some(())
     }
