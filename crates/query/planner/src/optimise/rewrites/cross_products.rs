@@ -9,7 +9,7 @@
 //!
 //! The same holds for a lateral item, as in `FROM a, b, unnest(a.ids) id WHERE b.id = id`. Above a join that has a condition
 //! of its own, the subquery stays, and runs only for the rows that the join keeps. One that can fail stays above any
-//! condition that may spare it rows.
+//! condition that may spare it some of its rows.
 //!
 //! A semi join that links both sides, as in `(a.id, b.id) IN (SELECT …)`, becomes an inner join with the distinct rows of its
 //! subquery. The search can then join these before the second side.
@@ -24,9 +24,9 @@ use super::push_filters::push_filters;
 use crate::optimise::analysis::sargs::{conditions_of, plain_column};
 use crate::optimise::analysis::sides::join_key;
 use crate::optimise::logical::{ColumnSet, PassContext, refers_to};
-use crate::plan::expression::columns;
+use crate::plan::expression::{columns, is_row_free};
 use crate::plan::failure::can_fail;
-use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan, Scan};
 
 pub fn join_by_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, join_by_subqueries)?;
@@ -104,20 +104,30 @@ fn may_fail(apply: &Apply) -> bool {
     !is_total || apply.inner.can_fail() || operands.any(can_fail)
 }
 
-/// Whether no condition of the joins on a route, or of their other sides, removes rows of its end.
+/// Whether the joins on a route keep all rows of its end, unless one of their other sides is empty. A condition without
+/// columns may empty that side in order to guard the subquery.
 fn keeps_all_rows(mut plan: &Plan, route: &[usize]) -> bool {
     for side in route {
         let Node::Join(join) = &plan.node else { return false };
         let (own, other) = if *side == 0 { (&*join.left, &*join.right) } else { (&*join.right, &*join.left) };
-        let is_whole_table = other.node.scan().is_some_and(|scan| scan.filter.is_none());
+        let is_guarded = other.nodes().any(has_one_time_condition);
         match join.kind {
             JoinKind::Left => {}
-            JoinKind::Inner if join.condition.is_none() && is_whole_table => {}
+            JoinKind::Inner if join.condition.is_none() && !is_guarded => {}
             _ => return false,
         }
         plan = own;
     }
     true
+}
+
+fn has_one_time_condition(node: &Node) -> bool {
+    match node {
+        Node::Scan(Scan { filter: Some(condition), .. })
+        | Node::VirtualScan { filter: Some(condition), .. }
+        | Node::Filter { condition, .. } => conditions_of(condition).iter().any(is_row_free),
+        _ => false,
+    }
 }
 
 /// The operands of `=` or `= ANY`.
