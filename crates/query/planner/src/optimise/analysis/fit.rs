@@ -10,6 +10,9 @@ use crate::plan::{KeyMatch, KeyRange};
 /// The most combinations of values that lists on several columns may make.
 const COMBINATIONS_MAX: usize = 10_000;
 
+/// The most alternatives of two ORs together.
+const PRODUCT_MAX: usize = 36;
+
 /// Ranges that contain every row that meets the conditions.
 pub struct Fit {
     pub ranges: Vec<KeyRange>,
@@ -83,6 +86,18 @@ pub struct Disjunction<'e> {
 impl<'e> Disjunction<'e> {
     pub fn of(conditions: &'e [Expr], number: usize) -> Disjunction<'e> {
         Disjunction { condition: number, first_term: conditions.len(), alternatives: alternatives(&conditions[number]) }
+    }
+
+    /// This condition narrowed by another, as a lower bound on a row is by an upper one. `None` if that is too large.
+    pub fn narrowed_by(&self, other: &Disjunction<'e>) -> Option<Disjunction<'e>> {
+        if self.len().saturating_mul(other.len()) > PRODUCT_MAX {
+            return None;
+        }
+        let mut alternatives: Vec<Vec<&'e Expr>> = Vec::new();
+        for own in &self.alternatives {
+            alternatives.extend(other.alternatives.iter().map(|terms| [&own[..], &terms[..]].concat()));
+        }
+        Some(Disjunction { alternatives, ..*self })
     }
 
     /// The ranges of all alternatives in one index; `None` if it does not serve one of them.

@@ -190,13 +190,10 @@ impl<'g> Generator<'g> {
             all.push(access);
             all.extend(skipping);
         }
-        for number in (0..self.conditions.len()).filter(|number| matches!(self.conditions[*number], Expr::Or(_))) {
-            let or = Disjunction::of(self.conditions, number);
-            all.extend(
-                indexes.iter().filter_map(|index| Some(self.by_ranges(index, or.fit(&index.candidate, &index.sargs)?))),
-            );
-            all.extend(self.union_of(&or, &indexes, &inverted));
-        }
+        let numbers = (0..self.conditions.len()).filter(|number| matches!(self.conditions[*number], Expr::Or(_)));
+        let ors: Vec<Disjunction<'_>> = numbers.map(|number| Disjunction::of(self.conditions, number)).collect();
+        all.extend(indexes.iter().flat_map(|index| self.by_alternatives(index, &ors)));
+        all.extend(ors.iter().filter_map(|or| self.union_of(or, &indexes, &inverted)));
         all.extend(self.conditions.iter().filter_map(|condition| self.union_of_list(condition)));
         all.extend(self.intersection(&indexes));
         all.extend(self.inverted(&inverted));
@@ -261,6 +258,18 @@ impl<'g> Generator<'g> {
             is_covering,
             fixed: ordered.sargs.iter().filter(fixes).map(|sarg| sarg.column).collect(),
         }
+    }
+
+    /// The ranges of each OR that the index serves, alone and together with the previous such OR.
+    fn by_alternatives(&self, index: &OrderedIndex<'_>, ors: &[Disjunction<'_>]) -> Vec<Access> {
+        let (mut fits, mut previous) = (Vec::new(), None);
+        for or in ors {
+            let Some(fit) = or.fit(&index.candidate, &index.sargs) else { continue };
+            fits.push(fit);
+            let both = previous.replace(or).and_then(|other| or.narrowed_by(other));
+            fits.extend(both.and_then(|both| both.fit(&index.candidate, &index.sargs)));
+        }
+        fits.into_iter().map(|fit| self.by_ranges(index, fit)).collect()
     }
 
     /// Continues a range behind the key parts that have no equality, once for each of their values.
