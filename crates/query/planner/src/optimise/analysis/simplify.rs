@@ -1,7 +1,7 @@
 //! The canonical form of expressions: constants are folded, AND and OR are flat, and NOT is pushed inwards.
 
 use functions::Expr;
-use types::{Datum, SqlType, Volatility, operators};
+use types::{Datum, FunctionId, SqlType, Volatility, operators};
 
 use super::nulls::is_strict;
 use super::sargs::conditions_of;
@@ -34,6 +34,10 @@ pub fn simplify_expr(expr: &mut Expr) {
         Expr::Call { function, args, ty } if args.iter().any(is_null) && is_strict(*function) => {
             *expr = constant(Datum::Null, *ty);
         }
+        Expr::Call { function, args, .. } => match truth_test(*function, args) {
+            Some(simpler) => *expr = simpler,
+            None => fold(expr),
+        },
         Expr::Case { whens, otherwise: None, ty } if whens.iter().all(|(when, _)| is_skipped(when)) => {
             *expr = constant(Datum::Null, *ty);
         }
@@ -45,16 +49,34 @@ pub fn simplify_expr(expr: &mut Expr) {
     remove_neutral_cast(expr);
 }
 
+/// A comparison with TRUE or FALSE in a form that an index serves: `(a < b) = false` as `a >= b`, `c <> true` as `c = false`.
+fn truth_test(function: FunctionId, args: &[Expr]) -> Option<Expr> {
+    let (test, value) = match args {
+        [Expr::Const { .. }, Expr::Const { .. }] => return None,
+        [test, Expr::Const { value: Datum::Bool(value), .. }]
+        | [Expr::Const { value: Datum::Bool(value), .. }, test] => (test, *value),
+        _ => return None,
+    };
+    let (equals, wanted) = match operators::conventional(function)?.name {
+        "=" => (function, value),
+        "<>" => (operators::negator(function)?, !value),
+        _ => return None,
+    };
+    let is_condition = matches!(test, Expr::And(_) | Expr::Or(_) | Expr::IsNull { .. })
+        || test.builtin_function().and_then(operators::conventional).is_some();
+    if is_condition && test.ty() == SqlType::BOOL {
+        return Some(if wanted { test.clone() } else { negated(test.clone()) });
+    }
+    (equals != function).then(|| Expr::Call {
+        function: equals,
+        args: vec![test.clone(), boolean(wanted)],
+        ty: SqlType::BOOL,
+    })
+}
+
 /// The operand that is the value of the expression for every row, if there is one.
 fn selected_operand(expr: &Expr) -> Option<&Expr> {
     match expr {
-        // `(a < b) = true`
-        Expr::Call { function, args, .. } => {
-            let [test, Expr::Const { value: Datum::Bool(true), .. }] = &args[..] else { return None };
-            let is_condition = matches!(test, Expr::And(_) | Expr::Or(_))
-                || test.builtin_function().and_then(operators::conventional).is_some();
-            (is_condition && operators::conventional(*function)?.name == "=").then_some(test)
-        }
         Expr::Field { arg, index, .. } => match &**arg {
             Expr::Row { fields, .. } if !is_volatile(arg) => fields.get(*index),
             _ => None,
