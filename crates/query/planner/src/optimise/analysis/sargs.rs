@@ -257,6 +257,13 @@ impl<'t> Keys<'t> {
             _ if !sort_alike(collation, value.ty().collation) && value.ty().collation != Collation::DEFAULT => {}
             name @ (">" | ">=") => found(column, lower(name == ">="), exact),
             name @ ("<" | "<=") => found(column, upper(name == "<="), exact),
+            "<<" | "<<=" if self.type_of(column)?.base() == SqlType::INET => {
+                let first = inet_call("network", vec![value.clone()])?;
+                let whole_mask = constant(Datum::Int4(-1), SqlType::INT4);
+                let last = inet_call("set_masklen", vec![inet_call("broadcast", vec![value.clone()])?, whole_mask])?;
+                found(column, SargKind::Bound(KeyBound::Lower { value: first, inclusive: true }), false);
+                found(column, SargKind::Bound(KeyBound::Upper { value: last, inclusive: true }), false);
+            }
             "~~" if value.ty().base() == SqlType::TEXT
                 && sort_alike(collation, Collation::C)
                 && may_have_prefix(value) =>
@@ -313,6 +320,12 @@ pub fn is_later_datetime(from: SqlType, to: SqlType) -> bool {
     )
 }
 
+/// A call of a function of an `inet`, whose result is taken as one.
+fn inet_call(name: &str, args: Vec<Expr>) -> Option<Expr> {
+    let entry = functions::by_name(name).iter().find(|entry| entry.args.first() == Some(&SqlType::INET.oid))?;
+    Some(Expr::Call { function: entry.id, args, ty: SqlType::INET })
+}
+
 fn is(value: bool) -> SargKind {
     SargKind::Match(KeyMatch::Value(boolean(value)))
 }
@@ -332,6 +345,9 @@ fn may_have_prefix(pattern: &Expr) -> bool {
 /// A text that every match of an anchored regular expression begins with.
 fn regex_prefix(pattern: &str) -> Option<&str> {
     let rest = pattern.strip_prefix('^').filter(|rest| !rest.contains('|'))?;
+    // SIMILAR TO puts one group around its pattern.
+    let group = rest.strip_prefix("(?:").or_else(|| rest.strip_prefix('(')).and_then(|rest| rest.strip_suffix(")$"));
+    let rest = group.filter(|inner| !inner.contains(')')).unwrap_or(rest);
     let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !" -/:@_".contains(it)).unwrap_or(rest.len());
     // A quantifier may make the last character optional, also behind a comment in parentheses.
     let is_optional = rest[end..].starts_with(['*', '+', '?', '{', '(']);
