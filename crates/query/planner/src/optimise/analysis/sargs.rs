@@ -193,6 +193,12 @@ impl<'t> Keys<'t> {
 
     fn search(&self, condition: &Expr, found: &mut dyn FnMut(ColumnId, SargKind, bool)) -> Option<()> {
         let is_equality = |function| operators::conventional(function).is_some_and(|operator| operator.name == "=");
+        // A whole comparison can be a key expression.
+        if matches!(condition, Expr::Call { .. } | Expr::IsNull { .. })
+            && let Some(part) = self.key_part(condition)
+        {
+            found(part, is(true), true);
+        }
         let (column, kind) = match condition {
             Expr::Call { function, args, .. } => {
                 let [left, right] = &args[..] else { return None };
