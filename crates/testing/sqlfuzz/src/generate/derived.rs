@@ -145,12 +145,18 @@ impl Generator<'_> {
             return self.index_probe();
         };
         self.scans -= table.relation().scans;
-        let index = self.random.pick(&table.derived);
+        let first = self.derived_test(&table.derived);
+        let second = self.maybe(30, |this| sql!(" OR {}", this.derived_test(&table.derived)));
+        self.finish(Kind::Query, sql!("SELECT * FROM {} WHERE {}{}", &table.name, first, second))
+    }
+
+    fn derived_test(&mut self, indexes: &[DerivedIndex]) -> Sql {
+        let index = self.random.pick(indexes);
         let key = Field::computed(sql!(index.template, &index.column.name), index.family);
         let test = self.test(&Scope::default(), &key, 0);
         let connective = self.random.pick(&["AND", "AND", "AND", "OR", "AND NOT"]);
         let rest = self.maybe(85, |this| sql!(" {} ({})", connective, this.condition(&index.restricted)));
-        self.finish(Kind::Query, sql!("SELECT * FROM {} WHERE {}{}", &table.name, test, rest))
+        sql!("{}{}", test, rest)
     }
 }
 
