@@ -33,3 +33,4 @@ SELECT id FROM member WHERE active <> true;
 SELECT id FROM member WHERE (id > 3) = false;
 SELECT id FROM member WHERE (team, seen) > ({rows} / 10, 0) AND (team, seen) <= ({rows} / 10 + 2, 0);
 SELECT b.id FROM member a JOIN member b ON b.id = (SELECT id FROM member WHERE team = a.id AND seen % 5 = 1) WHERE a.id < 4 AND b.seen > 7;
+SELECT * FROM (SELECT id FROM member FOR UPDATE) locked WHERE id = 5;

@@ -75,7 +75,10 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
             let keys: Definitions<'_> = (0..keys.len()).filter(is_common).map(|key| (ids[key], &keys[key])).collect();
             push_through(input, conditions, &keys, |id| keys.get(id).is_some(), cx)
         }
-        Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None, .. } => {
+        // As in PostgreSQL, a subquery locks only the rows that pass the conditions of the query around it.
+        Node::LockRows { input, limit: None, .. }
+        | Node::Sort { input, limit: None, .. }
+        | Node::Distinct { input, on: None, .. } => {
             push_through(input, conditions, &Definitions::new(&[], []), |_| true, cx)
         }
         Node::Barrier { input } => {
