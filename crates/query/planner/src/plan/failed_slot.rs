@@ -35,7 +35,11 @@ impl Plan {
             }
         }
         is_pending |= match &mut self.node {
-            Node::Scan(scan) => widen(&mut scan.ranges, slot),
+            Node::Scan(scan) => {
+                // The filter of a union has all conditions, and skips the slot for a row that an earlier alternative accepts.
+                let is_union = matches!(scan.ranges, KeyRanges::Union(_));
+                widen(&mut scan.ranges, slot) && !is_union
+            }
             Node::Append(Append { partitioning: Some(partitioning), .. }) => widen(&mut partitioning.ranges, slot),
             _ => false,
         };

@@ -92,13 +92,18 @@ fn may_be_guard(term: &Expr, apply: &Apply) -> bool {
         && scans.any(|scan| scan.filter.as_ref().is_some_and(can_fail_by_row))
 }
 
-/// Whether a guard merely skips a harmless subquery for the rows that another operand of AND or OR has decided.
+/// Whether a guard merely skips a subquery for the rows that another operand of AND or OR has decided. One that can fail runs
+/// early only if indexes may serve all these operands, as in `sender = (SELECT …) OR recipient = (SELECT …)`.
 fn only_saves_work(guard: &Expr, apply: &Apply) -> bool {
     let is_undecided = |term: &Expr| matches!(term, Expr::IsBool { negated: true, .. }) && !is_scan_constant(term);
-    conditions_of(guard).iter().all(is_undecided)
-        && has_valid_result(apply)
-        && !apply.inner.can_fail()
-        && apply.inner.is_repeatable()
+    let is_harmless = || has_valid_result(apply) && !apply.inner.can_fail();
+    let may_be_key = || {
+        !matches!(apply.kind, ApplyKind::Exists)
+            && conditions_of(guard).iter().all(|term| refers_to(term, |id| is_indexed(&apply.outer, id)))
+            && !is_unique_on(&apply.outer, &ColumnSet::default())
+            && !apply.inner.nodes().any(|node| matches!(node, Node::Recursive { .. } | Node::CteScan { .. }))
+    };
+    conditions_of(guard).iter().all(is_undecided) && apply.inner.is_repeatable() && (is_harmless() || may_be_key())
 }
 
 /// Whether the rows of a subquery always make a value.
