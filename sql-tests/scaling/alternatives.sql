@@ -35,3 +35,4 @@ SELECT id FROM member WHERE (team, seen) > ({rows} / 10, 0) AND (team, seen) <= 
 SELECT b.id FROM member a JOIN member b ON b.id = (SELECT id FROM member WHERE team = a.id AND seen % 5 = 1) WHERE a.id < 4 AND b.seen > 7;
 SELECT * FROM (SELECT id FROM member FOR UPDATE) locked WHERE id = 5;
 SELECT id FROM member WHERE id = (SELECT max(id) - 5 FROM member) OR team = (SELECT id FROM member WHERE data ->> 'sku' = 's9');
+SELECT b.id FROM member a JOIN member b ON b.id <= (SELECT max(id) FROM member WHERE team = a.id) WHERE a.id = 1;

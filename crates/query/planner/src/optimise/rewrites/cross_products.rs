@@ -85,7 +85,7 @@ fn destination(plan: &Plan) -> Option<Vec<usize>> {
         },
         _ => return None,
     };
-    let operands = conditions_of(condition).iter().filter_map(equated).flat_map(|(a, b)| [(a, b), (b, a)]);
+    let operands = conditions_of(condition).iter().filter_map(compared).flat_map(|(a, b)| [(a, b), (b, a)]);
     operands.filter(|(key, _)| refers_to(key, |id| results.contains(id))).find_map(|(key, other)| {
         let (mut needed, mut joined) = (Vec::new(), Vec::new());
         for expr in apply.bindings.iter().map(|(_, value)| value).chain(&apply.guard).chain([key]) {
@@ -130,9 +130,10 @@ fn has_one_time_condition(node: &Node) -> bool {
     }
 }
 
-/// The operands of `=` or `= ANY`.
-fn equated(condition: &Expr) -> Option<(&Expr, &Expr)> {
-    operators::conventional(condition.builtin_function()?).filter(|operator| operator.name == "=")?;
+/// The operands of a comparison that an index can serve, also with ANY.
+fn compared(condition: &Expr) -> Option<(&Expr, &Expr)> {
+    operators::conventional(condition.builtin_function()?)
+        .filter(|operator| matches!(operator.name, "=" | "<" | "<=" | ">" | ">="))?;
     match condition {
         Expr::Call { args, .. } => args.first().zip(args.get(1)),
         Expr::AnyAll { left, array, .. } => Some((&**left, &**array)),
