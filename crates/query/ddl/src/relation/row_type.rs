@@ -1,14 +1,15 @@
 //! Keeps stored expressions in step with the composite types that they use, including the row types of tables.
 //!
 //! An expression selects a field by its position, and its constructors and constants list all fields. When a type gains
-//! or loses a field, every expression that can see a value of the type is therefore adjusted.
+//! or loses a field, every expression that can see a value of the type is therefore adjusted. Every statement that adds or
+//! drops a field comes through here, so this is also where a change is refused that something could not follow.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{
-    Catalog, ColumnId, Descriptor, DescriptorId, ObjectId, Referent, RelationKind, StoredExpr, StoredQuery,
-    TableDescriptor, TypeDefinition,
+    Catalog, ColumnId, Descriptor, DescriptorId, IndexColumn, ObjectId, Referent, RelationKind, StoredExpr,
+    StoredQuery, TableDescriptor, TypeDefinition,
 };
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
@@ -62,8 +63,7 @@ pub fn check_not_computed(editor: &Editor<'_>, relation: &TableDescriptor) -> Sq
         };
         for (user, _, stored) in expressions_of(&mut descriptor) {
             if stored.to_expr().is_ok_and(|expr| expr.any(&mut is_affected)) {
-                let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
-                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+                return Err(in_use(editor, relation, user));
             }
         }
     }
@@ -92,6 +92,11 @@ fn follow(
     let (containers, users) = users_of(&editor.catalog, relation.oid);
     for id in users {
         let Some(mut descriptor) = editor.descriptor(id) else { continue };
+        if let Some(user) = positional_users(&descriptor, &containers).into_iter().find(|it| !dropped.contains(it))
+            && !dropped.contains(&ObjectId::Relation(id.1))
+        {
+            return Err(in_use(editor, &relation, user));
+        }
         check_printable(editor, &relation, &descriptor, dropped)?;
         let own_order = field_order(&editor.catalog, &descriptor, ty);
         let change = Change { catalog: &editor.catalog, ty, fields, removed, own_order: own_order.as_deref() };
@@ -103,9 +108,10 @@ fn follow(
             let Ok(mut expr) = stored.to_expr() else { continue };
             // The encoding of a key depends on the number of its fields.
             let is_whole_key = is_key && ObjectId::of_type(expr.ty().oid).is_some_and(|it| containers.contains(&it));
-            if is_whole_key && own_order.is_none() {
-                let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
-                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            let decides_entries = is_key || matches!(user, ObjectId::Index { .. });
+            let has_other_result = decides_entries && expr.any(&mut |node| reads_all_fields(node, &containers));
+            if (is_whole_key || has_other_result) && own_order.is_none() {
+                return Err(in_use(editor, &relation, user));
             }
             let mut reads_removed = false;
             expr.walk_mut(&mut |node| reads_removed |= change.adjust(node));
@@ -132,6 +138,40 @@ fn follow(
         editor.save(descriptor);
     }
     Ok(())
+}
+
+fn in_use(editor: &Editor<'_>, relation: &TableDescriptor, user: ObjectId) -> SqlError {
+    let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+}
+
+/// The parts of a descriptor that store values of the `containers` without the ids of their attributes: as index keys, as the
+/// bounds of partitions, or as the bounds of ranges.
+fn positional_users(descriptor: &Descriptor, containers: &BTreeSet<ObjectId>) -> Vec<ObjectId> {
+    match descriptor {
+        Descriptor::Type(ty) if matches!(ty.kind, TypeDefinition::Range(_)) => vec![ObjectId::Type(ty.oid)],
+        Descriptor::Relation(table) => {
+            let has_row = |key: &[IndexColumn]| {
+                let mut columns = key.iter().filter_map(|part| table.column(part.column));
+                columns.any(|column| ObjectId::of_type(column.ty.oid).is_some_and(|it| containers.contains(&it)))
+            };
+            let indexes = table.indexes.iter().filter(|index| has_row(&index.columns));
+            let scheme = table.partition_scheme().filter(|scheme| has_row(&scheme.columns));
+            let indexes = indexes.map(|index| ObjectId::Index { table: table.oid, index: index.oid });
+            indexes.chain(scheme.map(|_| ObjectId::Relation(table.oid))).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Whether the node is a built-in operation on a whole value of the `containers`, such as IS NULL or a comparison.
+fn reads_all_fields(node: &Expr, containers: &BTreeSet<ObjectId>) -> bool {
+    let holds_row = |it: &Expr| ObjectId::of_type(it.ty().oid).is_some_and(|ty| containers.contains(&ty));
+    match node {
+        Expr::Field { .. } | Expr::Routine { .. } | Expr::Let { .. } => false,
+        Expr::IsNull { arg, .. } => arg.ty().is_row() && holds_row(arg),
+        _ => !holds_row(node) && node.children().into_iter().any(holds_row),
+    }
 }
 
 /// Fails if a query of the descriptor could not be printed, and so not be dumped, once the relation has other fields.

@@ -2,7 +2,7 @@
 //!
 //! Stored values identify their fields by column id, so adding, dropping or renaming an attribute touches no row.
 
-use catalog::{ColumnDescriptor, IndexDescriptor, ObjectId, RelationKind, TableDescriptor};
+use catalog::{ObjectId, RelationKind, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AttributeAction, AttributeChange, ColumnDefinition, ObjectName};
 
@@ -34,7 +34,6 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
         let mut relation = editor.edit_table(old.oid);
         match &change.action {
             AttributeAction::Add(attribute) => {
-                check_not_key(editor, &relation)?;
                 columns::check_not_taken(&relation, attribute.name.as_str())?;
                 columns::define(editor, &mut relation, attribute.name.as_str(), type_of(editor, attribute)?)?;
                 editor.save_table(relation);
@@ -42,7 +41,6 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
             }
             AttributeAction::Drop { name, if_exists } => match columns::named(&relation, name.as_str()) {
                 Ok(column) => {
-                    check_not_key(editor, &relation)?;
                     cascade::drop_all(
                         editor,
                         &[ObjectId::Column { table: old.oid, column: column.id }],
@@ -77,20 +75,8 @@ pub fn check_not_stored(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlR
     uses.first().map_or(Ok(()), |first| Err(first.prevents(&kind_and_name(relation))))
 }
 
-/// Fails if a field cannot be added to or dropped from the relation's row type, because an index key holds a whole value.
-pub fn check_not_key(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
-    check_uses(editor, relation, |table, column| {
-        let is_key = |index: &IndexDescriptor| index.columns.iter().any(|part| part.column == column.id);
-        table.indexes.iter().any(is_key)
-    })
-}
-
 /// Fails if a field of the relation's row type cannot be retyped, because stored expressions are not bound again.
 fn check_retypable(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
-    check_uses(editor, relation, |table, column| {
-        let readers = editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id });
-        readers.iter().any(|edge| !matches!(edge.dependent, ObjectId::Relation(_)))
-    })?;
     let has_expression = |object: &ObjectId| match *object {
         ObjectId::Type(oid) => {
             editor.catalog.user_type(oid).and_then(|ty| ty.domain()).is_some_and(|it| !it.checks.is_empty())
@@ -107,20 +93,6 @@ fn check_retypable(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("cannot alter {} because {} uses it", kind_and_name(relation), editor.describe(user)),
         )),
-        None => Ok(()),
-    }
-}
-
-fn check_uses(
-    editor: &Editor<'_>,
-    relation: &TableDescriptor,
-    prevents: impl Fn(&TableDescriptor, &ColumnDescriptor) -> bool,
-) -> SqlResult<()> {
-    let uses = super::stored_uses(&editor.catalog, ObjectId::Relation(relation.oid));
-    match uses.iter().find(|it| it.table.column(it.column).is_some_and(|column| prevents(&it.table, column))) {
-        Some(first) => Err(first
-            .prevents(&kind_and_name(relation))
-            .with_hint("Drop the default, indexes and constraints of that column first.")),
         None => Ok(()),
     }
 }

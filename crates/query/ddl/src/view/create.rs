@@ -12,8 +12,8 @@ use types::Definitions;
 
 use crate::editor::kinds;
 use crate::options::view::check_check_option;
-use crate::relation::columns;
 use crate::relation::columns::ColumnType;
+use crate::relation::{columns, row_type};
 use crate::{Editor, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<()> {
@@ -49,8 +49,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<(
         options::merge(&mut view.options, vec![("check_option".to_owned(), value.to_owned())]);
     }
     check_check_option(editor, &view)?;
-    editor.save_table(view);
-    Ok(())
+    let has_new_columns = editor.catalog.table(view.oid).is_some_and(|old| old.columns.len() < view.columns.len());
+    let view = editor.save_table(view);
+    if has_new_columns { row_type::follow_added_fields(editor, view.oid) } else { Ok(()) }
 }
 
 /// The query that CREATE RECURSIVE VIEW abbreviates.

@@ -38,7 +38,6 @@ impl Alteration {
         if column.default.is_some() || column.generated.is_some() {
             composite::check_not_stored(editor, &self.original)?;
         }
-        composite::check_not_key(editor, &self.original)?;
         self.fill_new_column(editor, column).await?;
         let default = column.default.clone();
         whole_row::add_column(&editor.catalog, &mut table, id);
@@ -215,7 +214,6 @@ pub(super) fn drop(
         Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
     };
     partitions::check_not_in_key(table, column, "drop")?;
-    composite::check_not_key(editor, table)?;
     let mut narrowed = TableDescriptor::clone(table);
     whole_row::remove_column(&editor.catalog, &mut narrowed, column.id);
     editor.save_table(narrowed);
