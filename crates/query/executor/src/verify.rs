@@ -231,7 +231,7 @@ impl Checker<'_> {
         }
         let keys: Vec<Key> = expected.iter().map(|(entry, _)| entry.key.clone()).collect();
         for ((entry, row), stored) in expected.into_iter().zip(self.read(&keys).await?) {
-            if stored.as_ref() == Some(&entry.value) {
+            if stored.as_ref().is_some_and(|stored| self.is_same_value(index, &entry.key, stored, &entry.value)) {
                 continue;
             }
             let row_key = self.plan.row_key(row)?;
@@ -245,6 +245,11 @@ impl Checker<'_> {
             return Err(self.bad_index(index, "has a wrong entry for a row", &row_key));
         }
         Ok(keys.len())
+    }
+
+    fn is_same_value(&self, index: &IndexPlan, key: &Key, stored: &Bytes, expected: &Bytes) -> bool {
+        stored == expected
+            || index.format().with_current_attributes(&self.plan.table, key, stored).as_ref() == Some(expected)
     }
 
     async fn check_exclusion(&self, index: &IndexPlan, rows: &[Row]) -> SqlResult<()> {
@@ -283,7 +288,12 @@ impl Checker<'_> {
             let Some(row) = self.decode(row_key, &stored).await? else {
                 return Ok(Some(key.clone()));
             };
-            if !index.entries(self.ctx, &row).await?.iter().any(|own| own.key == *key && own.value == *value) {
+            if !index
+                .entries(self.ctx, &row)
+                .await?
+                .iter()
+                .any(|own| own.key == *key && self.is_same_value(index, key, value, &own.value))
+            {
                 return Ok(Some(key.clone()));
             }
         }

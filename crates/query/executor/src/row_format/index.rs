@@ -286,6 +286,22 @@ impl IndexFormat {
         }
     }
 
+    /// The value of a stored entry as it would be written now, after its composite types may have gained or lost attributes.
+    /// `None` if it has no composite value, or cannot be decoded.
+    pub fn with_current_attributes(&self, table: &TableDescriptor, key: &Key, value: &[u8]) -> Option<bytes::Bytes> {
+        if self.composites.is_empty() {
+            return None;
+        }
+        let (ids, positions): (Vec<ColumnId>, Vec<usize>) = self.value.iter().copied().unzip();
+        let (mut values, mut out) = (Vec::new(), Vec::new());
+        self.layout(table, &ids, &positions).ok()?.append(key, value, &mut values).ok()?;
+        rows::start(&mut out);
+        for (id, value) in ids.iter().zip(&values) {
+            rows::put_column(&mut out, id.0, &self.stored_form(*id, value));
+        }
+        Some(out.into())
+    }
+
     /// The columns of an entry's value by ascending id, with their positions.
     pub fn value_columns(&self) -> &[(ColumnId, usize)] {
         &self.value
