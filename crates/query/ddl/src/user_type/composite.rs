@@ -30,6 +30,13 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
     editor.lock_with_dependents(ObjectId::Relation(old.oid));
+    // As in ALTER TABLE, the order is PostgreSQL's and not the written one.
+    let mut changes = Vec::from_iter(changes);
+    changes.sort_by_key(|change| match change.action {
+        AttributeAction::Drop { .. } => 0,
+        AttributeAction::SetType(_) => 1,
+        AttributeAction::Add(_) => 2,
+    });
     for change in changes {
         let mut relation = editor.edit_table(old.oid);
         match &change.action {
