@@ -82,7 +82,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
     Box::pin(async move {
         let mut editor = Editor::with_newest_format(context).await;
         run(&mut editor, statement).await?;
-        table::alter::restore_primary_indexes(&mut editor).await?;
+        table::alter::rewrite_outdated_storage(&mut editor).await?;
         options::ttl::check_tables(&editor).await?;
         relation::incremental::check_relations(&editor).await?;
         object::extension_member::record(&mut editor, statement)?;
@@ -114,7 +114,7 @@ pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFu
             RewriteStep::Finish { statement, job } => {
                 let sequences = online_rewrite::prepare_finish(&mut editor, job)?;
                 run(&mut editor, statement).await?;
-                table::alter::restore_primary_indexes(&mut editor).await?;
+                table::alter::rewrite_outdated_storage(&mut editor).await?;
                 options::ttl::check_tables(&editor).await?;
                 online_rewrite::complete_finish(&mut editor, &sequences)?;
             }

@@ -75,7 +75,7 @@ pub async fn dry_run<'a>(editor: &Editor<'a>, statement: &Ddl) -> SqlResult<Edit
     access::authorize(&trial, statement)?;
     Box::pin(alter::alter(&mut trial, change)).await?;
     access::complete(&mut trial, statement).await?;
-    Box::pin(alter::restore_primary_indexes(&mut trial)).await?;
+    Box::pin(alter::rewrite_outdated_storage(&mut trial)).await?;
     options::ttl::check_tables(&trial).await?;
     trial.check_running_rewrites()?;
     cx.used.rollback_modes_to(modes);

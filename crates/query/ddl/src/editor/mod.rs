@@ -49,8 +49,8 @@ pub struct Editor<'a> {
     pub report: Report,
     /// The number of rows that the statement stored from a query, for its command tag.
     pub selected: Option<u64>,
-    /// The earlier descriptors of the tables whose primary key the statement has dropped.
-    pub lost_primary_key: Vec<Table>,
+    /// The earlier descriptors of the tables that have lost their primary key, or a column of a whole row in an index.
+    pub outdated_storage: Vec<Table>,
     /// The descriptors that were saved since access control last looked at them.
     pub saved: BTreeSet<DescriptorId>,
     /// The permanent objects that DROP has removed, with its behaviour towards their dependents.
@@ -95,7 +95,7 @@ impl<'a> Editor<'a> {
             truncated: Vec::new(),
             report: Report::default(),
             selected: None,
-            lost_primary_key: Vec::new(),
+            outdated_storage: Vec::new(),
             saved: BTreeSet::new(),
             dropped: BTreeMap::new(),
             key_format: KeyFormat::Untyped,

@@ -17,10 +17,10 @@ pub fn add_column(catalog: &Catalog, table: &mut TableDescriptor, id: ColumnId) 
     edit(catalog, table, &earlier, |fields, offset| fields.push(Expr::Column { index: offset + id.0 as usize, ty }));
 }
 
-/// Removes a column that is about to be dropped from each whole row.
-pub fn remove_column(catalog: &Catalog, table: &mut TableDescriptor, id: ColumnId) {
+/// Removes the columns that are about to be dropped from each whole row.
+pub fn remove_columns(catalog: &Catalog, table: &mut TableDescriptor, ids: &[ColumnId]) {
     edit(catalog, table, &visible_ids(table), |fields, offset| {
-        fields.retain(|field| index_of(field) != Some(offset + id.0 as usize))
+        fields.retain(|field| ids.iter().all(|id| index_of(field) != Some(offset + id.0 as usize)))
     });
 }
 
@@ -53,7 +53,7 @@ pub fn changes_entries(catalog: &Catalog, before: &TableDescriptor, after: &Tabl
     visible_ids(before) != visible_ids(after) && is_indexed(catalog, before)
 }
 
-fn is_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
+pub fn is_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
     is_read_by(catalog, table, table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
 }
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, Table};
+use catalog::{Catalog, ColumnId, DependencyKind, DescriptorKind, ObjectId, Table};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
 use types::Oid;
 
-use crate::relation::{partitions, row_type};
+use crate::relation::{partitions, row_type, whole_row};
 use crate::removal::remove;
 use crate::{DroppedObject, Editor};
 
@@ -17,7 +17,7 @@ const REPORTED_MAX: usize = 100;
 /// Drops objects with their dependents, or fails with the list of the dependents that need CASCADE.
 pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
     let spares_foreign_keys = editor.online.is_some() && behavior == DropBehavior::Restrict;
-    let closure = Closure { spares_foreign_keys, ..Closure::default() }.with_roots(editor, roots)?;
+    let closure = closure_to_drop(editor, roots, spares_foreign_keys)?;
     report(editor, &closure, roots, behavior)?;
     let is_listed =
         |object: &&ObjectId| !matches!(object, ObjectId::Column { .. }) || !closure.contains_table_of(**object);
@@ -42,10 +42,34 @@ pub fn check_droppable(editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<()>
 
 /// Drops objects with their dependents, without a notice.
 pub fn drop_silently(editor: &mut Editor<'_>, roots: &[ObjectId]) -> SqlResult<()> {
-    let closure = Closure::of(editor, roots)?;
+    let closure = closure_to_drop(editor, roots, false)?;
     row_type::follow_dropped_fields(editor, &closure.order)?;
     remove::all(editor, &closure.order);
     Ok(())
+}
+
+/// Everything that goes with the roots. A trigger, check or index that reads a whole row stays, and the row loses the columns.
+fn closure_to_drop(editor: &mut Editor<'_>, roots: &[ObjectId], spares_foreign_keys: bool) -> SqlResult<Closure> {
+    let empty = || Closure { spares_foreign_keys, ..Closure::default() };
+    let closure = empty().with_roots(editor, roots)?;
+    let mut columns: BTreeMap<Oid, Vec<ColumnId>> = BTreeMap::new();
+    for object in closure.order.iter().filter(|object| !closure.contains_table_of(**object)) {
+        if let ObjectId::Column { table, column } = *object {
+            columns.entry(table).or_default().push(column);
+        }
+    }
+    if columns.is_empty() {
+        return Ok(closure);
+    }
+    for (table, ids) in columns {
+        let (old, mut narrowed) = (editor.table(table), editor.edit_table(table));
+        whole_row::remove_columns(&editor.catalog, &mut narrowed, &ids);
+        editor.save_table(narrowed);
+        if whole_row::is_indexed(&editor.catalog, &old) {
+            editor.outdated_storage.push(old);
+        }
+    }
+    empty().with_roots(editor, roots)
 }
 
 /// The error for dropping a part of the implementation of another object.

@@ -155,7 +155,7 @@ fn remove_index(editor: &mut Editor<'_>, old: &Table, table: &mut TableDescripto
             parent: None,
             ..index.clone()
         };
-        editor.lost_primary_key.push(old.clone());
+        editor.outdated_storage.push(old.clone());
         return;
     }
     old.storage().into_iter().for_each(|storage| editor.drop_index(storage, index.id));

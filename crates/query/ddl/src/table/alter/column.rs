@@ -214,9 +214,6 @@ pub(super) fn drop(
         Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
     };
     partitions::check_not_in_key(table, column, "drop")?;
-    let mut narrowed = TableDescriptor::clone(table);
-    whole_row::remove_column(&editor.catalog, &mut narrowed, column.id);
-    editor.save_table(narrowed);
     cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)
 }
 

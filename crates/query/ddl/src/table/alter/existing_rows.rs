@@ -30,7 +30,7 @@ impl Alteration {
             return Ok(());
         }
         not_null::reconcile(&mut table);
-        editor.lost_primary_key.retain(|lost| lost.oid != table.oid);
+        editor.outdated_storage.retain(|lost| lost.oid != table.oid);
         let row_id = table.row_id().map(|column| column.id);
         if table.primary().is_some_and(|index| index.constraint.is_none() && Some(index.columns[0].column) != row_id) {
             // The primary key was dropped.

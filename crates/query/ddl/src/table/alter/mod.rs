@@ -91,10 +91,10 @@ pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
     propagate(editor, partition).await
 }
 
-/// Moves the rows of the tables that lost their primary key to a DROP … CASCADE under a hidden row id. Their partitioned
-/// tables follow.
-pub async fn restore_primary_indexes(editor: &mut Editor<'_>) -> SqlResult<()> {
-    while let Some(table) = editor.lost_primary_key.pop() {
+/// Rewrites the tables whose keys a DROP … CASCADE has changed. One without its primary key gets a hidden row id, and its
+/// partitioned table follows.
+pub async fn rewrite_outdated_storage(editor: &mut Editor<'_>) -> SqlResult<()> {
+    while let Some(table) = editor.outdated_storage.pop() {
         if editor.catalog.table(table.oid).is_some() {
             Alteration::begin(editor, table, Scope::Named { only: true }, true).await?.finish(editor).await?;
         }
@@ -130,8 +130,8 @@ async fn alter_one(
     scope: Scope,
     added: &mut AddedColumns,
 ) -> SqlResult<()> {
-    let lost = editor.lost_primary_key.iter().position(|lost| lost.oid == table);
-    let original = lost.map(|position| editor.lost_primary_key.remove(position)).unwrap_or_else(|| editor.table(table));
+    let lost = editor.outdated_storage.iter().position(|lost| lost.oid == table);
+    let original = lost.map(|position| editor.outdated_storage.remove(position)).unwrap_or_else(|| editor.table(table));
     let must_keep_rows = !allows_writers(editor, &original, actions).await?;
     let txn = editor.cx.txn;
     let reads = (!must_keep_rows).then(|| txn.snapshot_reads());
