@@ -51,11 +51,16 @@ impl Editor<'_> {
     pub fn bind_collation(&self, ty: SqlType, name: Option<&[Name]>) -> SqlResult<Option<Oid>> {
         let Some(name) = name else { return Ok(None) };
         let collation = bind::bind_collation(name, self.environment())?;
+        self.check_collatable(ty)?;
+        Ok((collation != Collation::DEFAULT).then(|| collation.oid()))
+    }
+
+    pub fn check_collatable(&self, ty: SqlType) -> SqlResult<()> {
         if !self.definitions().erase_domain(ty).is_collatable() {
             let message = format!("collations are not supported by type {}", self.type_name(ty.oid));
             return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         }
-        Ok((collation != Collation::DEFAULT).then(|| collation.oid()))
+        Ok(())
     }
 
     pub fn can_convert(&self, from: Oid, to: Oid, context: CastContext) -> bool {

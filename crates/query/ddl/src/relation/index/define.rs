@@ -206,6 +206,9 @@ pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDes
     }
     for part in &index.columns {
         let ty = key_type(table, &index.expressions, part);
+        if part.collation.is_some() {
+            editor.check_collatable(ty)?;
+        }
         method::check_key(editor, index.method, part, ty)?;
         if index.method.is_vector() {
             method::check_dimensions(index.method, ty)?;
