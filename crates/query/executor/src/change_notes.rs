@@ -19,7 +19,7 @@ use types::Oid;
 pub use self::proto::note::Kind;
 pub use self::proto::{
     CopiedWrite, DeletedRow, Departure, DescriptorVersions, InterimRow, KeyChange, KeyChanges, LogicalMessage, Note,
-    PhaseEnd,
+    PhaseEnd, Truncation,
 };
 
 mod proto {

@@ -205,7 +205,7 @@ impl FeedRun<'_> {
                 self.add(&catalog, table.oid, Operation::Write { old: old.as_ref(), new: new.as_ref() }, at).await?;
             }
             Change::Truncate(tables) => {
-                for Truncated { table, catalog } in tables {
+                for Truncated { table, catalog, .. } in tables {
                     self.add(&catalog, table.oid, Operation::Truncate, at).await?;
                 }
             }

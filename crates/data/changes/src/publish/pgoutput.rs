@@ -276,15 +276,19 @@ impl Plugin for PgOutput {
         Ok(messages)
     }
 
-    /// A partitioned table counts as truncated if all its partitions are.
+    /// Without a change note, as before cluster version 8, a partitioned table counts as truncated if all its partitions are.
     fn truncate(&mut self, _: Origin<'_>, tables: &[Truncated]) -> SqlResult<Messages> {
         let truncated: BTreeSet<Oid> = tables.iter().map(|it| it.table.oid).collect();
         let is_empty = |table: &Table| !table.stores_rows() || truncated.contains(&table.oid);
         let (mut messages, mut seen, mut targets) = (Vec::new(), BTreeSet::new(), Vec::new());
-        for Truncated { table, catalog } in tables {
+        for Truncated { table, catalog, parents } in tables {
+            let is_truncated = |target: &Table| match parents {
+                Some(parents) => target.oid == table.oid || parents.contains(&target.oid),
+                None => catalog.partition_tree(target).into_iter().all(is_empty),
+            };
             if let Some(route) = self.route(catalog, table)?.filter(|route| route.publishes(PublishedAction::Truncate))
                 && seen.insert(route.target.oid)
-                && catalog.partition_tree(&route.target).into_iter().all(is_empty)
+                && is_truncated(&route.target)
             {
                 messages.extend(self.describe(catalog, &route)?);
                 targets.push(route.target.oid);

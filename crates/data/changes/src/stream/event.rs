@@ -1,5 +1,6 @@
 //! What a consumer asks of a stream, and what it receives.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{Catalog, IndexDescriptor, Table};
@@ -57,6 +58,8 @@ pub(crate) struct Truncated {
     pub table: Table,
     /// Like [`Event::catalog`], for this table.
     pub catalog: Arc<Catalog>,
+    /// The partitioned tables that the phase has truncated as a whole. `None` if no change note tells.
+    pub parents: Option<Arc<BTreeSet<Oid>>>,
 }
 
 impl Change {

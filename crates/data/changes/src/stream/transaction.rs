@@ -7,6 +7,7 @@
 //! The lineage is needed only if there are notes, and the order only if the tables have constraints. Each step passes its
 //! records through a [`Sorter`], so a transaction need not fit into memory.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::task::coop::consume_budget;
 use txn::Scratch;
-use types::Datum;
+use types::{Datum, Oid};
 
 use super::additions::Additions;
 use super::constraints::{Effect, Effects};
@@ -27,10 +28,14 @@ use super::schema::Versions;
 use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
 use super::{Change, Event, Truncated};
 
+type Parents = Option<Arc<BTreeSet<Oid>>>;
+
 /// The events of a transaction that have not been returned yet.
 pub(super) struct Transaction {
     at: Timestamp,
     phases: Vec<Versions>,
+    /// [`Truncated::parents`] for each phase.
+    truncated_parents: Vec<Parents>,
     /// Each has the number of its phase in place of a timestamp.
     records: Sorted,
     /// An upper bound of the number of its events, without the commit.
@@ -44,6 +49,7 @@ struct Builder<'v> {
     has_constraints: bool,
     /// Several changes may concern one primary key.
     reuses_keys: bool,
+    truncated_parents: Option<BTreeSet<Oid>>,
 }
 
 impl Transaction {
@@ -54,15 +60,18 @@ impl Transaction {
         phases: Vec<Versions>,
         scratch: Option<Arc<dyn Scratch>>,
     ) -> SqlResult<Transaction> {
-        let mut records = Transaction::read_phase(round, (at, 0), &phases[0], scratch.clone()).await?;
+        let (mut records, parents) = Transaction::read_phase(round, (at, 0), &phases[0], scratch.clone()).await?;
+        let mut truncated_parents = vec![parents];
         for (phase, versions) in phases.iter().enumerate().skip(1) {
-            let mut later = Transaction::read_phase(round, (at, phase), versions, scratch.clone()).await?.finish()?;
+            let (later, parents) = Transaction::read_phase(round, (at, phase), versions, scratch.clone()).await?;
+            truncated_parents.push(parents);
+            let mut later = later.finish()?;
             while let Some(record) = later.pop()? {
                 records.push(Record { at: phase as u64, ..record })?;
                 consume_budget().await;
             }
         }
-        Ok(Transaction { at, phases, size: records.count(), records: records.finish()? })
+        Ok(Transaction { at, phases, truncated_parents, size: records.count(), records: records.finish()? })
     }
 
     async fn read_phase(
@@ -70,9 +79,16 @@ impl Transaction {
         (at, phase): (Timestamp, usize),
         versions: &Versions,
         scratch: Option<Arc<dyn Scratch>>,
-    ) -> SqlResult<Sorter> {
+    ) -> SqlResult<(Sorter, Parents)> {
         let (by_table, mut lineage) = (Sorter::new(scratch.clone()), Lineage::new(Sorter::new(scratch.clone())));
-        let mut builder = Builder { versions, scratch, by_table, has_constraints: false, reuses_keys: false };
+        let mut builder = Builder {
+            versions,
+            scratch,
+            by_table,
+            has_constraints: false,
+            reuses_keys: false,
+            truncated_parents: None,
+        };
         while let Some(record) = round.pop_if(|record| record.is_in(at, phase))? {
             match record.kind() {
                 Kind::Note => builder.add_note(&record, &mut lineage)?,
@@ -87,22 +103,24 @@ impl Transaction {
             builder.add(record)?;
             consume_budget().await;
         }
-        builder.finish().await
+        let parents = builder.truncated_parents.take().map(Arc::new);
+        Ok((builder.finish().await?, parents))
     }
 
     /// The next event. The last one is the commit.
     pub fn pop(&mut self) -> SqlResult<Event> {
-        let versions = &self.phases[self.records.peek().map_or(self.phases.len() - 1, |next| next.at as usize)];
+        let phase = self.records.peek().map_or(self.phases.len() - 1, |next| next.at as usize);
+        let (versions, parents) = (&self.phases[phase], &self.truncated_parents[phase]);
         let mut schema = &*versions.after;
         let change = match self.records.pop()? {
             None => Change::Commit,
             Some(record) if record.kind() == Kind::Message => Change::Message(decode::<LogicalMessage>(&record)?),
             Some(record) if record.kind() == Kind::Truncate => {
-                let mut tables = vec![truncated(versions, &record)?];
+                let mut tables = vec![truncated(versions, parents, &record)?];
                 while let Some(next) =
                     self.records.pop_if(|next| next.kind() == Kind::Truncate && next.at == record.at)?
                 {
-                    tables.push(truncated(versions, &next)?);
+                    tables.push(truncated(versions, parents, &next)?);
                 }
                 Change::Truncate(tables)
             }
@@ -126,9 +144,9 @@ impl Transaction {
     }
 }
 
-fn truncated(versions: &Versions, record: &Record) -> SqlResult<Truncated> {
+fn truncated(versions: &Versions, parents: &Parents, record: &Record) -> SqlResult<Truncated> {
     let (schema, source) = versions.find(&record.key)?;
-    Ok(Truncated { table: source.table.clone(), catalog: schema.catalog.clone() })
+    Ok(Truncated { table: source.table.clone(), catalog: schema.catalog.clone(), parents: parents.clone() })
 }
 
 /// An update of the columns that were added around a rewrite. The new key does not identify the old row, so all columns do.
@@ -166,6 +184,9 @@ impl Builder<'_> {
             }
             Some(NoteKind::DeletedRow(row)) if self.versions.keeps_storage(&row.key) => {
                 lineage.note_deletion(row, order)?;
+            }
+            Some(NoteKind::Truncation(note)) => {
+                self.truncated_parents.get_or_insert_default().extend(note.parents.into_iter().map(Oid));
             }
             // An interim version may violate a constraint that was added after it.
             Some(NoteKind::InterimRow(row)) if self.versions.keeps_definition(&row.key) => {

@@ -52,10 +52,13 @@ impl Editor<'_> {
     }
 
     fn note_departure(&self, departure: Departure) -> SqlResult<()> {
-        let txn = self.cx.txn;
         // A stream gives the noted catalog a timestamp just below the commit.
-        txn.reserve_positions(1);
-        change_notes::write(txn, self.database(), self.next_note()?, txn.snapshot().command, Kind::Departure(departure))
+        self.cx.txn.reserve_positions(1);
+        self.write_note(Kind::Departure(departure))
+    }
+
+    pub(crate) fn write_note(&self, note: Kind) -> SqlResult<()> {
+        change_notes::write(self.cx.txn, self.database(), self.next_note()?, self.cx.txn.snapshot().command, note)
     }
 
     pub(super) fn next_note(&self) -> SqlResult<u64> {

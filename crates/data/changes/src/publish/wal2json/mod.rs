@@ -168,7 +168,7 @@ impl Plugin for Wal2Json {
             return Ok(Vec::new());
         }
         let mut messages = Vec::new();
-        for Truncated { table, catalog } in tables {
+        for Truncated { table, catalog, .. } in tables {
             let head = self.head("truncate", Origin { catalog, ..origin }, Some(table));
             messages.push(self.change(head));
         }
