@@ -103,9 +103,15 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
                 make(self.evaluate_integer(count, "relative or absolute cursor position is null").await?.into())
             }
         };
-        let (shape, mut rows) = self.fetch_rows(&name, direction).await?;
-        self.row_count = rows.len() as u64;
-        self.assign_row(targets, &shape, rows.pop()).await?;
+        if targets.is_empty() {
+            self.invalidate();
+            let _caller = self.runtime.call_stack().push(self.source(), self.position, None);
+            self.row_count = self.runtime.move_cursor(&name, direction).await?;
+        } else {
+            let (shape, mut rows) = self.fetch_rows(&name, direction).await?;
+            self.row_count = rows.len() as u64;
+            self.assign_row(targets, &shape, rows.pop()).await?;
+        }
         self.set_found(self.row_count > 0);
         Ok(())
     }

@@ -104,6 +104,9 @@ pub trait Runtime: Send + Sync {
         direction: FetchDirection,
     ) -> BoxFuture<'a, SqlResult<(RowShape, Vec<Row>)>>;
 
+    /// Returns the number of rows that a fetch would return.
+    fn move_cursor<'a>(&'a self, name: &'a str, direction: FetchDirection) -> BoxFuture<'a, SqlResult<u64>>;
+
     fn close_cursor(&self, name: &str) -> SqlResult<()>;
 
     fn begin_subtransaction(&self) -> BoxFuture<'_, SqlResult<Self::Subtransaction>>;

@@ -31,12 +31,12 @@ fn check_locking(declare: &DeclareCursor) -> SqlResult<()> {
 }
 
 pub async fn fetch(cx: &StatementContext, fetch: &Fetch) -> SqlResult<Execution> {
+    if fetch.is_move {
+        let count = cursor::skip(cx, fetch.cursor.as_str(), fetch.direction).await?;
+        return Ok(Execution::done(format!("MOVE {count}")));
+    }
     let (fields, rows) = cursor::fetch(cx, fetch.cursor.as_str(), fetch.direction).await?;
-    Ok(if fetch.is_move {
-        Execution::done(format!("MOVE {}", rows.len()))
-    } else {
-        Execution::with_rows("FETCH", fields, rows)
-    })
+    Ok(Execution::with_rows("FETCH", fields, rows))
 }
 
 pub fn close(cx: &StatementContext, name: Option<&Name>) -> SqlResult<Execution> {

@@ -183,6 +183,10 @@ impl Runtime for StatementRuntime {
         })
     }
 
+    fn move_cursor<'a>(&'a self, name: &'a str, direction: FetchDirection) -> BoxFuture<'a, SqlResult<u64>> {
+        Box::pin(self.cx.move_cursor(name, direction))
+    }
+
     fn close_cursor(&self, name: &str) -> SqlResult<()> {
         self.cx.close_cursor(name)
     }

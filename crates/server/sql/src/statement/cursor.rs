@@ -93,6 +93,28 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
     Ok((cursor.fields.clone(), rows))
 }
 
+/// MOVE. Returns the number of rows that [`fetch`] would return, without collecting those ahead of the cursor.
+pub async fn skip(cx: &StatementContext, name: &str, direction: FetchDirection) -> SqlResult<u64> {
+    use FetchDirection::{Backward, Forward, Relative};
+    let is_on_row = |portal: &mut Portal| portal.cursor.as_ref().is_some_and(|cursor| cursor.current_row().is_some());
+    match direction {
+        // Unlike FETCH 0, it does not need to scroll.
+        Forward(0) | Backward(0) | Relative(0) if cx.session.portals.with(name, is_on_row) == Some(true) => Ok(1),
+        Forward(count) if count > 0 => {
+            let mut skipped = 0;
+            loop {
+                let step = (count - skipped).min(STEP as i64);
+                let found = fetch(cx, name, Forward(step)).await?.1.len() as i64;
+                skipped += found;
+                if found < step || skipped == count {
+                    return Ok(skipped as u64);
+                }
+            }
+        }
+        _ => Ok(fetch(cx, name, direction).await?.1.len() as u64),
+    }
+}
+
 /// Makes a portal of the protocol's Bind a cursor that moves only forward. Execute messages can still continue it.
 async fn adopt(cx: &StatementContext, portal: &mut Portal) -> SqlResult<()> {
     let Some(fields) = portal.described.as_ref().filter(|planned| !planned.writes).and_then(|planned| planned.fields())

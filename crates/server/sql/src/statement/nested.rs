@@ -170,6 +170,10 @@ impl StatementContext {
         cursor::fetch(self, name, direction).await
     }
 
+    pub async fn move_cursor(&self, name: &str, direction: FetchDirection) -> SqlResult<u64> {
+        cursor::skip(self, name, direction).await
+    }
+
     /// The plan of a cursor's query.
     pub fn cursor_plan(&self, name: &str) -> Option<Arc<Planned>> {
         self.session.portals.borrow(name)?.described.clone()
