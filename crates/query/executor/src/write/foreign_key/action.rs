@@ -180,7 +180,8 @@ impl<'a> Cascade<'a> {
             let key = plan.foreign_keys(ctx)?.iter().find(|key| key.original == self.changes.key.original);
             let key = key.ok_or_else(|| missing("foreign key"))?.clone();
             let (mut children, mut count) = (Children::find(ctx, &key, parent_keys).await?, 0);
-            while let Some(batch) = children.next_batch(ctx, Some(LockMode::Update)).await? {
+            let lock = self.lock_mode(&plan)?;
+            while let Some(batch) = children.next_batch(ctx, Some(lock)).await? {
                 count += batch.len();
                 for Child { mut row, parent } in batch {
                     row.push(Datum::Int8((first + parent) as i64));
@@ -192,6 +193,15 @@ impl<'a> Cascade<'a> {
             }
         }
         Ok(found)
+    }
+
+    /// An update that assigns no unique key does not conflict with new references to its rows. If a trigger changes a key, or
+    /// the row leaves its partition, the lock is upgraded when the row is stored.
+    fn lock_mode(&self, partition: &WritePlan) -> SqlResult<LockMode> {
+        let assigned = self.columns_in(partition)?;
+        let mut keys = partition.indexes.iter().filter(|index| index.descriptor().unique);
+        let assigns_key = keys.any(|index| assigned.iter().any(|column| index.columns.contains(column)));
+        Ok(if assigned.is_empty() || assigns_key { LockMode::Update } else { LockMode::NoKeyUpdate })
     }
 
     /// The assigned columns in a partition, which may have them in another order.

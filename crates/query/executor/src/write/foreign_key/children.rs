@@ -104,10 +104,10 @@ impl<'k> Children<'k> {
                 _ => unreachable!("a candidate is one key"),
             };
             let row_keys: Vec<Key> = candidates.iter().map(row_key).collect();
-            // Rows are locked FOR UPDATE in order to be changed, and that needs all their values.
+            // Changing a row needs all its values.
             let (columns, period) = (&self.key.child, self.period);
             let is_wanted = |position: usize| {
-                lock == Some(LockMode::Update) || columns.columns.contains(&position) || period == Some(position)
+                lock.is_some_and(is_for_change) || columns.columns.contains(&position) || period == Some(position)
             };
             // A key whose row has left is locked too, so that the row cannot return unseen.
             let spec = lock.map(|mode| LockSpec { absent_too: true, ..row_lock(mode) });
@@ -222,6 +222,10 @@ impl<'k> Children<'k> {
     }
 }
 
+fn is_for_change(mode: LockMode) -> bool {
+    matches!(mode, LockMode::NoKeyUpdate | LockMode::Update)
+}
+
 /// A transaction that keeps its snapshot must not change a newer version of a row. It would remove that version's index
 /// entries, and go on seeing those of the older one.
 async fn read_rows(
@@ -234,7 +238,7 @@ async fn read_rows(
     if let (None, Some(at)) = (lock, searched_at) {
         return Ok(ctx.txn().get_checked_at(ctx.snapshot().with_own_writes(), keys, at).await?);
     }
-    if lock.is_some_and(|lock| lock.mode == LockMode::Update) && ctx.txn().isolation() != Isolation::ReadCommitted {
+    if lock.is_some_and(|lock| is_for_change(lock.mode)) && ctx.txn().isolation() != Isolation::ReadCommitted {
         return Ok(ctx.txn().get(ctx.snapshot().with_own_writes(), keys, lock).await?);
     }
     let values = latest::get(ctx, keys, lock).await?;
