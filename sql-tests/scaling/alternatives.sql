@@ -13,6 +13,8 @@ CREATE INDEX ON member ((data ->> 'sku'));
 CREATE INDEX ON member (address);
 CREATE INDEX ON member (active);
 CREATE INDEX ON member (team, seen);
+CREATE TABLE reading (sensor int, at int, PRIMARY KEY (sensor, at));
+INSERT INTO reading SELECT n % 5, n FROM generate_series(1, {rows}) n;
 PREPARE by_phones (text[]) AS SELECT id FROM member WHERE phone = ANY ($1);
 PREPARE by_names (text[]) AS SELECT id FROM member WHERE name ILIKE ANY ($1);
 PREPARE by_field (text, text) AS SELECT id FROM member WHERE data ->> $1 = $2;
@@ -36,3 +38,4 @@ SELECT b.id FROM member a JOIN member b ON b.id = (SELECT id FROM member WHERE t
 SELECT * FROM (SELECT id FROM member FOR UPDATE) locked WHERE id = 5;
 SELECT id FROM member WHERE id = (SELECT max(id) - 5 FROM member) OR team = (SELECT id FROM member WHERE data ->> 'sku' = 's9');
 SELECT b.id FROM member a JOIN member b ON b.id <= (SELECT max(id) FROM member WHERE team = a.id) WHERE a.id = 1;
+SELECT * FROM reading WHERE (sensor, at) BETWEEN (2, {rows} / 2) AND (2, {rows} / 2 + 20);

@@ -2,10 +2,11 @@
 
 use catalog::IndexColumn;
 use functions::Expr;
+use types::{SqlType, operators};
 
 use super::indexes::Candidate;
-use super::sargs::{Sarg, SargKind};
-use crate::plan::{KeyMatch, KeyRange};
+use super::sargs::{Keys, Sarg, SargKind};
+use crate::plan::{Conversion, KeyBound, KeyMatch, KeyRange};
 
 /// The most combinations of values that lists on several columns may make.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -124,9 +125,42 @@ impl<'e> Disjunction<'e> {
 
     /// The range of one alternative, together with the scan's other conditions; `None` if that is the whole index.
     pub fn fit_one(&self, number: usize, candidate: &Candidate<'_>, common: &[Sarg]) -> Option<Fit> {
-        let own = candidate.keys.sargs(self.alternatives[number].iter().copied(), self.first_term);
+        let mut own = candidate.keys.sargs(self.alternatives[number].iter().copied(), self.first_term);
+        apply_bounds_to_values(&mut own, &candidate.keys);
         Some(Fit::of_alternative(candidate, &own, common)).filter(|fit| !own.is_empty() && !fit.is_whole())
     }
+}
+
+/// Makes the value of `a = x AND a > y` NULL unless `x > y`. Its range would otherwise ignore the bound.
+fn apply_bounds_to_values(sargs: &mut [Sarg], keys: &Keys<'_>) {
+    let bounds: Vec<Sarg> = sargs.iter().filter(|sarg| matches!(sarg.kind, SargKind::Bound(_))).cloned().collect();
+    for sarg in sargs {
+        let column = sarg.column;
+        let SargKind::Match(KeyMatch::Value(value)) = &mut sarg.kind else { continue };
+        let mut own = bounds.iter().filter(|bound| bound.column == column);
+        let test = own.find_map(|bound| bound_test(value, &bound.kind, keys.type_of(column)?));
+        if let Some(test) = test {
+            *value = Expr::Case { whens: vec![(test, value.clone())], otherwise: None, ty: value.ty() };
+        }
+    }
+}
+
+/// The condition that a value is within a bound, if the two compare as they would with a column of the type `column`.
+fn bound_test(value: &Expr, bound: &SargKind, column: SqlType) -> Option<Expr> {
+    let (name, limit) = match bound {
+        SargKind::Bound(KeyBound::Lower { value, inclusive }) => (if *inclusive { ">=" } else { ">" }, value),
+        SargKind::Bound(KeyBound::Upper { value, inclusive }) => (if *inclusive { "<=" } else { "<" }, value),
+        SargKind::Bound(_) | SargKind::Match(_) => return None,
+    };
+    let is_alike =
+        |ty: SqlType| Conversion::between(column, ty) == Some(Conversion::None) && !ty.collation.is_linguistic();
+    if ![column, value.ty(), limit.ty()].into_iter().all(is_alike) {
+        return None;
+    }
+    let oid = |ty: SqlType| if ty.base() == SqlType::VARCHAR { SqlType::TEXT.oid } else { ty.oid };
+    let operator =
+        operators::by_name(name).iter().find(|it| it.left == Some(oid(value.ty())) && it.right == oid(limit.ty()))?;
+    Some(Expr::Call { function: operator.function, args: vec![value.clone(), limit.clone()], ty: SqlType::BOOL })
 }
 
 /// A condition as an OR of ANDs. Only the first OR within an AND is multiplied out, which keeps the size polynomial.
