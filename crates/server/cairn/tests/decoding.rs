@@ -366,3 +366,13 @@ fn a_publication_sends_the_writes_that_precede_the_removal_of_their_table() {
         }
     }
 }
+
+#[test]
+fn a_slot_in_a_branch_gets_messages_and_phases() {
+    let source = Source::new("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)");
+    source.run("CREATE DATABASE b TEMPLATE cairn");
+    let commands = r#"psql -XAtq -d b -c "SELECT pg_create_logical_replication_slot('b', 'test_decoding')" \
+        -c "SELECT pg_logical_emit_message(true, 'p', 'x'); DELETE FROM t WHERE id = 1; ALTER TABLE t SET UNLOGGED; DELETE FROM t" \
+        -c "SELECT string_agg(left(data, 5), ' ') FROM pg_logical_slot_get_changes('b', NULL, NULL)""#;
+    source.0.prints(commands, "BEGIN table messa COMMI");
+}

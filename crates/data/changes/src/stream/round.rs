@@ -51,7 +51,10 @@ impl<'s> RoundBuilder<'s> {
             spans.extend(phases.all.iter().flat_map(Versions::sources).map(|it| (it.storage, it.span())));
             schema_changes.insert(phases.at, phases);
         }
-        let groups = txn.by_range(&spans.into_values().chain(self.notes.clone()).collect::<Vec<Span>>()).await?;
+        // The notes follow ordinary tables, but precede those of a branch.
+        let mut spans: Vec<Span> = spans.into_values().chain(self.notes.clone()).collect();
+        spans.sort_by(|a, b| a.start.cmp(&b.start));
+        let groups = txn.by_range(&spans).await?;
         let request = |spans| ChangesRequest { spans, after, at, first_key_at: at, stream };
         let mut requests: VecDeque<ChangesRequest> = groups.into_iter().map(request).collect();
         let mut pages = FuturesUnordered::new();
