@@ -166,6 +166,9 @@ async fn run_steps(
                     editor.skip_or_fail(*if_not_exists, error)?;
                     skipped.insert(position);
                 } else {
+                    if matches!(scope, Scope::Named { only: true }) {
+                        recursion::check_new_column(editor, &editor.table(table))?;
+                    }
                     let default = alteration.add_column(editor, column).await?;
                     added.insert(column.name.as_str().to_owned(), default);
                 }

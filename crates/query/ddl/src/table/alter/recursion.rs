@@ -85,8 +85,7 @@ fn check_without_children(editor: &Editor<'_>, table: &Table, action: &AlterTabl
         children.iter().any(|child| child.column_named(name).is_some_and(|column| !column.not_null))
     };
     let message = match action {
-        Action::AddColumn { .. } => "column must be added to child tables too".to_owned(),
-        Action::DropColumn { .. } if is_partitioned => {
+        Action::DropColumn { name, .. } if is_partitioned && table.column_named(name.as_str()).is_some() => {
             "cannot drop column from only the partitioned table when partitions exist".to_owned()
         }
         Action::AlterColumn { name, change } => match change {
@@ -126,7 +125,19 @@ fn check_without_children(editor: &Editor<'_>, table: &Table, action: &AlterTabl
         }
         _ => return Ok(()),
     };
-    Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message).with_hint("Do not specify the ONLY keyword."))
+    Err(needs_children(message))
+}
+
+/// Checks a new column for ONLY a table. Whether a column is new is known only after the statement's drops.
+pub(super) fn check_new_column(editor: &Editor<'_>, table: &Table) -> SqlResult<()> {
+    if inheritance::has_children(editor, table) {
+        return Err(needs_children("column must be added to child tables too".to_owned()));
+    }
+    Ok(())
+}
+
+fn needs_children(message: String) -> SqlError {
+    SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message).with_hint("Do not specify the ONLY keyword.")
 }
 
 const ADDED_BELOW: &str = "constraint must be added to child tables too";
