@@ -109,7 +109,8 @@ fn follow(
             // The encoding of a key depends on the number of its fields.
             let is_whole_key = is_key && ObjectId::of_type(expr.ty().oid).is_some_and(|it| containers.contains(&it));
             let decides_entries = is_key || matches!(user, ObjectId::Index { .. });
-            let has_other_result = decides_entries && expr.any(&mut |node| reads_all_fields(node, &containers));
+            let has_other_result =
+                decides_entries && expr.any(&mut |node| depends_on_fields(node, &containers, removed.is_some()));
             if (is_whole_key || has_other_result) && own_order.is_none() {
                 return Err(in_use(editor, &relation, user));
             }
@@ -164,13 +165,27 @@ fn positional_users(descriptor: &Descriptor, containers: &BTreeSet<ObjectId>) ->
     }
 }
 
-/// Whether the node is a built-in operation on a whole value of the `containers`, such as IS NULL or a comparison.
-fn reads_all_fields(node: &Expr, containers: &BTreeSet<ObjectId>) -> bool {
+/// Whether the node is a built-in operation on a whole value of the `containers`, whose result may change when a field is
+/// dropped, or else when one is added. An added field is NULL in every value.
+fn depends_on_fields(node: &Expr, containers: &BTreeSet<ObjectId>, is_drop: bool) -> bool {
     let holds_row = |it: &Expr| ObjectId::of_type(it.ty().oid).is_some_and(|ty| containers.contains(&ty));
-    match node {
-        Expr::Field { .. } | Expr::Routine { .. } | Expr::Let { .. } => false,
-        Expr::IsNull { arg, .. } => arg.ty().is_row() && holds_row(arg),
-        _ => !holds_row(node) && node.children().into_iter().any(holds_row),
+    let is_null = |it: &Expr| matches!(it, Expr::Const { value, .. } if value.is_null());
+    let operands = node.children();
+    if !operands.iter().copied().any(holds_row) {
+        return false;
+    }
+    match (node, node.builtin_function().and_then(functions::by_id).map(|entry| entry.name)) {
+        (Expr::Field { .. } | Expr::Routine { .. } | Expr::Let { .. }, _) => false,
+        (Expr::IsNull { arg, negated }, _) => arg.ty().is_row() && (is_drop || *negated),
+        (Expr::IsDistinct { .. }, _) if operands.iter().copied().any(is_null) => false,
+        (_, Some("num_nulls" | "num_nonnulls")) => false,
+        (_, Some("cardinality" | "array_length" | "array_lower" | "array_upper" | "array_ndims")) => false,
+        (_, Some("record_eq" | "record_ne" | "array_eq" | "array_ne")) => {
+            is_drop || operands.iter().any(|it| it.ty().oid != operands[0].ty().oid)
+        }
+        (Expr::Extreme { .. }, _) => is_drop,
+        (_, Some(_)) => is_drop || !holds_row(node),
+        (_, None) => !holds_row(node),
     }
 }
 
