@@ -135,6 +135,9 @@ async fn run_utility(
     if let Some(tag) = transaction_control::run(cx, utility).await? {
         return Ok(Execution::done(tag));
     }
+    if changes_session(utility) {
+        cx.state().note_transactional_change();
+    }
     let done = Box::pin(async move {
         match utility {
             Utility::SetTransactionSnapshot(id) => snapshot_import::run(cx, id).await,
@@ -165,6 +168,19 @@ async fn run_utility(
         audit::now(cx, audit::Event::Admin, &done.shape().tag(0), command.prepared.text());
     }
     Ok(done)
+}
+
+/// Whether the statement changes the session's state in a way that a rollback undoes.
+fn changes_session(utility: &Utility) -> bool {
+    matches!(
+        utility,
+        Utility::Set(_)
+            | Utility::Reset(_)
+            | Utility::SetConstraints { .. }
+            | Utility::Listen(_)
+            | Utility::Unlisten(_)
+            | Utility::Notify { .. }
+    )
 }
 
 fn operates_cluster(utility: &Utility) -> bool {

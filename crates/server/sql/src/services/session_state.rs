@@ -41,6 +41,8 @@ pub(crate) struct SessionState {
     /// Only a job has any.
     pub pinned_names: Mutex<PinnedNames>,
     txn: AtomicU64,
+    /// See [`SessionState::note_transactional_change`].
+    transactional_changes: AtomicU64,
     /// Only a proxy session has it. It is set when a statement has needed the client's own session.
     misses_client: Option<AtomicBool>,
     pub advisory: Arc<AdvisoryLocks>,
@@ -142,6 +144,7 @@ impl SessionState {
             runs_code_as_owners: AtomicBool::new(false),
             pinned_names: Mutex::default(),
             txn: AtomicU64::new(0),
+            transactional_changes: AtomicU64::new(0),
             misses_client: None,
             advisory: Arc::default(),
             cancel: CancelToken::new(),
@@ -226,6 +229,15 @@ impl SessionState {
     pub fn has_news(&self, settings_generation: u64) -> bool {
         let inner = self.inner.lock();
         !inner.notices.is_empty() || inner.settings.generation() != settings_generation
+    }
+
+    /// Counts a change that a rollback undoes although it is no write, such as that of SET or NOTIFY.
+    pub fn note_transactional_change(&self) {
+        self.transactional_changes.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn transactional_changes(&self) -> u64 {
+        self.transactional_changes.load(Ordering::Relaxed)
     }
 
     pub fn note_effect(&self, effect: Effect) {
@@ -322,6 +334,7 @@ impl SessionState {
     }
 
     pub fn notify(&self, channel: &str, payload: &str) -> SqlResult<()> {
+        self.note_transactional_change();
         let inner = &mut *self.inner.lock();
         // A trigger often sends the same one for each row, and a transaction delivers it once.
         if inner.notifies.last().is_none_or(|last| last.0 != channel || last.1 != payload) {

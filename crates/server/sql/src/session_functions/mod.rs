@@ -203,6 +203,7 @@ impl Functions {
         }
         self.check_may_show(name)?;
         self.state.keep_settings();
+        self.state.note_transactional_change();
         let before = self.state.active();
         let set = match self.state.transaction_setting(name) {
             Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),

@@ -28,7 +28,7 @@ struct SpillQuota(OnceLock<Budget>);
 
 /// A call of a user-defined function.
 struct RunningCall {
-    writes_before: usize,
+    changes_before: u64,
     settings_before: Arc<Active>,
     restriction: Option<Restriction>,
 }
@@ -104,10 +104,15 @@ impl SessionHost {
         self.cx.restrict_call(|| self.functions.owner_of_call())
     }
 
+    /// The number of writes and other changes so far that a rollback would undo.
+    fn change_count(&self, ctx: &Context) -> u64 {
+        ctx.txn().write_count() as u64 + self.cx.state().transactional_changes()
+    }
+
     /// `owner` is the role to which a subscription restricts the call.
     fn begin_call(&self, ctx: &Context, owner: impl FnOnce() -> Oid) -> RunningCall {
         RunningCall {
-            writes_before: ctx.txn().write_count(),
+            changes_before: self.change_count(ctx),
             settings_before: self.cx.state().active(),
             restriction: self.cx.restrict_call(owner),
         }
@@ -117,7 +122,7 @@ impl SessionHost {
     fn end_call<T>(&self, ctx: &Context, call: RunningCall, routine: Oid, result: SqlResult<T>) -> SqlResult<T> {
         drop(call.restriction);
         let value = result.map_err(|mut error| {
-            error.0.needs_rollback |= ctx.txn().write_count() != call.writes_before;
+            error.0.needs_rollback |= self.change_count(ctx) != call.changes_before;
             self.cx.catalog().error_of_call(routine, error)
         })?;
         self.functions.settings.follow(self.cx.state(), &call.settings_before).map(|()| value)
