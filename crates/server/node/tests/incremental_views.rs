@@ -119,6 +119,20 @@ async fn the_job_can_be_paused_and_canceled() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn canceling_the_job_spares_a_view_that_takes_over_the_name() {
+    let (cluster, client) = start(1, "SELECT count(*) FROM t").await;
+    execute(&client, &["CREATE MATERIALIZED VIEW w WITH (refresh = 'incremental') AS SELECT sum(n) FROM t"]).await;
+    wait_for(&client, STATE, "running").await;
+    let (job, renamer) = (run(&client, JOB).await, connect(cluster.node(0)).await);
+    let swap = "ALTER MATERIALIZED VIEW v RENAME TO retired; ALTER MATERIALIZED VIEW w RENAME TO v";
+    execute(&renamer, &["BEGIN", swap]).await;
+    execute(&client, &[&format!("CANCEL JOB {job}")]).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    execute(&renamer, &["COMMIT"]).await;
+    wait_for(&client, "SELECT string_agg(name::text, ' ') FROM cairn.incremental_views", "v").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_job_belongs_to_the_present_owner_and_takes_no_connection() {
     let (cluster, client) = start(1, "SELECT count(*) FROM t").await;
     let owner = "CREATE USER ann CONNECTION LIMIT 1; GRANT SELECT ON t TO ann; ALTER MATERIALIZED VIEW v OWNER TO ann";

@@ -160,6 +160,7 @@ impl JobKind for ViewJobs {
         {
             let name = catalog.qualified_name(view.schema, &view.name);
             let mut session = open_session(&self.server, &catalog, view).await?;
+            session.inner().pin_name(&catalog, view.oid);
             session.run(&format!("ALTER MATERIALIZED VIEW {name} RESET (refresh)")).await?;
         }
         self.service.protections.release(&protection_owner(job.id)).await
