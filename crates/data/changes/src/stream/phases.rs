@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use executor::change_notes::CopiedWrite;
+use executor::change_notes::{CopiedWrite, Kind};
 use keyspace::encoding::take_uint;
 use keyspace::{Span, TableId, Timestamp};
 use sqlstate::SqlResult;
@@ -21,6 +21,9 @@ use super::schema::Versions;
 use super::sorter::{Entry, Record, Sorted, Sorter};
 use super::source::TableSource;
 use super::view::{Copies, View};
+
+/// In place of a moment, it marks a row that a change note of the storage's last phase names.
+const NOTED: usize = usize::MAX;
 
 /// One transaction that has changed the catalog.
 pub(super) struct Phases<'a> {
@@ -106,6 +109,22 @@ impl<'a> Phases<'a> {
         Ok(())
     }
 
+    /// The last phase has no copies, so a row that it deletes and inserts again may look unwritten. The note of that delete
+    /// needs the row's change all the same. Without one, it means that the phase has inserted and then deleted the row.
+    pub fn mark_noted_rows(&self, note: &Kind, phase: usize, versions: &mut Sorter) -> SqlResult<()> {
+        let keys: Vec<&Vec<u8>> = match note {
+            Kind::DeletedRow(row) => vec![&row.key],
+            Kind::KeyChanges(changes) => changes.rows.iter().flat_map(|row| [&row.old_key, &row.new_key]).collect(),
+            _ => Vec::new(),
+        };
+        for key in keys {
+            if self.lifetime_of(key).is_some_and(|lifetime| lifetime.last_phase == phase) {
+                versions.push(self.version(key, NOTED, None))?;
+            }
+        }
+        Ok(())
+    }
+
     pub fn add_net_effect(&self, KeyChange { key, old, new, .. }: KeyChange, versions: &mut Sorter) -> SqlResult<()> {
         if self.lifetime_of(&key).is_some_and(|lifetime| !lifetime.is_new) {
             versions.push(self.version(&key, 0, old))?;
@@ -130,19 +149,20 @@ impl<'a> Phases<'a> {
     pub async fn add_changes(&self, versions: &mut Sorted, changes: &mut Sorter) -> SqlResult<()> {
         while let Some(key) = versions.peek().filter(|next| next.at == self.at.0).map(|next| next.group.clone()) {
             let lifetime = self.lifetime_of(&key).expect("only the rows of kept storage have versions");
-            let (mut row, mut committed, mut is_copied) = (None, None, false);
+            let (mut row, mut committed, mut last_copy, mut is_noted) = (None, None, 0, false);
             while let Some(Record { rank, new, .. }) = versions.pop_if(|it| it.at == self.at.0 && it.group == key)? {
                 match rank as usize {
                     0 => row = new,
+                    NOTED => is_noted = true,
                     moment if moment == self.all.len() => committed = new,
                     moment => {
                         let change = Record::row(std::mem::replace(&mut row, new.clone()), new);
                         self.add_change(lifetime, moment - 1, change, changes).await?;
-                        is_copied = true;
+                        last_copy = moment;
                     }
                 }
             }
-            if row != committed || !is_copied {
+            if row != committed || last_copy == 0 || is_noted && last_copy <= lifetime.last_phase {
                 self.add_change(lifetime, lifetime.last_phase, Record::row(row, committed), changes).await?;
             }
             tokio::task::coop::consume_budget().await;

@@ -112,11 +112,14 @@ impl<'s> RoundBuilder<'s> {
         let Some(note) = change.new.clone().filter(|_| is_note) else {
             return phases.add_net_effect(change, &mut self.versions);
         };
-        if let Some(NoteKind::CopiedWrite(copy)) = change_notes::decode(&note)? {
-            return phases.add_copy(copy, &mut self.versions);
+        let phase = phases.of_note(&change.key);
+        match change_notes::decode(&note)? {
+            Some(NoteKind::CopiedWrite(copy)) => return phases.add_copy(copy, &mut self.versions),
+            Some(kind) => phases.mark_noted_rows(&kind, phase, &mut self.versions)?,
+            None => {}
         }
         let record = Record { kind: Kind::Note.into(), ..Record::row(None, Some(Entry::new(&change.key, note))) };
-        self.add(phases.at, phases.of_note(&change.key), record)
+        self.add(phases.at, phase, record)
     }
 
     /// Adds the effect of the phase that created, truncated or rewrote a table.
