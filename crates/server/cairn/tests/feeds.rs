@@ -70,6 +70,20 @@ fn a_compacted_topic_with_a_low_limit_and_a_quota_gets_each_message_once() {
 
 #[test]
 #[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
+fn dead_brokers_hide_neither_a_live_one_nor_its_error() {
+    let (operator, broker) = (Operator::new(), Broker::start(1, 3000));
+    let (live, dead) = (broker.lock().address, ["127.0.0.1:0"; 8].join(","));
+    let create = format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{dead},{live}'");
+    psql(&operator.node.url, "CREATE TABLE t AS SELECT 1 AS id");
+    broker.lock().hides_topic = true;
+    operator.fails_with(&format!("psql -Xc \"{create}\""), "lists no partitions");
+    broker.lock().hides_topic = false;
+    psql(&operator.node.url, &create);
+    wait_until(|| !broker.lock().partitions[0].is_empty());
+}
+
+#[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
 fn kafka_gets_a_token_and_compressed_batches() {
     let (operator, broker) = (Operator::new(), Broker::start(1, 3000));
     let tokens = http_server(|head, body| {

@@ -3,7 +3,7 @@
 mod connection;
 mod login;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ const METADATA_AGE_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Kafka {
     env: Env,
     name: String,
-    /// The brokers of the URL, and the leaders that they have named. The first one is asked for the partitions.
+    /// The brokers of the URL, and the leaders that they have named. The first one is tried next.
     brokers: Vec<Address>,
     tls: Option<Arc<ClientConfig>>,
     login: Option<Login>,
@@ -47,6 +47,8 @@ pub(super) struct Kafka {
 #[derive(Default)]
 struct Session {
     connections: BTreeMap<Address, Connection>,
+    /// The broker that lists the partitions.
+    metadata_broker: Option<Address>,
     /// When the partitions were last listed.
     listed_at: Option<Mono>,
 }
@@ -86,28 +88,49 @@ impl Kafka {
         })
     }
 
-    async fn connect(&self, session: &mut Session, broker: &Address) -> SqlResult<()> {
-        if session.connections.contains_key(broker) {
-            return Ok(());
-        }
+    async fn open(&self, broker: &Address) -> Result<Connection, String> {
         let login = match &self.login {
-            Some(login) => Some(login.config().await.map_err(|why| failed(&self.name, why))?),
+            Some(login) => Some(login.config().await?),
             None => None,
         };
         let opened = self.env.timeout(CONNECT_TIMEOUT, Connection::open(broker, self.tls.clone(), login)).await;
         let opened = opened.unwrap_or_else(|| Err("the connection timed out".to_owned()));
-        session.connections.insert(broker.clone(), opened.map_err(|why| self.failed_at(broker, &why))?);
+        opened.map_err(|why| at_broker(broker, &why))
+    }
+
+    async fn connect(&self, session: &mut Session, broker: &Address) -> SqlResult<()> {
+        if !session.connections.contains_key(broker) {
+            let connection = self.open(broker).await.map_err(|why| failed(&self.name, why))?;
+            session.connections.insert(broker.clone(), connection);
+        }
         Ok(())
     }
 
+    /// Connects to the first broker that accepts. The next session begins with another one, because a broker that is cut off
+    /// from its cluster keeps naming the old leaders.
+    async fn metadata_broker(&mut self, session: &mut Session) -> SqlResult<Address> {
+        if let Some(broker) = &session.metadata_broker {
+            return Ok(broker.clone());
+        }
+        let mut failures = BTreeSet::new();
+        for broker in self.brokers.clone() {
+            self.brokers.rotate_left(1);
+            match self.open(&broker).await {
+                Ok(connection) => {
+                    session.connections.insert(broker.clone(), connection);
+                    session.metadata_broker = Some(broker.clone());
+                    return Ok(broker);
+                }
+                Err(why) => failures.insert(why),
+            };
+        }
+        Err(failed(&self.name, Vec::from_iter(failures).join("; ")))
+    }
+
     async fn list_partitions(&mut self, session: &mut Session) -> SqlResult<()> {
-        // The next broker is asked if this one fails.
-        let broker = self.brokers[0].clone();
-        self.brokers.rotate_left(1);
-        self.connect(session, &broker).await?;
+        let broker = self.metadata_broker(session).await?;
         let names: Vec<String> = self.topics.keys().cloned().collect();
         let listed = session.connections[&broker].leaders(&names).await.map_err(|why| self.failed_at(&broker, &why))?;
-        self.brokers.rotate_right(1);
         for (partitions, leaders) in self.topics.values_mut().zip(listed) {
             if partitions.len() != leaders.len() {
                 // Keys move, so a partition may now be given an earlier message that it does not have.
@@ -179,8 +202,8 @@ impl Kafka {
         errors
     }
 
-    fn failed_at(&self, (host, port): &Address, why: &str) -> SqlError {
-        failed(&self.name, format!("broker {host}:{port}: {why}"))
+    fn failed_at(&self, broker: &Address, why: &str) -> SqlError {
+        failed(&self.name, at_broker(broker, why))
     }
 }
 
@@ -216,6 +239,10 @@ impl Sink for Kafka {
         }
         self.attempt(first, batch).await
     }
+}
+
+fn at_broker((host, port): &Address, why: &str) -> String {
+    format!("broker {host}:{port}: {why}")
 }
 
 fn parse_address(text: &str) -> Option<Address> {
