@@ -248,7 +248,7 @@ pub struct RestorePlan {
     /// Where an earlier run of the job stopped.
     #[prost(message, required, tag = "3")]
     pub position: Position,
-    /// The new OIDs for [`Relocation::oids`], by defining object. It is a permutation.
+    /// The new OIDs for [`Relocation::oids`] and [`Relocation::kept_oids`], by defining object. It is a permutation.
     #[prost(btree_map = "uint32, uint32", tag = "4")]
     pub objects: std::collections::BTreeMap<u32, u32>,
 }
@@ -272,6 +272,21 @@ pub struct Relocation {
     pub roles: std::collections::BTreeMap<u32, u32>,
     #[prost(message, optional, tag = "6")]
     pub oids: Option<OidColumns>,
+    #[prost(message, optional, tag = "7")]
+    pub kept_oids: Option<KeptOids>,
+}
+
+/// Where the rows of a relation hold another cluster's OIDs that cannot be replaced. A row that needs a new OID fails the restore.
+#[derive(Clone, PartialEq, Message)]
+pub struct KeptOids {
+    /// The part of the schema that the error names.
+    #[prost(string, tag = "1")]
+    pub obstacle: String,
+    #[prost(uint32, repeated, tag = "2")]
+    pub columns: Vec<u32>,
+    /// `None` if the OIDs cannot be read from a stored row, so that every row fails.
+    #[prost(message, optional, tag = "3")]
+    pub primary_key: Option<OidKey>,
 }
 
 /// Where the entries of a relation hold values of `regclass` and similar types, which are replaced.

@@ -12,7 +12,7 @@ use types::keys::{self, KeyColumn};
 use types::stored::{self, Malformed, remap_row};
 use types::{Datum, Oid, references, rows};
 
-use crate::protocol::{KeyPart, OidColumns, Relocation, RestorePlan};
+use crate::protocol::{KeptOids, KeyPart, OidColumns, Relocation, RestorePlan};
 use crate::selection::{Restored, foreign_oids, translate};
 
 /// `None` deletes.
@@ -34,6 +34,7 @@ pub(crate) fn relocations(restored: &Restored, with_large_objects: bool, first_s
             indexes: stored_indexes(table).into_iter().map(|index| index.0).collect(),
             has_user_types: table.stores_rows() && has_user_types(table),
             oids: restored.stored_oids.tables.get(&table.storage()?).cloned(),
+            kept_oids: restored.stored_oids.kept_in(table.storage()?),
             ..Relocation::default()
         }),
         Descriptor::Database(database) if with_large_objects => Some(Relocation {
@@ -86,6 +87,12 @@ pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan
     let Some(relocation) = relocation_of(&plan.relocations, storage).filter(|it| it.indexes.contains(&index)) else {
         return Ok(None);
     };
+    if let Some((kept, row)) = relocation.kept_oids.as_ref().zip(value)
+        && index == IndexId::PRIMARY.0
+        && needs_new_oids(rest, row, kept, &plan.objects).ok_or_else(malformed)?
+    {
+        return Err(foreign_oids(&kept.obstacle));
+    }
     let mut key = Vec::with_capacity(old_key.len() + 1);
     put_uint(&mut key, relocation.new_storage);
     if let Some(layout) = relocation.oids.iter().flat_map(|oids| &oids.keys).find(|it| it.index == index) {
@@ -114,6 +121,33 @@ pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan
         (value, _) => value,
     };
     Ok(Some((key.into(), value)))
+}
+
+/// True if the row may name one of the `objects`. `key` begins with the index id. `None` if the row is malformed.
+fn needs_new_oids(mut key: &[u8], row: &[u8], kept: &KeptOids, objects: &BTreeMap<u32, u32>) -> Option<bool> {
+    let Some(layout) = &kept.primary_key else { return Some(true) };
+    take_uint(&mut key)?;
+    let mut new_key = Vec::new();
+    copy_key_parts(&mut { key }, &mut new_key, &layout.parts, objects)?;
+    let (outside, mut rest) = if row.is_empty() { (Vec::new(), row) } else { references::split(row).ok()? };
+    let mut is_found = !key.starts_with(&new_key) || outside.iter().any(|value| kept.columns.contains(&value.column));
+    while !is_found && !rest.is_empty() {
+        let (id, mut bytes) = rows::take_column(&mut rest).ok()?;
+        is_found = kept.columns.iter().any(|column| u64::from(*column) == id)
+            && may_name(&stored::take(&mut bytes).ok()?, objects);
+    }
+    Some(is_found)
+}
+
+fn may_name(value: &Datum, objects: &BTreeMap<u32, u32>) -> bool {
+    match value {
+        Datum::Oid(oid) => translate(objects, Oid(*oid)).0 != *oid,
+        Datum::Array(array) => array.elements.iter().any(|it| may_name(it, objects)),
+        Datum::Record(record) => record.fields.iter().any(|it| may_name(it, objects)),
+        // It may be a range of OIDs.
+        Datum::Custom(_) => true,
+        _ => false,
+    }
 }
 
 /// The key of a unique index may end before the parts of the primary key.

@@ -395,6 +395,7 @@ fn the_oids_of_another_cluster_are_kept_only_on_request() {
         source
             .run("CREATE ROLE alice; CREATE TABLE indexed (r regrole[] UNIQUE); CREATE TABLE large (r regrole[])")
             .await;
+        source.run("INSERT INTO indexed VALUES ('{alice}')").await;
         source.run("INSERT INTO large VALUES (array_fill('alice'::regrole, '{50000}'))").await;
         source.run("BACKUP TO 'file:a'").await;
         for scope in ["TABLE indexed", "TABLE large", "DATABASE cairn AS copy"] {
@@ -402,6 +403,38 @@ fn the_oids_of_another_cluster_are_kept_only_on_request() {
             assert!(target.fails(&restore).await.starts_with("0A000"), "{scope}");
             assert!(target.run(&format!("{restore} WITH (keep_oids)")).await.contains("new OIDs in"), "{scope}");
         }
+    });
+}
+
+#[test]
+fn oids_that_cannot_be_replaced_are_restored_if_they_keep_their_meaning() {
+    support::block_on(async {
+        let (mut source, mut successor) = two_clusters().await;
+        source.run("CREATE TABLE named (); CREATE TYPE pair AS (r regclass, n int)").await;
+        let tables = [
+            ("built_in", "'pg_class', '{pg_class}', '(pg_class,1)'"),
+            ("in_key", "'named'"),
+            ("in_array", "'pg_class', '{named}'"),
+            ("in_field", "'pg_class', NULL, '(named,1)'"),
+        ];
+        for (table, row) in tables {
+            source.run(&format!("CREATE TABLE {table} (r regclass PRIMARY KEY, a regclass[], p pair)")).await;
+            source.run(&format!("INSERT INTO {table} VALUES ({row})")).await;
+        }
+        source.run("BACKUP TO 'file:a'").await;
+        successor.run("RESTORE FROM 'file:a'").await;
+        successor.connect("root", "cairn").await;
+        for (table, _) in tables {
+            successor.run(&format!("RESTORE TABLE {table} AS {table}_copy FROM 'file:a'")).await;
+            let expected = source.run(&format!("TABLE {table}")).await;
+            assert_eq!(successor.run(&format!("TABLE {table}_copy")).await, expected);
+        }
+        successor.run("DROP TABLE named; CREATE TABLE named ()").await;
+        for (table, _) in &tables[1..] {
+            let error = successor.fails(&format!("RESTORE TABLE {table} AS later FROM 'file:a'")).await;
+            assert!(error.starts_with("0A000"), "{table}: {error}");
+        }
+        successor.run("RESTORE TABLE built_in AS later FROM 'file:a'").await;
     });
 }
 

@@ -106,7 +106,7 @@ impl Driver<'_> {
     ) -> SqlResult<()> {
         let block = self.archive.read_block(backup, file).await?;
         let relocations = relocations_in(file, plan).to_vec();
-        let has_oids = relocations.iter().any(|relocation| relocation.oids.is_some());
+        let has_oids = relocations.iter().any(|it| it.oids.is_some() || it.kept_oids.is_some());
         let objects = if has_oids { plan.objects.clone() } else { Default::default() };
         let plan = RestorePlan { relocations, types: plan.types.clone(), position, objects };
         self.call(Call::Load(Load { block, at, plan })).await

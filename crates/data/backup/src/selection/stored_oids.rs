@@ -6,16 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{
-    Catalog, ColumnId, Descriptor, DescriptorKind, IndexColumn, IndexDescriptor, IndexMethod, PartitionStrategy,
-    SearchPath, StoredExpr, TableDescriptor,
+    Catalog, ColumnDescriptor, ColumnId, Descriptor, DescriptorKind, IndexColumn, IndexDescriptor, IndexMethod,
+    PartitionStrategy, SearchPath, StoredExpr, TableDescriptor,
 };
 use keyspace::TableId;
 use planner::plan::write::inverted_classes;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlError;
 use types::keys::KeyForm;
 use types::{Collation, Definitions, KeyFormat, OBJECT_OID_MAX, Oid, SqlType, TypeShape};
 
-use crate::protocol::{KeyPart, OidColumns, OidKey};
+use crate::protocol::{KeptOids, KeyPart, OidColumns, OidKey};
 
 /// The functions `oideq` and `oidne`.
 const EQUALITIES: [u32; 2] = [184, 185];
@@ -30,6 +30,8 @@ pub(crate) struct StoredOids {
     pub obstacle: Option<String>,
     /// The description of each column, and whether it is an array.
     columns: Vec<(String, bool)>,
+    /// The checks that apply instead of `tables` if no value is replaced.
+    checks: BTreeMap<TableId, KeptOids>,
     /// Old OIDs fail the restore.
     is_strict: bool,
 }
@@ -65,18 +67,16 @@ impl StoredOids {
     }
 
     pub fn keep_values(&mut self) {
-        self.objects.clear();
+        if self.checks.is_empty() {
+            self.objects.clear();
+        }
         self.tables.clear();
     }
 
-    /// Fails if values would keep OIDs that may name unrelated objects. `can_replace` is false before cluster version 8.
-    pub fn check(&self, can_replace: bool) -> SqlResult<()> {
-        let Some((column, _)) = self.columns.first().filter(|_| self.is_strict) else { return Ok(()) };
-        match &self.obstacle {
-            Some(obstacle) => Err(foreign_oids(obstacle)),
-            None if can_replace => Ok(()),
-            None => Err(foreign_oids(&format!("{column} before cluster version 8"))),
-        }
+    /// The check of a relation whose rows keep OIDs that may name unrelated objects.
+    pub fn kept_in(&self, storage: TableId) -> Option<KeptOids> {
+        let check = self.checks.get(&storage).filter(|_| self.tables.is_empty())?.clone();
+        Some(KeptOids { obstacle: self.obstacle.clone().unwrap_or(check.obstacle), ..check })
     }
 
     /// Names the columns that may keep old OIDs, for the result of a restore.
@@ -157,6 +157,9 @@ impl Finder<'_> {
             let description = format!("column \"{}\" of \"{}\"", column.name, table.name);
             found.columns.push((description, column.ty.element().is_some()));
         }
+        if let Some(storage) = table.storage().filter(|_| found.is_strict && !columns.is_empty()) {
+            found.checks.insert(storage, self.kept_oids(table, &columns));
+        }
         self.check_foreign_keys(table)?;
         if columns.is_empty() {
             return Ok(());
@@ -187,6 +190,21 @@ impl Finder<'_> {
             found.tables.insert(storage, OidColumns { columns, keys, refused_table });
         }
         Ok(())
+    }
+
+    /// `columns` are those that hold OIDs.
+    fn kept_oids(&self, table: &TableDescriptor, columns: &[&ColumnDescriptor]) -> KeptOids {
+        let primary_key = table.primary().and_then(|index| {
+            let is_readable = columns.iter().all(|column| {
+                column.missing.is_none() && (self.is_replaced(column.ty) || !index.used_columns().contains(&column.id))
+            });
+            Some(OidKey { index: index.id.0, parts: self.key_parts(table, index).filter(|_| is_readable)? })
+        });
+        KeptOids {
+            obstacle: format!("\"{}\" before cluster version 8", table.name),
+            columns: columns.iter().map(|column| column.id.0).collect(),
+            primary_key,
+        }
     }
 
     /// A plain `oid` is not replaced, so it would lose a partner that is.

@@ -113,7 +113,6 @@ impl Service {
         let restored = select(source, target, &selection.scope, is_foreign, first_oid)?;
         let types = checksum(&restored.types);
         let objects = (self.peers.cluster_version() >= V8).then(|| checksum(&restored.stored_oids.objects));
-        restored.stored_oids.check(objects.is_some())?;
         Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position: Position::default() })
     }
 
