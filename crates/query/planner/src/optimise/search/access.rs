@@ -193,8 +193,7 @@ impl<'g> Generator<'g> {
         let numbers = (0..self.conditions.len()).filter(|number| matches!(self.conditions[*number], Expr::Or(_)));
         let ors: Vec<Disjunction<'_>> = numbers.map(|number| Disjunction::of(self.conditions, number)).collect();
         all.extend(indexes.iter().flat_map(|index| self.by_alternatives(index, &ors)));
-        all.extend(ors.iter().filter_map(|or| self.union_of(or, &indexes, &inverted)));
-        all.extend(self.conditions.iter().filter_map(|condition| self.union_of_list(condition)));
+        all.extend(self.unions(&ors, &indexes, &inverted));
         all.extend(self.intersection(&indexes));
         all.extend(self.inverted(&inverted));
         // A table whose primary key cannot be searched can still be read.

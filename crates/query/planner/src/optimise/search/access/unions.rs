@@ -29,14 +29,30 @@ struct PartialIndex<'g> {
 }
 
 impl<'g> Generator<'g> {
-    /// `ordered` and `inverted` are the indexes that have all rows of the scan.
-    pub(super) fn union_of(
+    /// A union for each OR and each short list that has one. `ordered` and `inverted` are the indexes that have all rows of the scan.
+    pub(super) fn unions(
+        &self,
+        ors: &[Disjunction<'_>],
+        ordered: &[OrderedIndex<'g>],
+        inverted: &[Candidate<'g>],
+    ) -> Vec<Access> {
+        if ors.is_empty() && !self.conditions.iter().any(|condition| matches!(condition, Expr::InList { .. })) {
+            return Vec::new();
+        }
+        let partial = self.partial_indexes();
+        let mut unions: Vec<Access> =
+            ors.iter().filter_map(|or| self.union_of(or, ordered, inverted, &partial)).collect();
+        unions.extend(self.conditions.iter().filter_map(|condition| self.union_of_list(condition, &partial)));
+        unions
+    }
+
+    fn union_of(
         &self,
         or: &Disjunction<'_>,
         ordered: &[OrderedIndex<'g>],
         inverted: &[Candidate<'g>],
+        partial: &[PartialIndex<'g>],
     ) -> Option<Access> {
-        let partial = self.partial_indexes();
         let mut branches: Vec<(&Candidate<'g>, Vec<KeyRange>)> = Vec::new();
         let mut searches: Vec<InvertedSearch> = Vec::new();
         for number in 0..or.len() {
@@ -46,7 +62,7 @@ impl<'g> Generator<'g> {
                 fits.extend(or.fit_one(number, candidate, sargs).map(|fit| (candidate, fit)));
             }
             let mut found: Vec<InvertedSearch> = search_for(inverted, terms.iter().copied()).into_iter().collect();
-            for PartialIndex { candidate, sargs, unproved } in &partial {
+            for PartialIndex { candidate, sargs, unproved } in partial {
                 if !unproved.iter().all(|term| implies(terms.iter().copied(), term)) {
                     continue;
                 }
@@ -77,9 +93,9 @@ impl<'g> Generator<'g> {
     }
 
     /// Reads `state IN ('new', 'running')`, which is also the canonical form of an OR, through a partial index for each value.
-    pub(super) fn union_of_list(&self, condition: &Expr) -> Option<Access> {
+    fn union_of_list(&self, condition: &Expr, partial: &[PartialIndex<'g>]) -> Option<Access> {
         let Expr::InList { left, list, equals, negated: false } = condition else { return None };
-        if list.len() > LISTED_VALUES_MAX || self.table.scan.table.indexes.iter().all(|it| it.predicate.is_none()) {
+        if list.len() > LISTED_VALUES_MAX || partial.is_empty() {
             return None;
         }
         let equality = |value: &Expr| Expr::Call {
@@ -88,7 +104,7 @@ impl<'g> Generator<'g> {
             ty: SqlType::BOOL,
         };
         let or = [Expr::Or(list.iter().map(equality).collect())];
-        self.union_of(&Disjunction::of(&or, 0), &[], &[])
+        self.union_of(&Disjunction::of(&or, 0), &[], &[], partial)
     }
 
     pub(super) fn union(
