@@ -105,6 +105,17 @@ impl Access {
         is_keyed
     }
 
+    /// Whether a range equates none of its key parts with one of these parameters.
+    pub fn lacks_equality_with(&self, slots: &[usize]) -> bool {
+        let KeyRanges::Some(ranges) = &self.ranges else { return false };
+        let is_parameter = |part: &KeyMatch| match part {
+            KeyMatch::Value(value) | KeyMatch::AnyOf(value) => has_slot(value, slots),
+            KeyMatch::OneOf(list) => list.iter().any(|value| has_slot(value, slots)),
+            KeyMatch::Null | KeyMatch::Any => false,
+        };
+        ranges.iter().any(|range| !range.equal.iter().any(is_parameter))
+    }
+
     pub fn serves_lookup_join(&self) -> bool {
         match &self.ranges {
             KeyRanges::Some(ranges) => {

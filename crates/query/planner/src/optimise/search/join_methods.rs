@@ -40,6 +40,9 @@ const INCLUDED_PAIRS: f64 = 8.0;
 /// A semi or anti join stops at the first match. Like a filtered scan, it is charged a fraction of the search for it.
 const SEARCHED_FRACTION: f64 = 0.015;
 
+/// Two bounds from an outer row may well enclose this fraction of a table, which is also PostgreSQL's estimate.
+const WIDE_RANGE_FRACTION: f64 = 1.0 / 9.0;
+
 /// Against a table without statistics, a list of values counts as no longer than this. The table's size is a guess, and a
 /// long list is a sign of a large one.
 const LIST_ROWS_MAX: f64 = 100.0;
@@ -73,6 +76,8 @@ struct Input {
 #[derive(Clone)]
 struct Probe {
     path: Rc<Path>,
+    /// The outer row gives only the bounds of a range, whose width is a guess.
+    is_by_bounds: bool,
     method: JoinMethod,
     cost: Cost,
 }
@@ -294,7 +299,12 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let Some(probe) = &self.inputs[relation].probes[known].1 else { return };
         let is_capped = self.lacks_statistics(relation) && sides.outer.set.single().is_some_and(|it| self.is_list(it));
         let runs = if is_capped { outer.rows.min(LIST_ROWS_MAX) } else { outer.rows };
-        self.offer(sides, probe.method, [outer, &probe.path], outer.cost.repeating(probe.cost, runs), paths);
+        let mut cost = outer.cost.repeating(probe.cost, runs);
+        if probe.is_by_bounds {
+            // It reads the rows with other join keys too, so it may test more pairs than a hash join does.
+            cost = cost.streaming(self.pair_tests(sides).min(runs * sides.inner.rows * WIDE_RANGE_FRACTION));
+        }
+        self.offer(sides, probe.method, [outer, &probe.path], cost, paths);
     }
 
     /// `None` unless the parameters narrow what is read. Reading everything again for each outer row may look cheap for
@@ -312,12 +322,13 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let goal = Goal { order: Vec::new(), conditions: [input.conditions.clone(), conditions].concat(), may_stop };
         let (path, cost) = self.search.paths(input.group, &goal).first_rows(if may_stop { 1.0 } else { f64::MAX });
         let slots: Vec<usize> = bindings.iter().map(|(slot, _)| *slot).collect();
+        let is_by_bounds = matches!(&path.step, Step::Scan { access, .. } if access.lacks_equality_with(&slots));
         let is_narrowed = match &path.step {
             Step::Scan { access, .. } if is_table => {
                 let is_keyed = access.is_keyed_by(&slots);
                 if is_keyed && access.serves_lookup_join() {
                     let span = if access.is_points || self.lacks_statistics(relation) { 0.0 } else { SPAN };
-                    return Some(Probe { path, method: JoinMethod::Lookup, cost: cost.upfront(span) });
+                    return Some(Probe { path, is_by_bounds, method: JoinMethod::Lookup, cost: cost.upfront(span) });
                 }
                 is_keyed && !has_effects
             }
@@ -327,7 +338,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
                     && self.is_keyed_by(&path, &slots)
             }
         };
-        is_narrowed.then(|| Probe { path, method: JoinMethod::Apply, cost: cost.upfront(SUBPLAN) })
+        is_narrowed.then(|| Probe { path, is_by_bounds, method: JoinMethod::Apply, cost: cost.upfront(SUBPLAN) })
     }
 
     /// Whether the parameters choose keys or partitions. A lower cost does not prove that: a filter below a sort lowers it too.
