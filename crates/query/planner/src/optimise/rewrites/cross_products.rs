@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The same holds for a lateral item, as in `FROM a, b, unnest(a.ids) id WHERE b.id = id`. Above a join that has a condition
-//! of its own, the subquery stays, and runs only for the rows that the join keeps. One that can fail stays above any
-//! condition that may spare it some of its rows.
+//! of its own, the subquery stays, and runs only for the rows that the join keeps. One that can fail, or that gives only a
+//! bound, stays above any condition that may spare it some of its rows.
 //!
 //! A semi join that links both sides, as in `(a.id, b.id) IN (SELECT …)`, becomes an inner join with the distinct rows of its
 //! subquery. The search can then join these before the second side.
@@ -85,8 +85,9 @@ fn destination(plan: &Plan) -> Option<Vec<usize>> {
         },
         _ => return None,
     };
-    let operands = conditions_of(condition).iter().filter_map(compared).flat_map(|(a, b)| [(a, b), (b, a)]);
-    operands.filter(|(key, _)| refers_to(key, |id| results.contains(id))).find_map(|(key, other)| {
+    let operands =
+        conditions_of(condition).iter().filter_map(compared).flat_map(|(a, name, b)| [(a, name, b), (b, name, a)]);
+    operands.filter(|(key, ..)| refers_to(key, |id| results.contains(id))).find_map(|(key, operator, other)| {
         let (mut needed, mut joined) = (Vec::new(), Vec::new());
         for expr in apply.bindings.iter().map(|(_, value)| value).chain(&apply.guard).chain([key]) {
             columns(expr, &mut |id| needed.push(id));
@@ -94,7 +95,8 @@ fn destination(plan: &Plan) -> Option<Vec<usize>> {
         needed.retain(|id| !results.contains(*id));
         columns(other, &mut |id| joined.push(id));
         let route = route_to_side(&apply.outer, &needed, &joined)?;
-        (keeps_all_rows(&apply.outer, &route) || !(may_fail(apply) || can_fail(key))).then_some(route)
+        (keeps_all_rows(&apply.outer, &route) || operator == "=" && !(may_fail(apply) || can_fail(key)))
+            .then_some(route)
     })
 }
 
@@ -130,13 +132,13 @@ fn has_one_time_condition(node: &Node) -> bool {
     }
 }
 
-/// The operands of a comparison that an index can serve, also with ANY.
-fn compared(condition: &Expr) -> Option<(&Expr, &Expr)> {
-    operators::conventional(condition.builtin_function()?)
+/// The operands and the operator of a comparison that an index can serve, also with ANY.
+fn compared(condition: &Expr) -> Option<(&Expr, &str, &Expr)> {
+    let operator = operators::conventional(condition.builtin_function()?)
         .filter(|operator| matches!(operator.name, "=" | "<" | "<=" | ">" | ">="))?;
     match condition {
-        Expr::Call { args, .. } => args.first().zip(args.get(1)),
-        Expr::AnyAll { left, array, .. } => Some((&**left, &**array)),
+        Expr::Call { args, .. } => Some((args.first()?, operator.name, args.get(1)?)),
+        Expr::AnyAll { left, array, .. } => Some((&**left, operator.name, &**array)),
         _ => None,
     }
 }
