@@ -3,11 +3,11 @@
 use functions::distance::Distance;
 use functions::inverted::{OperatorClass, Query, spatial};
 use functions::{Expr, Quantifier};
-use types::{FunctionId, KeyFidelity, SqlType, operators};
+use types::{Datum, FunctionId, KeyFidelity, SqlType, operators};
 
 use super::indexes::Candidate;
 use super::sargs::is_scan_constant;
-use super::selectivity::{EQUALITY, Estimator, table_rows, unprotected_key_statistics};
+use super::selectivity::{EQUALITY, Estimator, UNKNOWN_COUNT, table_rows, unprotected_key_statistics};
 use crate::plan::{Conversion, InvertedSearch, InvertedTerm, Scan};
 use crate::statistics::TermStatistics;
 
@@ -46,6 +46,11 @@ impl Estimator<'_> {
         let column = index.and_then(|index| unprotected_key_statistics(scan, index, index.columns[term.part].column));
         let terms = column.and_then(|column| column.terms.as_ref()).filter(|terms| terms.covers(term.class));
         let query = |value| term.query(value, self.eval).ok();
+        let values = match &operand {
+            _ if !term.is_any => 1.0,
+            Some(Datum::Array(array)) => array.elements.len() as f64,
+            _ => UNKNOWN_COUNT as f64,
+        };
         match (column, terms.and_then(|terms| Some((terms, query(operand.as_ref()?)?)))) {
             (_, Some((terms, query))) => InvertedSize::of_query(terms, &query, rows),
             (Some(column), None) if term.class == OperatorClass::Scalar && column.distinct > 0.0 => {
@@ -55,7 +60,7 @@ impl Estimator<'_> {
                 };
                 InvertedSize::of_list(rows * fraction)
             }
-            _ if scan.statistics.is_some() => InvertedSize::of_list(rows * EQUALITY),
+            _ if scan.statistics.is_some() => InvertedSize::of_list(rows * (values * EQUALITY).min(1.0)),
             _ => InvertedSize::of_list(UNANALYSED_ROWS),
         }
     }
