@@ -36,9 +36,9 @@ impl Plan {
         }
         is_pending |= match &mut self.node {
             Node::Scan(scan) => {
-                // The filter of a union has all conditions, and skips the slot for a row that an earlier alternative accepts.
-                let is_union = matches!(scan.ranges, KeyRanges::Union(_));
-                widen(&mut scan.ranges, slot) && !is_union
+                // A filter that has all conditions skips the slot for a row that an earlier alternative accepts.
+                let is_rechecked = matches!(scan.ranges, KeyRanges::Union(_) | KeyRanges::Inverted(_));
+                widen(&mut scan.ranges, slot) && !is_rechecked
             }
             Node::Append(Append { partitioning: Some(partitioning), .. }) => widen(&mut partitioning.ranges, slot),
             _ => false,
