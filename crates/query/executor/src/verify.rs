@@ -71,6 +71,8 @@ pub async fn validate_partition(ctx: &Context, partition: &Table) -> SqlResult<(
 pub async fn check_table(ctx: &Context, table: &Table) -> SqlResult<()> {
     for table in ctx.shared.catalog.partition_tree(table).into_iter().filter(|table| table.stores_rows()) {
         let plan = WritePlan::of(ctx, table)?;
+        // The functions of one table must not choose the settings under which the next is checked.
+        let _settings = ctx.shared.host.preserve_settings();
         let checker = Checker { ctx, plan: &plan };
         checker.check().await?;
         // The transaction's own writes may build on copies that its snapshot does not show.
