@@ -12,6 +12,31 @@ cluster="$PWD/deploy/local-cluster"
 start_nodes() { "$cluster" up "$1" -- "${@:2}"; }
 stop_nodes() { "$cluster" down; }
 
+# Starts the PostgreSQL that is on the PATH, and sets $postgres_url.
+start_postgres() {
+    local port=$((BASE + 99)) unprivileged=(env --chdir "$work")
+    mkdir "$work/postgres"
+    # PostgreSQL refuses to run as root.
+    if [ "$(id -u)" = 0 ]; then
+        chmod 755 "$work"
+        chown nobody "$work/postgres"
+        unprivileged+=(setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups)
+    fi
+    "${unprivileged[@]}" initdb -D postgres -A trust -U root -E UTF8 --locale C.UTF-8 --no-sync >/dev/null
+    "${unprivileged[@]}" postgres -D postgres -h 127.0.0.1 -p "$port" -k '' -F -c wal_level=logical 2>"$work/postgres.log" &
+    # shellcheck disable=SC2034 # it is for the caller
+    postgres_pid=$! postgres_url=postgresql://root@127.0.0.1:$port/postgres
+    until grep -qs 'ready to accept connections' "$work/postgres.log"; do
+        kill -0 "$postgres_pid" 2>/dev/null || { cat "$work/postgres.log" >&2; exit 2; }
+        sleep 0.1
+    done
+}
+
+stop_postgres() {
+    kill -INT "$postgres_pid"
+    wait "$postgres_pid"
+}
+
 clean_up() {
     local code=$?
     jobs -p | xargs -r kill 2>/dev/null || true
