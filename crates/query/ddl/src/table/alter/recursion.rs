@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Table, TableDescriptor};
+use catalog::{ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ColumnChange, TableConstraintKind};
 
-use crate::Editor;
 use crate::relation::{columns, inheritance, not_null};
+use crate::{DroppedObject, Editor};
 
 /// Whether a subcommand can change the tables that inherit from the named one. Partitions follow in more respects.
 pub fn is_inherited(action: &AlterTableAction) -> bool {
@@ -169,6 +169,8 @@ pub(super) fn drop_inherited_defaults(editor: &mut Editor<'_>, root: &Table, act
                 let mut changed = TableDescriptor::clone(&child);
                 columns::column_mut(&mut changed, column.id).default = None;
                 editor.save_table(changed);
+                let object = ObjectId::Default { table: child.oid, column: column.id };
+                editor.report.dropped.push(DroppedObject { object, is_original: false, is_normal: false });
             }
         }
     }
