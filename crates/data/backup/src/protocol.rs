@@ -219,7 +219,7 @@ pub struct FinishBackup {
 
 // ---- restore ----
 
-/// What to restore. The field numbers 6 and 7 are reserved.
+/// What to restore. The field number 7 is reserved.
 #[derive(Clone, PartialEq, Message)]
 pub struct Selection {
     /// The blocks of the backup's catalog, the base layer first.
@@ -235,6 +235,9 @@ pub struct Selection {
     /// [`Manifest::cluster`].
     #[prost(fixed64, tag = "5")]
     pub cluster: u64,
+    /// Set if that cluster may be only a copy of this other one.
+    #[prost(fixed64, optional, tag = "6")]
+    pub original: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

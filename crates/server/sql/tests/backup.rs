@@ -562,6 +562,8 @@ fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
         let restore = "RESTORE DATABASE cairn AS other FROM 'file:a'";
         assert!(first.fails(restore).await.ends_with("are of clusters that have diverged"));
         first.run(&format!("{restore} WITH (from_cluster = '0000000000000001')")).await;
+        let restored = first.run("RESTORE DATABASE cairn AS staging FROM 'file:a' WITH (from_cluster = '2')").await;
+        assert!(restored.contains("a restored copy of cluster 0000000000000001"), "{restored}");
         first.run("BACKUP TO 'file:a'").await;
         assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
         first.run("RESTORE DATABASE cairn AS later FROM 'file:a'").await;

@@ -7,8 +7,9 @@
 //! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
 //! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
 //!
-//! Only the user knows which of the two has the real data. Until a backup with `take_over` says so, they are *rivals*, and a
-//! restore of a time after they diverged must name one, unless a cluster reads its own backup.
+//! If the original is seen to run on, only the user knows which of the two has the real data. Until a backup with `take_over` says
+//! so, they are *rivals*, and a restore of a time after they diverged must name one, unless a cluster reads its own backup.
+//! An original that stays silent counts as replaced, so a recovery needs no option. Its result then names both clusters.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +28,13 @@ const RECLAIM_MS: u64 = 8 * 24 * 3_600_000;
 impl Origin {
     fn may_reclaim(self, now_ms: u64) -> bool {
         now_ms < Timestamp(self.restored_at).unix_ms() + RECLAIM_MS
+    }
+}
+
+impl Manifest {
+    /// The cluster that could still get the archive back when this backup was made.
+    pub(crate) fn original(&self) -> Option<u64> {
+        self.inherited.filter(|origin| origin.may_reclaim(Timestamp(self.at).unix_ms())).map(|origin| origin.cluster)
     }
 }
 
@@ -67,7 +75,7 @@ impl Archive {
                 let point = backups.restore_point(as_of)?;
                 let cluster = backups.manifest(&point.backup)?.cluster;
                 if cluster != restoring_cluster {
-                    backups.check_rivals(cluster, point.at)?;
+                    backups.check_rivals(cluster, point.at, restoring_cluster)?;
                 }
                 Ok(point)
             }
@@ -109,13 +117,14 @@ impl Backups {
     }
 
     /// Fails if the cluster's state at `at` has diverged from that of a rival with backups in the archive.
-    fn check_rivals(&self, cluster: u64, at: u64) -> SqlResult<()> {
+    fn check_rivals(&self, cluster: u64, at: u64, restoring_cluster: u64) -> SqlResult<()> {
         let latest: BTreeMap<u64, u64> = self.complete().map(|(_, it)| (it.cluster, it.at)).collect();
         let confirmed = self.complete().rfind(|(_, it)| it.cluster == cluster && it.is_confirmed);
         let is_unsettled = |other: u64| latest.get(&other).copied() > confirmed.map(|(_, it)| it.at);
         for (copy, origin) in self.complete().filter_map(|(_, it)| Some((it.cluster, it.inherited?))) {
             let original = origin.cluster;
-            if cluster == copy && is_unsettled(original)
+            let has_run_on = original == restoring_cluster || latest.get(&original) > Some(&origin.restored_at);
+            if cluster == copy && has_run_on && is_unsettled(original)
                 || cluster == original && at > origin.restored_at && is_unsettled(copy)
             {
                 let times = [origin.restored_at, latest[&copy], latest[&original]];
@@ -138,9 +147,7 @@ impl Backups {
     pub fn change_of_owner(&self, new: &Manifest) -> Option<String> {
         let (_, previous) = self.complete().rfind(|(_, it)| it.at < new.at)?;
         let name = previous.cluster_name();
-        let caveat = if new.is_confirmed { "" } else { ", which a backup with take_over must confirm" };
-        (previous.cluster != new.cluster)
-            .then(|| format!("the destination has passed from cluster {name} to this one{caveat}"))
+        (previous.cluster != new.cluster).then(|| format!("the destination has passed from cluster {name} to this one"))
     }
 
     /// Fails if a restore would prefer the backup of another cluster to the new one.

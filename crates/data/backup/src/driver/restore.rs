@@ -63,6 +63,7 @@ impl Driver<'_> {
             scope: scope.clone(),
             cluster_version: manifest.cluster_version,
             cluster: manifest.cluster,
+            original: manifest.original(),
         })
     }
 

@@ -227,11 +227,14 @@ async fn a_restore_must_choose_between_a_cluster_and_its_copy_until_one_takes_ov
         site.back_up(1, BackupOptions::default()).await;
         let shared = site.archive.restore_point(None, elsewhere).await.unwrap();
         site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
-        for cluster in [2, 1] {
-            site.back_up(cluster, BackupOptions::default()).await;
-            assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap_err().state(), "55000");
-            assert_eq!(site.archive.restore_point(Some(Timestamp(shared.at)), elsewhere).await.unwrap().at, shared.at);
-        }
+        site.back_up(2, BackupOptions::default()).await;
+        let of_copy = site.archive.restore_point(None, SourceCluster::Named(2)).await.unwrap();
+        assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap(), of_copy, "it may be a replacement");
+        let in_original = SourceCluster::Owner { restoring_cluster: 1 };
+        assert_eq!(site.archive.restore_point(None, in_original).await.unwrap_err().state(), "55000");
+        site.back_up(1, BackupOptions::default()).await;
+        assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap_err().state(), "55000");
+        assert_eq!(site.archive.restore_point(Some(Timestamp(shared.at)), elsewhere).await.unwrap().at, shared.at);
         for take_over in [true, false] {
             site.back_up(winner, BackupOptions { take_over, ..replacing() }).await;
             let named = site.archive.restore_point(None, SourceCluster::Named(winner)).await.unwrap();

@@ -181,6 +181,11 @@ fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<St
     if !omissions.is_empty() {
         result += &format!(", without {}", omissions.join(", "));
     }
+    if let Some(original) = selection.original {
+        let copy = selection.cluster;
+        result +=
+            &format!("; the backup is of cluster {copy:016x}, which is a restored copy of cluster {original:016x}");
+    }
     remark.into_iter().fold(result, |result, remark| format!("{result}; {remark}"))
 }
 
