@@ -37,6 +37,21 @@ fn a_restore_keeps_the_schemas_of_partitions_and_names_the_columns_with_oids() {
     operator.prints("cairn restore b --database cairn --as copy", r#"new OIDs in column "source""#);
 }
 
+#[test]
+fn the_oids_of_another_cluster_are_kept_only_on_request() {
+    let (source, target) = (Operator::new(), Operator::new());
+    let setup = "CREATE ROLE reader; CREATE TABLE indexed (r regrole[] UNIQUE); CREATE TABLE large (r regrole[]);
+        INSERT INTO indexed VALUES ('{reader}'); INSERT INTO large VALUES (array_fill('reader'::regrole, '{50000}'))";
+    process::psql(&source.node.url, setup);
+    let archive = target.folder.path().join("external/b");
+    source.prints(&format!("cairn backup create '{}'", archive.display()), "full backup");
+    // The client loads a folder, and the node a URL.
+    for arguments in ["external/b --table indexed", "file:b --table large", "file:b --database cairn --as copy"] {
+        target.fails_with(&format!("cairn restore {arguments}"), "replacing the OIDs in");
+        target.prints(&format!("cairn restore {arguments} --keep-oids"), "new OIDs in");
+    }
+}
+
 fn data_files(folder: &Path) -> Vec<PathBuf> {
     let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path());
     let files = entries(folder).flat_map(|backup| entries(&backup).collect::<Vec<_>>());

@@ -389,24 +389,6 @@ fn the_oid_of_a_missing_object_does_not_pass_to_another_one() {
 }
 
 #[test]
-fn the_oids_of_another_cluster_are_kept_only_on_request() {
-    support::block_on(async {
-        let (mut source, mut target) = two_clusters().await;
-        source
-            .run("CREATE ROLE alice; CREATE TABLE indexed (r regrole[] UNIQUE); CREATE TABLE large (r regrole[])")
-            .await;
-        source.run("INSERT INTO indexed VALUES ('{alice}')").await;
-        source.run("INSERT INTO large VALUES (array_fill('alice'::regrole, '{50000}'))").await;
-        source.run("BACKUP TO 'file:a'").await;
-        for scope in ["TABLE indexed", "TABLE large", "DATABASE cairn AS copy"] {
-            let restore = format!("RESTORE {scope} FROM 'file:a'");
-            assert!(target.fails(&restore).await.starts_with("0A000"), "{scope}");
-            assert!(target.run(&format!("{restore} WITH (keep_oids)")).await.contains("new OIDs in"), "{scope}");
-        }
-    });
-}
-
-#[test]
 fn oids_that_cannot_be_replaced_are_restored_if_they_keep_their_meaning() {
     support::block_on(async {
         let (mut source, mut successor) = two_clusters().await;
