@@ -23,6 +23,7 @@ impl TxnClient {
 
     /// Divides sorted spans among the ranges that the range cache knows, so that those can be read in parallel.
     pub async fn by_range(&self, spans: &[Span]) -> TxnResult<Vec<Vec<Span>>> {
+        debug_assert!(spans.is_sorted_by(|a, b| a.start <= b.start), "a range would skip a span that is out of order");
         let (mut groups, mut range) = (Vec::<Vec<Span>>::new(), Span::new(Key::MIN, Key::MIN));
         for span in spans {
             let mut start = span.start.clone();
