@@ -151,7 +151,7 @@ impl<'g> Generator<'g> {
     }
 }
 
-/// The first of the items with the fewest rows, and that number.
+/// Returns the lowest row estimate, and the first item that has it.
 fn smallest<T>(items: Vec<T>, rows: impl Fn(&T) -> f64) -> Option<(f64, T)> {
     items.into_iter().map(|item| (rows(&item), item)).min_by(|a, b| a.0.total_cmp(&b.0))
 }
