@@ -167,11 +167,14 @@ async fn a_node_that_missed_a_split_is_asked_for_its_vote() {
     assert_eq!(client.get("k7").await.unwrap().as_deref(), Some("value"));
 }
 
+const LOG_TOTAL_BYTES: u64 = 1_000_000;
+
 /// Node 1 has 600 kB, which it has begun to send to node 2 at 100 kB a second.
 async fn begin_slowly(seed: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, 2, |knobs| {
         knobs.snapshot_part_bytes = 10_000;
         knobs.snapshot_rate.set(100_000);
+        knobs.log_total_bytes = LOG_TOTAL_BYTES;
         (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1);
     });
     cluster.bootstrap(1).await;
@@ -239,6 +242,40 @@ async fn the_log_behind_a_snapshot_is_kept_until_that_has_arrived() {
         client.put("busy", "value").await.unwrap();
     }
     assert!(applied(&cluster, 2) + 2 >= applied(&cluster, 1), "it would need one snapshot after the other");
+}
+
+/// Overwrites one row with 2 MB a second, far beyond the limits of the log.
+async fn write_heavily(client: &Client, seconds: u64) {
+    for _ in 0..seconds * 10 {
+        sleep(Duration::from_millis(100)).await;
+        client.put("busy", &"v".repeat(200_000)).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_snapshot_is_enough_although_the_log_exceeds_its_limits_meanwhile() {
+    let (cluster, client) = begin_slowly(8).await;
+    write_heavily(&client, 9).await;
+    assert!(applied(&cluster, 2) + 2 >= applied(&cluster, 1), "it would need one snapshot after the other");
+    assert!(cluster.log_bytes(1, &[LEFT]) <= LOG_TOTAL_BYTES, "the limits hold again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_behind_a_snapshot_is_given_up_on_a_low_disk_or_with_its_receiver() {
+    for is_disk_low in [true, false] {
+        let (mut cluster, client) = begin_slowly(9).await;
+        write_heavily(&client, 2).await;
+        assert!(cluster.log_bytes(1, &[LEFT]) > LOG_TOTAL_BYTES);
+        if is_disk_low {
+            cluster.set_free_mib(1, 200);
+            sleep(Duration::from_secs(3)).await;
+        } else {
+            cluster.crash(2);
+            sleep(Duration::from_secs(60)).await;
+            write_heavily(&client, 1).await;
+        }
+        assert!(cluster.log_bytes(1, &[LEFT]) <= LOG_TOTAL_BYTES, "low disk: {is_disk_low}");
+    }
 }
 
 /// The transfer of the leader's earlier term is still running when it starts the next.

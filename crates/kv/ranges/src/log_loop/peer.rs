@@ -17,12 +17,19 @@ use super::lease_renewal::LeaseRenewal;
 use super::log_size::LogSize;
 use super::sleep::Sleep;
 use crate::consensus::{Committed, Consensus, Content, Defect, MemberStep, NotProposed, RandomBelow, Role};
+use crate::disk_space::DiskSpace;
 use crate::format::command;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity, Installing};
 use crate::peer_message::PeerMessage;
 use crate::proposal::{Completion, PreparedRun, Proposal};
 use crate::replica::Replica;
+
+pub struct SentSnapshot {
+    pub index: u64,
+    /// The leader's last index when the transfer ended. `None` while it runs.
+    pub last_index_on_arrival: Option<u64>,
+}
 
 pub struct Peer {
     pub replica: Arc<Replica>,
@@ -41,8 +48,8 @@ pub struct Peer {
     /// The applied index that is flushed. This replica does not need the log below it.
     pub durable: u64,
     pub incoming: Option<Incoming>,
-    /// The replicas that this leader has sent a snapshot, each with its index.
-    pub snapshots_sent: BTreeMap<ReplicaId, u64>,
+    /// The last snapshot that this leader has sent to each replica, unless its transfer failed.
+    pub snapshots_sent: BTreeMap<ReplicaId, SentSnapshot>,
     /// Why the replica is not being driven.
     pub halted: Option<Halt>,
     /// The range serves nothing until the entry at this index is applied (rule 26).
@@ -593,10 +600,21 @@ impl Peer {
     /// The log position of the slowest follower that is catching up, which means responding or receiving a snapshot.
     pub fn slowest_to_catch_up(&self, silence: u64) -> Option<u64> {
         let place = |id: ReplicaId, matched: u64| match self.snapshots_sent.get(&id) {
-            Some(index) if *index > matched => Some(*index),
+            Some(sent) if sent.index > matched => Some(sent.index),
             _ => self.is_heard(id, silence).then_some(matched),
         };
         let places = self.consensus.peers().into_iter().filter_map(|(id, peer)| place(id, peer.matched));
+        places.filter(|place| place + 1 >= self.consensus.first_index()).min()
+    }
+
+    /// The lowest log position of the followers that are receiving a snapshot, or the entries written during its transfer.
+    pub fn slowest_after_snapshot(&self, silence: u64, disks: &DiskSpace) -> Option<u64> {
+        let places = self.snapshots_sent.iter().filter_map(|(id, sent)| {
+            let matched = self.consensus.peers().get(id)?.matched;
+            let is_receiving =
+                sent.last_index_on_arrival.is_none_or(|last| matched < last && self.is_heard(*id, silence));
+            (is_receiving && !disks.is_low(self.node_of(*id)?)).then_some(matched.max(sent.index))
+        });
         places.filter(|place| place + 1 >= self.consensus.first_index()).min()
     }
 

@@ -10,7 +10,7 @@ use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::RaftEnvelope;
 use tokio::sync::{Semaphore, mpsc};
 
-use super::peer::Peer;
+use super::peer::{Peer, SentSnapshot};
 use super::replicas::{Replicas, SnapshotRequest};
 use crate::consensus::RaftMessage;
 use crate::format::state::{self, Identity, Installing};
@@ -76,7 +76,7 @@ impl Transfers {
             peer.consensus.report_snapshot(to, false);
             return replicas.mark_dirty(range);
         };
-        peer.snapshots_sent.insert(to, head.index);
+        peer.snapshots_sent.insert(to, SentSnapshot { index: head.index, last_index_on_arrival: None });
         self.start(&replicas.shared, peer.replica.id, node, head, Arc::from(state), accept);
         self.allow_snapshots(replicas);
     }
@@ -95,6 +95,8 @@ impl Transfers {
             peer.consensus.report_snapshot(to, arrived);
             if !arrived {
                 peer.snapshots_sent.remove(&to);
+            } else if let Some(sent) = peer.snapshots_sent.get_mut(&to) {
+                sent.last_index_on_arrival = Some(peer.consensus.last_index());
             }
         }
     }

@@ -1,5 +1,9 @@
 //! Log truncation. The log is the write-ahead log of the applied state, so only flushed entries may be removed. Some
 //! more are kept for lagging followers, to avoid snapshots, within a limit for the range and one for the node.
+//!
+//! The entries written during the transfer of a snapshot are exempt from both limits until its receiver has them. Without
+//! them it would need another snapshot, and under the same load that one would be outdated as well. Only a lack of disk
+//! space ends the exemption early.
 
 use std::cmp::Reverse;
 
@@ -23,6 +27,17 @@ enum KeptFor {
     All,
     CatchingUp,
     None,
+}
+
+impl KeptFor {
+    /// The lowest log position among these followers.
+    fn slowest(self, peer: &Peer, knobs: &Knobs) -> Option<u64> {
+        match self {
+            KeptFor::All => peer.consensus.peers().values().map(|peer| peer.matched).min(),
+            KeptFor::CatchingUp => peer.slowest_to_catch_up(knobs.election_ticks),
+            KeptFor::None => None,
+        }
+    }
 }
 
 /// Begins a flush of the engine if one was requested, or enough has been applied since the last.
@@ -62,12 +77,18 @@ pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Res
         RaftLog::erase(range.0, batch);
     }
     let (knobs, disks) = (replicas.shared.env.knobs(), &replicas.shared.disk_space);
-    let mut peers: Vec<&mut Peer> = replicas.peers.values_mut().filter(|peer| peer.halted.is_none()).collect();
-    for peer in &mut peers {
-        let kept_for = within_range_limit(peer, knobs, disks);
-        truncate(peer, kept_for, knobs, batch)?;
+    let needs_space = flush.frees_space || disks.low().is_some();
+    // An exempt log does not count towards the node's limit, or it would displace the logs of all other ranges.
+    let mut peers: Vec<&mut Peer> = Vec::new();
+    for peer in replicas.peers.values_mut().filter(|peer| peer.halted.is_none()) {
+        let exempt_after = peer.slowest_after_snapshot(knobs.election_ticks, disks).filter(|_| !needs_space);
+        let needed = within_range_limit(peer, knobs, disks).slowest(peer, knobs);
+        truncate(peer, needed.into_iter().chain(exempt_after).min(), batch)?;
+        if exempt_after.is_none() {
+            peers.push(peer);
+        }
     }
-    let (for_all, for_any) = match flush.frees_space || disks.low().is_some() {
+    let (for_all, for_any) = match needs_space {
         true => (0, knobs.log_total_bytes / LOW_DISK_DIVISOR),
         false => (knobs.log_total_bytes / 2, knobs.log_total_bytes),
     };
@@ -77,7 +98,8 @@ pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Res
         peers.sort_by_key(|peer| Reverse(peer.log_size.bytes()));
         for peer in &mut peers {
             if total > bytes_max {
-                total -= truncate(peer, kept_for, knobs, batch)?;
+                let needed = kept_for.slowest(peer, knobs);
+                total -= truncate(peer, needed, batch)?;
             }
         }
     }
@@ -106,23 +128,17 @@ fn within_range_limit(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> KeptFor 
     }
 }
 
-/// Returns the bytes that it frees.
-fn truncate(peer: &mut Peer, kept_for: KeptFor, knobs: &Knobs, batch: &mut Batch) -> storage::Result<u64> {
+/// Removes the flushed entries, except for those after `needed`. Returns the bytes that it frees.
+fn truncate(peer: &mut Peer, needed: Option<u64>, batch: &mut Batch) -> storage::Result<u64> {
     let mut durable = peer.durable.min(peer.applied.index);
     if env::sabotage("truncate_the_unflushed_log") {
         durable = peer.applied.index;
     }
-    let slowest = peer.consensus.peers().values().map(|peer| peer.matched).min();
-    let needed = match kept_for {
-        KeptFor::All => slowest,
-        KeptFor::CatchingUp => peer.slowest_to_catch_up(knobs.election_ticks),
-        KeptFor::None => None,
-    };
     let (through, before) = (needed.map_or(durable, |needed| needed.min(durable)), peer.log_size.bytes());
     if through >= peer.consensus.first_index() {
         assert!(through <= peer.applied.index, "only applied entries are truncated");
         probe!("log_truncated");
-        if slowest.is_some_and(|slowest| slowest < through) {
+        if peer.consensus.peers().values().any(|follower| follower.matched < through) {
             probe!("log_truncated_past_slow_follower");
         }
         peer.consensus.truncate_log(through, batch)?;
