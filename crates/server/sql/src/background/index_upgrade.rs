@@ -73,6 +73,7 @@ impl JobKind for IndexUpgrades {
             // Only the blocking form rewrites a table, and checks an exclusion constraint or a deferrable one.
             let must_block = table.primary() == Some(index) || !index.exclusion.is_empty() || index.deferrable;
             let command = if must_block { "REINDEX INDEX" } else { "REINDEX INDEX CONCURRENTLY" };
+            session.inner().pin_name(&catalog, index.oid);
             session.run(&format!("{command} {}", catalog.qualified_name(table.schema, &index.name))).await?;
         }
         self.jobs.update(job.lease(), |update| update.succeed("the index is up to date")).await.map(drop)

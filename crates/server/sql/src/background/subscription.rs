@@ -128,13 +128,20 @@ impl SubscriptionJobs {
                 );
             }
             if subscription.disable_on_error && !is_transient(&error) {
-                let disable = format!("ALTER SUBSCRIPTION {} DISABLE", quote_identifier(&subscription.name));
-                self.session(&*self.catalog().await?, subscription).await?.run(&disable).await?;
+                self.disable(subscription.oid).await?;
                 return std::future::pending().await;
             }
             pause = if is_first { FIRST_PAUSE } else { (pause * 2).min(LONGEST_PAUSE) };
             self.env().sleep(pause).await;
         }
+    }
+
+    async fn disable(&self, oid: Oid) -> SqlResult<()> {
+        let catalog = self.catalog().await?;
+        let Some(subscription) = catalog.subscription_by_oid(oid) else { return Ok(()) };
+        let mut session = self.session(&catalog, subscription).await?;
+        session.inner().pin_name(&catalog, oid);
+        session.run(&format!("ALTER SUBSCRIPTION {} DISABLE", quote_identifier(&subscription.name))).await.map(drop)
     }
 
     async fn run_worker(&self, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<Infallible> {

@@ -19,10 +19,10 @@ impl Session {
         vector_merge::merge_batch(&self.statement_context(Placement::default()), index, progress).await
     }
 
-    /// Makes statements fail with 40001 unless `table` still has the name that it has in `catalog`.
-    pub(crate) fn pin_name(&self, catalog: &Catalog, table: types::Oid) {
+    /// Makes statements fail with 40001 unless `object` still has the name that it has in `catalog`.
+    pub(crate) fn pin_name(&self, catalog: &Catalog, object: types::Oid) {
         let state = &self.context.state;
-        state.pinned_names.lock().pin(catalog, state.database.oid, table);
+        state.pinned_names.lock().pin(catalog, state.database.oid, object);
     }
 
     pub(crate) fn unpin_names(&self) {
