@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! key = database, transaction, sequence
+//!     | database, transaction, REPEATS, the written key
 //!     | database, transaction, PHASE_ENDS, phase
 //!     | database, transaction, COPIES, the written key, phase
 //! ```
@@ -19,7 +20,7 @@ use types::Oid;
 pub use self::proto::note::Kind;
 pub use self::proto::{
     CopiedWrite, DeletedRow, Departure, DescriptorVersions, InterimRow, KeyChange, KeyChanges, LogicalMessage, Note,
-    PhaseEnd, Truncation,
+    PhaseEnd, RepeatedWrite, Truncation,
 };
 
 mod proto {
@@ -30,8 +31,12 @@ mod proto {
 const TABLE: TableId = TableId(1 << 48);
 
 /// No sequence reaches these.
+const REPEATS: u64 = u64::MAX - 2;
 const PHASE_ENDS: u64 = u64::MAX - 1;
 const COPIES: u64 = u64::MAX;
+
+/// The writes that are read from the transaction's buffer at a time.
+const PAGE_KEYS: usize = 128;
 
 /// The notes of all databases.
 pub fn span() -> Span {
@@ -53,6 +58,48 @@ pub fn decode(value: &[u8]) -> SqlResult<Option<Kind>> {
     Ok(Note::decode(value).map_err(corrupt)?.kind)
 }
 
+/// Visits the last write to each key in `span` that the command `since` or a later one has written.
+pub async fn visit_writes(
+    txn: &Transaction,
+    since: CommandId,
+    span: Span,
+    mut visit: impl FnMut(&[u8], Option<&[u8]>) -> SqlResult<()> + Send,
+) -> SqlResult<()> {
+    let mut rest = txn.may_have_writes_since(since, &span).then_some(span);
+    while let Some(span) = rest {
+        let page = txn.writes_since(since, &span, PAGE_KEYS)?;
+        page.entries.iter().try_for_each(|(key, value)| visit(key, value.as_deref()))?;
+        rest = page.rest;
+        txn::yield_now().await;
+    }
+    Ok(())
+}
+
+/// Call it after the transaction's last write. A stream finds the writes that have no copy by comparing each committed row with
+/// its last copy, so this notes those that leave no difference.
+pub async fn note_repeated_writes(txn: &Transaction, database: Oid) -> SqlResult<()> {
+    let note = |CopiedWrite { phase, key: written, value }: CopiedWrite| -> SqlResult<()> {
+        let Some(end) = txn.first_writer(&Key::from(end_key(txn, database, phase)))? else { return Ok(()) };
+        let later = txn.writes_since(end, &Span::point(Key::from(&written[..])), 1)?.entries;
+        if later.first().is_some_and(|(_, last)| last.as_deref() == value.as_deref()) {
+            let key = [&key(txn, database, REPEATS)[..], &written[..]].concat();
+            put(txn, key, CommandId::default(), Kind::RepeatedWrite(RepeatedWrite { key: written }))?;
+        }
+        Ok(())
+    };
+    let mut previous: Option<CopiedWrite> = None;
+    let visit = |_: &[u8], value: Option<&[u8]>| -> SqlResult<()> {
+        let Some(Kind::CopiedWrite(copy)) = value.map(decode).transpose()?.flatten() else { return Ok(()) };
+        if let Some(last) = previous.take().filter(|previous| previous.key != copy.key) {
+            note(last)?;
+        }
+        previous = Some(copy);
+        Ok(())
+    };
+    visit_writes(txn, CommandId::default(), Span::prefix(key(txn, database, COPIES).into()), visit).await?;
+    previous.map_or(Ok(()), note)
+}
+
 /// A part of a transaction. All its writes to one table are sent under the same publications.
 pub struct Phase<'t> {
     txn: &'t Transaction,
@@ -66,7 +113,7 @@ impl<'t> Phase<'t> {
     /// It is found from the notes, so a rollback to a savepoint returns to the phase of that time.
     pub fn current(txn: &'t Transaction, database: Oid) -> SqlResult<Phase<'t>> {
         let mut phase = Phase { txn, database, number: 0, first_command: CommandId::default() };
-        while let Some(command) = txn.first_writer(&Key::from(phase.end_key()))? {
+        while let Some(command) = txn.first_writer(&Key::from(end_key(txn, database, phase.number)))? {
             (phase.number, phase.first_command) = (phase.number + 1, command);
         }
         Ok(phase)
@@ -87,14 +134,14 @@ impl<'t> Phase<'t> {
         // A stream gives the catalogs of the phase and of its departures timestamps just below the commit.
         self.txn.reserve_positions(2);
         let end = PhaseEnd { next_note, copy_prefix, tables, descriptors };
-        put(self.txn, self.end_key(), self.txn.next_command(), Kind::PhaseEnd(end))
+        put(self.txn, end_key(self.txn, self.database, self.number), self.txn.next_command(), Kind::PhaseEnd(end))
     }
+}
 
-    fn end_key(&self) -> Vec<u8> {
-        let mut key = key(self.txn, self.database, PHASE_ENDS);
-        put_uint(&mut key, u64::from(self.number));
-        key
-    }
+fn end_key(txn: &Transaction, database: Oid, phase: u32) -> Vec<u8> {
+    let mut key = key(txn, database, PHASE_ENDS);
+    put_uint(&mut key, u64::from(phase));
+    key
 }
 
 fn key(txn: &Transaction, database: Oid, sequence: u64) -> Vec<u8> {

@@ -22,7 +22,7 @@ use super::sorter::{Entry, Record, Sorted, Sorter};
 use super::source::TableSource;
 use super::view::{Copies, View};
 
-/// In place of a moment, it marks a row that a change note of the storage's last phase names.
+/// In place of a moment, it marks a row that the storage's last phase is known to have written.
 const NOTED: usize = usize::MAX;
 
 /// One transaction that has changed the catalog.
@@ -109,10 +109,12 @@ impl<'a> Phases<'a> {
         Ok(())
     }
 
-    /// The last phase has no copies, so a row that it deletes and inserts again may look unwritten. The note of that delete
-    /// needs the row's change all the same. Without one, it means that the phase has inserted and then deleted the row.
+    /// The last phase has no copies, so a row that it leaves as it was looks unwritten unless a note names it.
     pub fn mark_noted_rows(&self, note: &Kind, phase: usize, versions: &mut Sorter) -> SqlResult<()> {
         let keys: Vec<&Vec<u8>> = match note {
+            Kind::RepeatedWrite(row) if self.lifetime_of(&row.key).is_some() => {
+                return versions.push(self.version(&row.key, NOTED, None));
+            }
             Kind::DeletedRow(row) => vec![&row.key],
             Kind::KeyChanges(changes) => changes.rows.iter().flat_map(|row| [&row.old_key, &row.new_key]).collect(),
             _ => Vec::new(),

@@ -193,7 +193,7 @@ impl Builder<'_> {
                 lineage.note_interim(row, order)?;
             }
             Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_) | NoteKind::Departure(_))
-            | Some(NoteKind::PhaseEnd(_) | NoteKind::CopiedWrite(_))
+            | Some(NoteKind::PhaseEnd(_) | NoteKind::CopiedWrite(_) | NoteKind::RepeatedWrite(_))
             | None => {}
         }
         Ok(())

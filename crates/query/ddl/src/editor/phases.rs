@@ -8,16 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{Catalog, ColumnId, PublishedAction, StoredExpr, Table};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
-use executor::change_notes::{DescriptorVersions, Phase};
+use executor::change_notes::{DescriptorVersions, Phase, visit_writes};
 use keyspace::cluster_version::V8;
-use keyspace::{IndexId, Span, TableId, index_span, table_span};
+use keyspace::{IndexId, TableId, index_span, table_span};
 use sqlstate::{Notice, SqlError, SqlResult};
 use types::Oid;
 
 use super::Editor;
-
-/// The writes that are read from the transaction's buffer at a time.
-const PAGE_KEYS: usize = 128;
 
 /// The actions, the table under whose name they are sent, its column list, and its row filter.
 type Rule<'c> = (&'c [PublishedAction], Oid, &'c [ColumnId], Option<&'c StoredExpr>);
@@ -74,7 +71,7 @@ impl Editor<'_> {
                     written.insert(table.0);
                     phase.copy(key, value)
                 };
-                self.visit_writes(&phase, index_span(storage, index), copy).await?;
+                visit_writes(txn, phase.first_command, index_span(storage, index), copy).await?;
             }
         }
         let add = |key: &[u8], after: Option<&[u8]>| -> SqlResult<()> {
@@ -86,7 +83,7 @@ impl Editor<'_> {
             });
             Ok(())
         };
-        self.visit_writes(&phase, descriptor_span(), add).await?;
+        visit_writes(txn, phase.first_command, descriptor_span(), add).await?;
         phase.end(self.next_note()?, written.into_iter().collect(), descriptors)
     }
 
@@ -95,24 +92,6 @@ impl Editor<'_> {
         let all = self.cx.catalog.relations(self.database()).into_iter().chain(self.catalog.relations(self.database()));
         let tables = all.filter(|table| table.is_table() && !table.is_temporary());
         tables.filter_map(|table| Some((table.storage()?, table.oid))).collect()
-    }
-
-    /// Visits the last write of the phase to each key in `span`.
-    async fn visit_writes(
-        &self,
-        phase: &Phase<'_>,
-        span: Span,
-        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> SqlResult<()> + Send,
-    ) -> SqlResult<()> {
-        let (txn, since) = (self.cx.txn, phase.first_command);
-        let mut rest = txn.may_have_writes_since(since, &span).then_some(span);
-        while let Some(span) = rest {
-            let page = txn.writes_since(since, &span, PAGE_KEYS)?;
-            page.entries.iter().try_for_each(|(key, value)| visit(key, value.as_deref()))?;
-            rest = page.rest;
-            txn::yield_now().await;
-        }
-        Ok(())
     }
 }
 

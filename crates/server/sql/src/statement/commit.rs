@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use executor::change_notes;
 use executor::write::Due;
 use sqlstate::SqlResult;
 use txn::{Conflict, Transaction, TxnError};
@@ -69,7 +70,17 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     if may_have_written && cx.session.transaction().catalog.as_deref().is_some_and(has_actions) {
         cx.session.dispatch.end_temporary_tables(cx).await?;
     }
+    complete_change_notes(cx).await?;
     queue_notifications(&cx.session)
+}
+
+/// Call it after the block's last write. Only a transaction that has changed the catalog can have several phases.
+pub async fn complete_change_notes(cx: &StatementContext) -> SqlResult<()> {
+    let has_own_changes = cx.session.transaction().catalog.as_deref().is_some_and(catalog::Catalog::has_own_changes);
+    if has_own_changes && let Some(open) = cx.session.open() {
+        Box::pin(cx.guard(change_notes::note_repeated_writes(&open.txn, cx.state().database.oid))).await?;
+    }
+    Ok(())
 }
 
 async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {

@@ -52,6 +52,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     let count_max = server.cluster_values().await?.integer_or_default("max_prepared_transactions") as usize;
     commit::check_deferred(cx, true).await?;
     latest_schema::check_commit(cx)?;
+    commit::complete_change_notes(cx).await?;
     let open = snapshot::open_transaction(cx).await?;
     check_session_state(cx, &open)?;
     check_request(cx, name, count_max).await?;
