@@ -174,6 +174,9 @@ pub trait DdlHost: Send + Sync {
     /// `Knobs::split_new_tables`.
     fn split_new_tables(&self) -> u32;
 
+    /// True if the database has a replication slot whose plugin needs no publication.
+    fn has_slot_of_all_tables(&self) -> BoxFuture<'_, SqlResult<bool>>;
+
     /// True if every node supports this cluster version.
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;
 }

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! key = database, transaction, sequence
+//!     | database, transaction, REWRITES, the new storage id
 //!     | database, transaction, REPEATS, the written key
 //!     | database, transaction, PHASE_ENDS, phase
 //!     | database, transaction, COPIES, the written key, phase
@@ -20,7 +21,7 @@ use types::Oid;
 pub use self::proto::note::Kind;
 pub use self::proto::{
     CopiedWrite, DeletedRow, Departure, DescriptorVersions, InterimRow, KeyChange, KeyChanges, LogicalMessage, Note,
-    PhaseEnd, RepeatedWrite, Truncation,
+    PhaseEnd, RepeatedWrite, Rewrite, Truncation,
 };
 
 mod proto {
@@ -31,6 +32,7 @@ mod proto {
 const TABLE: TableId = TableId(1 << 48);
 
 /// No sequence reaches these.
+const REWRITES: u64 = u64::MAX - 3;
 const REPEATS: u64 = u64::MAX - 2;
 const PHASE_ENDS: u64 = u64::MAX - 1;
 const COPIES: u64 = u64::MAX;
@@ -100,7 +102,7 @@ pub async fn note_repeated_writes(txn: &Transaction, database: Oid) -> SqlResult
     previous.map_or(Ok(()), note)
 }
 
-/// A part of a transaction. All its writes to one table are sent under the same publications.
+/// A part of a transaction. All its writes to one table are sent under the same definition and publications.
 pub struct Phase<'t> {
     txn: &'t Transaction,
     database: Oid,
@@ -117,6 +119,33 @@ impl<'t> Phase<'t> {
             (phase.number, phase.first_command) = (phase.number + 1, command);
         }
         Ok(phase)
+    }
+
+    /// The first command whose writes in `span` have no copies. A statement that ends a phase does not copy the storage that it fills.
+    pub fn first_uncopied(&self, span: &Span) -> SqlResult<CommandId> {
+        if !self.txn.owns(span) {
+            return Ok(self.first_command);
+        }
+        let prefix = key(self.txn, self.database, COPIES);
+        let [start, end] = [&span.start, &span.end].map(|key| Key::from([&prefix[..], &key[..]].concat()));
+        let copies = self.txn.writes_since(CommandId::default(), &Span::new(start, end), 1)?.entries;
+        Ok(if copies.is_empty() { CommandId::default() } else { self.first_command })
+    }
+
+    /// Records that all rows so far in `storage` are only the result of a rewrite.
+    pub fn note_rewrite(&self, storage: TableId) -> SqlResult<()> {
+        put(self.txn, self.rewrite_key(storage), self.txn.next_command(), Kind::Rewrite(Rewrite {}))
+    }
+
+    /// The command that follows the noted rewrite into `storage`.
+    pub fn after_rewrite(&self, storage: TableId) -> SqlResult<Option<CommandId>> {
+        Ok(self.txn.first_writer(&Key::from(self.rewrite_key(storage)))?)
+    }
+
+    fn rewrite_key(&self, storage: TableId) -> Vec<u8> {
+        let mut key = key(self.txn, self.database, REWRITES);
+        put_uint(&mut key, storage.0);
+        key
     }
 
     /// No key of an index is a prefix of another, so the copies sort by key, and then by phase.

@@ -3,7 +3,7 @@
 //! Transactions are sent only after their commit, which every version allows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::BufMut;
 use catalog::quote::split_identifiers;
@@ -66,8 +66,8 @@ pub(super) struct PgOutput {
     is_binary: bool,
     sends_messages: bool,
     style: TextStyle,
-    /// The catalog version for which `routes` and `described` hold.
-    version: Timestamp,
+    /// The catalog for which `routes` and `described` hold. The timestamps of phases are not unique under an older release's oracle.
+    catalog: Weak<Catalog>,
     /// Each with whether its table had the full identity, which a stream may give it for some changes.
     routes: BTreeMap<Oid, (bool, Option<Arc<Route>>)>,
     /// The tables whose Relation message has been sent.
@@ -104,12 +104,12 @@ impl PgOutput {
             return Err(invalid("publication_names parameter missing"));
         }
         let (publications, (routes, described)) = (Arc::new(Publications { database, names }), Default::default());
-        Ok(PgOutput { publications, is_binary, sends_messages, style, version: Timestamp::ZERO, routes, described })
+        Ok(PgOutput { publications, is_binary, sends_messages, style, catalog: Weak::new(), routes, described })
     }
 
-    fn route(&mut self, catalog: &Catalog, table: &Table) -> SqlResult<Option<Arc<Route>>> {
-        if self.version != catalog.base() {
-            (self.version, self.routes, self.described) = (catalog.base(), BTreeMap::new(), BTreeSet::new());
+    fn route(&mut self, catalog: &Arc<Catalog>, table: &Table) -> SqlResult<Option<Arc<Route>>> {
+        if !std::ptr::eq(self.catalog.as_ptr(), Arc::as_ptr(catalog)) {
+            (self.catalog, self.routes, self.described) = (Arc::downgrade(catalog), BTreeMap::new(), BTreeSet::new());
         }
         match self.routes.get(&table.oid) {
             Some((is_full, route)) if *is_full == table.has_full_identity() => return Ok(route.clone()),
@@ -276,7 +276,7 @@ impl Plugin for PgOutput {
         Ok(messages)
     }
 
-    /// Without a change note, as before cluster version 8, a partitioned table counts as truncated if all its partitions are.
+    /// Without a change note, as from an older release, a partitioned table counts as truncated if all its partitions are.
     fn truncate(&mut self, _: Origin<'_>, tables: &[Truncated]) -> SqlResult<Messages> {
         let truncated: BTreeSet<Oid> = tables.iter().map(|it| it.table.oid).collect();
         let is_empty = |table: &Table| !table.stores_rows() || truncated.contains(&table.oid);

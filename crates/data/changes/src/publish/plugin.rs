@@ -19,7 +19,7 @@ pub(super) type Messages = Vec<Vec<u8>>;
 /// Where a change is in the stream.
 #[derive(Clone, Copy)]
 pub(super) struct Origin<'a> {
-    pub catalog: &'a Catalog,
+    pub catalog: &'a Arc<Catalog>,
     /// The commit timestamp.
     pub at: Timestamp,
     pub lsn: Lsn,

@@ -25,8 +25,9 @@ pub(super) struct SentColumn {
 impl Route {
     /// `None` if no publication includes the table. If they name different ancestors, the topmost one decides.
     pub fn new(catalog: &Catalog, publications: &[&PublicationDescriptor], table: &Table) -> SqlResult<Option<Route>> {
+        let publications = publications.iter().filter(|it| it.via_root || table.stores_rows());
         let mut found: Vec<(&PublicationDescriptor, Published<'_>)> =
-            publications.iter().filter_map(|it| Some((*it, catalog.published(it, table)?))).collect();
+            publications.filter_map(|it| Some((*it, catalog.published(it, table)?))).collect();
         let Some(top) = found.iter().map(|(_, published)| *published).max_by_key(|published| published.level) else {
             return Ok(None);
         };

@@ -30,7 +30,7 @@ impl Departures<'_> {
     pub fn groups(mut self, notes: Vec<Departure>) -> SqlResult<Vec<Group>> {
         let (mut groups, mut found) = (Vec::new(), BTreeSet::new());
         for note in notes.into_iter().rev() {
-            for oid in note.unlogged {
+            for oid in note.unwritten {
                 self.tables.remove(&Oid(oid));
             }
             let mut noted: BTreeSet<Oid> = note.tables.into_iter().map(Oid).collect();

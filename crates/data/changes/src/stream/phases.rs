@@ -1,6 +1,6 @@
 //! Divides the writes of a transaction among its phases.
 //!
-//! A statement that changes how a written table is published ends a *phase*, and copies its writes into change notes. The stream
+//! A statement that changes how a written table is sent ends a *phase*, and copies its writes into change notes. The stream
 //! treats each phase like a transaction of its own, and sends them together. A *moment* is the count of phases that have ended:
 //!
 //! ```text

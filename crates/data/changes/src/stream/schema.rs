@@ -103,6 +103,10 @@ impl Schema {
         self.constraints.retain(|storage, _| self.sources.contains_key(storage));
     }
 
+    pub fn is_of_publications(&self) -> bool {
+        self.selection.is_of_publications()
+    }
+
     fn table_oids(&self) -> BTreeSet<Oid> {
         self.sources.values().map(|source| source.table.oid).collect()
     }

@@ -56,7 +56,7 @@ pub(super) enum Kind {
     Half = 1,
     /// The new row was inserted and deleted again.
     Transient = 2,
-    /// The record's key is the start of the table.
+    /// The record's key is the start of the table. An empty key stands for the partitioned tables that begin the phase.
     Truncate = 3,
     /// The new value is a change note.
     Note = 4,

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog::Table;
 use executor::change_notes::{Kind as NoteKind, LogicalMessage, Note};
 use keyspace::Timestamp;
 use prost::Message;
@@ -24,7 +25,7 @@ use super::constraints::{Effect, Effects};
 use super::exclusions::Exclusions;
 use super::lineage::Lineage;
 use super::order::{GRAPH_SIZE_MAX, Order, Placement, Shape};
-use super::schema::Versions;
+use super::schema::{Schema, Versions};
 use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
 use super::{Change, Event, Truncated};
 
@@ -116,11 +117,11 @@ impl Transaction {
             None => Change::Commit,
             Some(record) if record.kind() == Kind::Message => Change::Message(decode::<LogicalMessage>(&record)?),
             Some(record) if record.kind() == Kind::Truncate => {
-                let mut tables = vec![truncated(versions, parents, &record)?];
+                let mut tables = truncated(versions, parents, &record)?;
                 while let Some(next) =
                     self.records.pop_if(|next| next.kind() == Kind::Truncate && next.at == record.at)?
                 {
-                    tables.push(truncated(versions, parents, &next)?);
+                    tables.extend(truncated(versions, parents, &next)?);
                 }
                 Change::Truncate(tables)
             }
@@ -144,9 +145,18 @@ impl Transaction {
     }
 }
 
-fn truncated(versions: &Versions, parents: &Parents, record: &Record) -> SqlResult<Truncated> {
+fn truncated(versions: &Versions, parents: &Parents, record: &Record) -> SqlResult<Vec<Truncated>> {
+    let under = |schema: &Schema, table: &Table| Truncated {
+        table: table.clone(),
+        catalog: schema.catalog.clone(),
+        parents: parents.clone(),
+    };
+    if record.key.is_empty() {
+        let tables = parents.iter().flat_map(|oids| oids.iter()).filter_map(|oid| versions.before.catalog.table(*oid));
+        return Ok(tables.map(|table| under(&versions.before, table)).collect());
+    }
     let (schema, source) = versions.find(&record.key)?;
-    Ok(Truncated { table: source.table.clone(), catalog: schema.catalog.clone(), parents: parents.clone() })
+    Ok(vec![under(schema, &source.table)])
 }
 
 /// An update of the columns that were added around a rewrite. The new key does not identify the old row, so all columns do.
@@ -186,13 +196,16 @@ impl Builder<'_> {
                 lineage.note_deletion(row, order)?;
             }
             Some(NoteKind::Truncation(note)) => {
+                if note.begins_phase && !note.parents.is_empty() && self.versions.before.is_of_publications() {
+                    self.add(Record::of(Kind::Truncate))?;
+                }
                 self.truncated_parents.get_or_insert_default().extend(note.parents.into_iter().map(Oid));
             }
             // An interim version may violate a constraint that was added after it.
             Some(NoteKind::InterimRow(row)) if self.versions.keeps_definition(&row.key) => {
                 lineage.note_interim(row, order)?;
             }
-            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_) | NoteKind::Departure(_))
+            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_) | NoteKind::Departure(_) | NoteKind::Rewrite(_))
             | Some(NoteKind::PhaseEnd(_) | NoteKind::CopiedWrite(_) | NoteKind::RepeatedWrite(_))
             | None => {}
         }

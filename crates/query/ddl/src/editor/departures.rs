@@ -1,4 +1,4 @@
-//! Notes for change streams the written tables that a statement drops, and the tables that it makes unlogged.
+//! Notes for change streams the written tables that a statement drops, and the tables that it makes unlogged or renames.
 //!
 //! A stream sees only the catalogs before and after each phase of a transaction. They do not say whether the writes came
 //! before the statement, or under which definition.
@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 
 use catalog::{Catalog, DescriptorId, DescriptorKind, Table};
 use executor::change_notes::{self, Departure, Kind, Phase};
-use keyspace::cluster_version::V8;
 use keyspace::{IndexId, index_span, table_span};
 use sqlstate::SqlResult;
 use types::Oid;
@@ -16,15 +15,14 @@ use types::Oid;
 use super::Editor;
 
 impl Editor<'_> {
-    pub(super) async fn note_departures(&self) -> SqlResult<()> {
+    /// The phase has not written the `renamed` tables so far. They may leave a stream that selects tables by name.
+    pub(super) async fn note_departures(&self, renamed: &[&Table]) -> SqlResult<()> {
         let (txn, before, database) = (self.cx.txn, self.cx.catalog, self.database());
-        if txn.cluster_version() < V8 {
-            return Ok(());
-        }
         let mut tables = self.tables_with_edited_membership();
-        let unlogged: Vec<u32> = tables.iter().filter(|it| self.makes_unlogged(it)).map(|it| it.oid.0).collect();
-        if !unlogged.is_empty() {
-            self.note_departure(Departure { unlogged, ..Departure::default() })?;
+        let unlogged = tables.iter().filter(|it| self.makes_unlogged(it)).map(|it| it.oid.0);
+        let unwritten: Vec<u32> = unlogged.chain(renamed.iter().map(|it| it.oid.0)).collect();
+        if !unwritten.is_empty() {
+            self.note_departure(Departure { unwritten, ..Departure::default() })?;
         }
         tables.retain(|table| {
             self.catalog.table(table.oid).is_none() && self.needs_note(table) && self.has_written(table)
@@ -57,7 +55,7 @@ impl Editor<'_> {
         self.write_note(Kind::Departure(departure))
     }
 
-    pub(crate) fn write_note(&self, note: Kind) -> SqlResult<()> {
+    pub(super) fn write_note(&self, note: Kind) -> SqlResult<()> {
         change_notes::write(self.cx.txn, self.database(), self.next_note()?, self.cx.txn.snapshot().command, note)
     }
 

@@ -1,5 +1,6 @@
 //! The changes of one statement. They are made on a copy of the catalog, then locked, then written.
 
+mod appearance;
 pub mod bind;
 mod collations;
 pub mod comments;
@@ -45,6 +46,8 @@ pub struct Editor<'a> {
     pub unfinished: Vec<Oid>,
     /// See [`DdlOutcome::truncated`].
     pub truncated: Vec<Table>,
+    /// All tables that TRUNCATE has reached, as it found them.
+    pub emptied: Vec<Table>,
     /// See [`DdlOutcome::report`].
     pub report: Report,
     /// The number of rows that the statement stored from a query, for its command tag.
@@ -93,6 +96,7 @@ impl<'a> Editor<'a> {
             cx,
             unfinished: Vec::new(),
             truncated: Vec::new(),
+            emptied: Vec::new(),
             report: Report::default(),
             selected: None,
             outdated_storage: Vec::new(),
@@ -536,8 +540,7 @@ impl<'a> Editor<'a> {
         self.adopt_nested_changes()?;
         self.flush().await?;
         self.check_other_sessions().await?;
-        self.end_phase_if_needed().await?;
-        self.note_departures().await?;
+        Box::pin(self.write_change_notes()).await?;
         let (mut locks, mut replaces_definitions) = (Vec::new(), false);
         for old in self.replaced() {
             if let Descriptor::Relation(old) = old {

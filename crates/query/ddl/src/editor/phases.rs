@@ -1,17 +1,18 @@
 //! Ends a phase of the transaction when a statement changes how a written table is sent to replication slots.
 //!
-//! PostgreSQL applies the publications, and the persistence of a table, to each write as they were at that moment. MVCC keeps
+//! PostgreSQL applies the publications, and the definition of a table, to each write as they were at that moment. MVCC keeps
 //! only a transaction's last version of a row. So the statement copies the writes of the phase into change notes. It copies
 //! those to all tables, because their order matters for foreign keys and truncations.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, PublishedAction, StoredExpr, Table};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
-use executor::change_notes::{DescriptorVersions, Phase, visit_writes};
-use keyspace::cluster_version::V8;
+use executor::change_notes::{DescriptorVersions, Kind, Phase, Truncation, visit_writes};
+use keyspace::cluster_version::V7;
 use keyspace::{IndexId, TableId, index_span, table_span};
-use sqlstate::{Notice, SqlError, SqlResult};
+use sqlstate::SqlResult;
 use types::Oid;
 
 use super::Editor;
@@ -20,33 +21,106 @@ use super::Editor;
 type Rule<'c> = (&'c [PublishedAction], Oid, &'c [ColumnId], Option<&'c StoredExpr>);
 
 impl Editor<'_> {
-    pub(super) async fn end_phase_if_needed(&self) -> SqlResult<()> {
-        let (txn, database) = (self.cx.txn, self.database());
-        let mut tables = self.tables_with_edited_membership();
-        tables.retain(|table| self.has_written(table) && self.changes_sending(table, |_| true));
-        if tables.is_empty() {
+    /// Nodes of cluster version 7 store the notes like any other keys. Those of the older release do not read them.
+    pub(super) async fn write_change_notes(&self) -> SqlResult<()> {
+        if self.cx.txn.cluster_version() < V7 {
             return Ok(());
         }
-        let committed = self.cx.used.cache().at(txn.timestamp(), None).await?;
-        let phase = Phase::current(txn, database)?;
-        tables.retain(|table| {
-            let Some(rows) = table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)) else { return false };
-            let existed = committed.table(table.oid).is_some();
-            let may_be_truncated = txn.owns(&rows) && (existed || phase.number > 0);
-            // No consumer reads a new table through a new publication yet, so restoring a dump copies nothing.
-            (may_be_truncated || txn.may_have_writes_since(phase.first_command, &rows))
-                && self.changes_sending(table, |name| existed || committed.publication(database, name).is_some())
-        });
-        let Some(table) = tables.first() else { return Ok(()) };
-        if txn.cluster_version() >= V8 {
-            return Box::pin(self.end_phase(phase)).await;
+        let mut altered = self.tables_with_new_appearance();
+        let begins_phase = self.end_phase_if_needed(&altered).await?;
+        self.note_truncation(begins_phase)?;
+        altered.retain(|table| self.renames(table));
+        if !begins_phase && !altered.is_empty() {
+            let (phase, committed) = self.phase_and_committed_catalog().await?;
+            for table in std::mem::take(&mut altered) {
+                altered.extend((!self.has_writes(&phase, &committed, table)?).then_some(table));
+            }
         }
-        let message = format!("logical replication of table \"{}\" changes after a write to it", table.name);
-        let error = SqlError::new(sqlstate::WARNING, message)
-            .with_detail("Before cluster version 8, the change also applies to the transaction's earlier writes.")
-            .with_hint("Make the change in a transaction of its own.");
-        self.cx.host.notice(Notice { severity: "WARNING", error });
-        Ok(())
+        self.note_departures(&altered).await
+    }
+
+    async fn phase_and_committed_catalog(&self) -> SqlResult<(Phase<'_>, Arc<Catalog>)> {
+        let committed = self.cx.used.cache().at(self.cx.txn.timestamp(), None).await?;
+        Ok((Phase::current(self.cx.txn, self.database())?, committed))
+    }
+
+    /// `altered` are the tables with a new appearance. Returns true if the statement begins a phase.
+    async fn end_phase_if_needed(&self, altered: &[&Table]) -> SqlResult<bool> {
+        let mut moved = self.tables_with_edited_membership();
+        moved.retain(|table| self.has_written(table) && self.changes_sending(table, |_| true));
+        if moved.is_empty() && altered.is_empty() && self.emptied.is_empty() {
+            return Ok(false);
+        }
+        let (phase, committed) = self.phase_and_committed_catalog().await?;
+        let (mut affected, mut rewritten) = (Vec::<&Table>::new(), Vec::<&Table>::new());
+        for table in altered.iter().copied() {
+            affected.extend(self.has_writes(&phase, &committed, table)?.then_some(table));
+            rewritten.extend(self.new_storage(table).map(|_| table));
+        }
+        // A stream sees a truncation as a change of storage, so the table must exist when the phase begins.
+        affected.extend(self.emptied.iter().filter(|table| {
+            let may_be_new = committed.table(table.oid).is_none() && (phase.number == 0 || table.truncations.is_none());
+            may_be_new && table.stores_rows() && table.is_publishable()
+        }));
+        moved.retain(|table| {
+            self.has_changes(&phase, &committed, table)
+                && self.changes_sending(table, |name| may_be_read(&committed, name, table))
+        });
+        let ends = !moved.is_empty()
+            || self.emptied.iter().any(|table| self.is_published_root(table))
+            || self.has_consumer(&committed, &affected).await?;
+        if self.has_consumer(&committed, &rewritten).await? {
+            rewritten.iter().filter_map(|table| self.new_storage(table)).try_for_each(|it| phase.note_rewrite(it))?;
+        }
+        if ends {
+            self.end_phase(phase).await?;
+        }
+        Ok(ends)
+    }
+
+    /// True if the phase may have written, truncated or rewritten the table.
+    fn has_changes(&self, phase: &Phase<'_>, committed: &Catalog, table: &Table) -> bool {
+        let Some(rows) = table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)) else { return false };
+        let may_be_truncated = self.cx.txn.owns(&rows) && (committed.table(table.oid).is_some() || phase.number > 0);
+        may_be_truncated || self.cx.txn.may_have_writes_since(phase.first_command, &rows)
+    }
+
+    /// Like [`Editor::has_changes`] without noted rewrites, so that a series of ALTER TABLE statements copies no rows.
+    fn has_writes(&self, phase: &Phase<'_>, committed: &Catalog, table: &Table) -> SqlResult<bool> {
+        let Some(storage) = table.storage() else { return Ok(false) };
+        let Some(since) = phase.after_rewrite(storage)? else { return Ok(self.has_changes(phase, committed, table)) };
+        Ok(self.cx.txn.may_have_writes_since(since.max(phase.first_command), &index_span(storage, IndexId::PRIMARY)))
+    }
+
+    fn new_storage(&self, table: &Table) -> Option<TableId> {
+        self.catalog.table(table.oid)?.storage().filter(|storage| Some(*storage) != table.storage())
+    }
+
+    /// True if a slot may send the earlier writes to one of the tables.
+    async fn has_consumer(&self, committed: &Catalog, tables: &[&Table]) -> SqlResult<bool> {
+        let before = self.cx.catalog;
+        let is_published = before.publications(self.database()).into_iter().any(|it| {
+            tables.iter().any(|table| may_be_read(committed, &it.name, table) && before.published(it, table).is_some())
+        });
+        Ok(is_published || !tables.is_empty() && self.cx.host.has_slot_of_all_tables().await?)
+    }
+
+    /// True for a partitioned table under whose name changes are sent. It has no storage that would show its truncation.
+    pub(crate) fn is_published_root(&self, table: &Table) -> bool {
+        let before = self.cx.catalog;
+        let mut publications = before.publications(table.database).into_iter().filter(|it| it.via_root);
+        !table.stores_rows() && publications.any(|it| before.published(it, table).is_some_and(|sent| sent.level == 0))
+    }
+
+    /// With `publish_via_partition_root`, the truncation of a partitioned table is sent, and that of its partitions is not.
+    fn note_truncation(&self, begins_phase: bool) -> SqlResult<()> {
+        let is_in_tree =
+            |table: &Table| table.is_publishable() && (table.partition_of.is_some() || !table.stores_rows());
+        if !self.emptied.iter().any(is_in_tree) || self.catalog.publications(self.database()).is_empty() {
+            return Ok(());
+        }
+        let parents = self.emptied.iter().filter(|table| self.is_published_root(table)).map(|it| it.oid.0).collect();
+        self.write_note(Kind::Truncation(Truncation { parents, begins_phase }))
     }
 
     /// True if the table remains, with another persistence or another rule in a publication whose name `is_read`.
@@ -71,7 +145,8 @@ impl Editor<'_> {
                     written.insert(table.0);
                     phase.copy(key, value)
                 };
-                visit_writes(txn, phase.first_command, index_span(storage, index), copy).await?;
+                let span = index_span(storage, index);
+                visit_writes(txn, phase.first_uncopied(&span)?, span, copy).await?;
             }
         }
         let add = |key: &[u8], after: Option<&[u8]>| -> SqlResult<()> {
@@ -87,12 +162,17 @@ impl Editor<'_> {
         phase.end(self.next_note()?, written.into_iter().collect(), descriptors)
     }
 
-    /// The tables that are logged or may become so, by their storage before and after the statement.
-    fn stored_tables(&self) -> BTreeMap<TableId, Oid> {
-        let all = self.cx.catalog.relations(self.database()).into_iter().chain(self.catalog.relations(self.database()));
+    /// The tables that are logged or may become so, with their storage before the statement.
+    fn stored_tables(&self) -> Vec<(TableId, Oid)> {
+        let all = self.cx.catalog.relations(self.database()).into_iter();
         let tables = all.filter(|table| table.is_table() && !table.is_temporary());
         tables.filter_map(|table| Some((table.storage()?, table.oid))).collect()
     }
+}
+
+/// No consumer reads a new table through a new publication yet, so restoring a dump copies nothing.
+fn may_be_read(committed: &Catalog, publication: &str, table: &Table) -> bool {
+    committed.table(table.oid).is_some() || committed.publication(table.database, publication).is_some()
 }
 
 /// `None` if no publication of that name includes the table.

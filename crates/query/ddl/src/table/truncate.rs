@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 
 use catalog::{ObjectId, Table, TableDescriptor, TriggerEvent, TriggerTiming};
-use executor::change_notes::{Kind, Truncation};
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DropBehavior, ObjectKind, SequenceOption, Truncate};
 use types::Oid;
@@ -33,21 +31,8 @@ pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult
     }
     let with_trigger = tables.iter().filter(|table| has_trigger(table, TriggerTiming::After));
     editor.truncated = with_trigger.map(|table| editor.table(table.oid)).collect();
-    note_parents(editor, &tables)
-}
-
-/// With `publish_via_partition_root`, the truncation of a partitioned table is sent, and that of its partitions is not.
-fn note_parents(editor: &Editor<'_>, tables: &[Table]) -> SqlResult<()> {
-    let may_be_sent = |table: &Table| {
-        table.partition_of.is_some()
-            && table.is_publishable()
-            && !editor.catalog.publications(table.database).is_empty()
-    };
-    if editor.cx.txn.cluster_version() < V8 || !tables.iter().any(may_be_sent) {
-        return Ok(());
-    }
-    let parents = tables.iter().filter(|table| !table.stores_rows()).map(|table| table.oid.0).collect();
-    editor.write_note(Kind::Truncation(Truncation { parents }))
+    editor.emptied = tables;
+    Ok(())
 }
 
 fn has_trigger(table: &TableDescriptor, timing: TriggerTiming) -> bool {
@@ -56,8 +41,10 @@ fn has_trigger(table: &TableDescriptor, timing: TriggerTiming) -> bool {
 
 pub async fn empty(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
     editor.lock_with_dependents(ObjectId::Relation(table));
+    // A stream looks for phases only in a transaction that has changed a descriptor, and a root may have no partitions.
+    let is_published_root = editor.is_published_root(&editor.table(table));
     let mut table = editor.edit_table(table);
-    if table.stores_rows() {
+    if table.stores_rows() || is_published_root {
         editor.replace_storage(&mut table).await?;
         table.truncations = Some(table.truncations.map_or(1, |count| count.wrapping_add(1)));
         editor.save_table(table);

@@ -524,6 +524,14 @@ impl DdlHost for Host<'_> {
         self.cx.env().knobs().split_new_tables
     }
 
+    fn has_slot_of_all_tables(&self) -> BoxFuture<'_, SqlResult<bool>> {
+        Box::pin(async move {
+            let Some(service) = self.cx.server().views().jobs.get() else { return Ok(false) };
+            let (slots, _) = changes::publish::list(&service.changes).await?;
+            Ok(slots.iter().any(|slot| slot.database == self.cx.state().database.oid.0 && slot.plugin != "pgoutput"))
+        })
+    }
+
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
         Box::pin(self.cx.server().is_version_active(version))
     }
