@@ -2,6 +2,7 @@
 
 mod branch;
 mod catalog_history;
+mod kept_oids;
 mod load;
 mod origin;
 mod pack;

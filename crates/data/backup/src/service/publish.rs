@@ -15,7 +15,7 @@ use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction, TxnClient};
 use types::OBJECT_OID_MAX;
 
 use super::catalog_history::{SETTINGS_SINCE, Source};
-use super::{Service, origin, row_ttl, settings, statistics};
+use super::{Service, kept_oids, origin, row_ttl, settings, statistics};
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
 use crate::relocation::{move_storage, relocations};
 use crate::selection::{Restored, highest_oid, select};
@@ -37,7 +37,7 @@ pub(super) struct Checkpoint {
     #[prost(message, required, tag = "5")]
     pub position: Position,
     /// A checksum of the OIDs that replace those in `regclass` and similar columns. `None` if the restore began before
-    /// cluster version 8, when not every node could replace them.
+    /// cluster version 8, when not every node could replace them, or if its driver is that old.
     #[prost(fixed32, optional, tag = "6")]
     objects: Option<u32>,
 }
@@ -112,17 +112,30 @@ impl Service {
         let first_oid = allocate_oids(&self.txn, trial.oid_count).await?;
         let restored = select(source, target, &selection.scope, is_foreign, first_oid)?;
         let types = checksum(&restored.types);
-        let objects = (self.peers.cluster_version() >= V8).then(|| checksum(&restored.stored_oids.objects));
+        let replaces_oids = self.peers.cluster_version() >= V8 && !selection.is_from_older_driver();
+        let objects = replaces_oids.then(|| checksum(&restored.stored_oids.objects));
         Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position: Position::default() })
     }
 
     pub(super) async fn publish(&self, lease: Lease, selection: &Selection) -> SqlResult<Job> {
         let source = self.source(selection).await?;
+        self.jobs.retry(|| self.check_kept_oids(lease, &source.catalog, selection)).await?;
         let job = self.jobs.retry(|| self.try_publish(lease, &source, selection)).await?;
         if selection.scope.is_cluster() {
             self.peers.reload_settings().await;
         }
         Ok(job)
+    }
+
+    async fn check_kept_oids(&self, lease: Lease, source: &Catalog, selection: &Selection) -> SqlResult<()> {
+        let checkpoint = Checkpoint::of(&self.jobs.get(lease.job).await?)?;
+        if checkpoint.objects.is_some() {
+            return Ok(());
+        }
+        let target = self.catalogs.latest(None).await?;
+        let restored = checkpoint.select(source, &target, selection, self.cluster)?;
+        let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
+        kept_oids::check(&self.txn, selection, [source, &*target], &relocations, restored.stored_oids.objects).await
     }
 
     async fn try_publish(&self, lease: Lease, source: &Source, selection: &Selection) -> SqlResult<Job> {
