@@ -1,7 +1,7 @@
 //! Computes a value once, and runs a plan that has it as a parameter. An error of the value is raised only if a row needs it.
 
-use planner::plan::Plan;
-use sqlstate::{SqlError, SqlResult};
+use planner::plan::{Node, Plan};
+use sqlstate::{Retry, Severity, SqlError, SqlResult};
 
 use crate::deferred_error::is_caused_by_row;
 use crate::scope::Opener;
@@ -39,7 +39,7 @@ impl InitPlan {
     /// Replaces the body by one that fails where it needs the value.
     fn defer(&mut self, error: SqlError) -> SqlResult<()> {
         let (value, body) = (self.plan.input(0), self.plan.input(1));
-        if !is_caused_by_row(&error) || !value.is_repeatable() || body.has_effects() {
+        if !is_confined_to_subquery(&error) || body.nodes().any(Node::is_write) {
             return Err(error);
         }
         let mut failing = Plan::clone(&body);
@@ -48,6 +48,14 @@ impl InitPlan {
         self.failure = Some(error);
         Ok(())
     }
+}
+
+/// Whether the statement can go on as if the subquery had not run. A function can raise any SQLSTATE, so this excludes those
+/// that concern the transaction, its writes and locks, or the node.
+fn is_confined_to_subquery(error: &SqlError) -> bool {
+    const OF_TRANSACTION: [&str; 10] = ["08", "23", "25", "40", "53", "55P03", "57", "58", "72", "XX"];
+    let must_stop = error.0.needs_rollback || error.0.retry != Retry::No || error.0.severity == Severity::Fatal;
+    !must_stop && (is_caused_by_row(error) || !OF_TRANSACTION.iter().any(|prefix| error.state().starts_with(prefix)))
 }
 
 impl Operator for InitPlan {

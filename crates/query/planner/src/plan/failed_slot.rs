@@ -25,6 +25,11 @@ impl Plan {
     /// Removes the keys and conditions that need the slot, and substitutes `failing` for its other uses. Returns true if
     /// any row that the plan now returns would have needed it. A join above may still discard that row.
     fn postpone_failure(&mut self, slot: usize, failing: &Expr, hides_rows: bool) -> bool {
+        // Rows are locked and checked again through the scans and conditions that found them, so those must stay.
+        if matches!(self.node, Node::LockRows { .. }) {
+            self.fail_in_place(slot, failing, hides_rows);
+            return false;
+        }
         let passing = if hides_rows { 0..0 } else { passing_inputs(&self.node) };
         let mut is_pending = false;
         for (position, input) in self.node.inputs_mut().into_iter().enumerate() {
@@ -44,13 +49,15 @@ impl Plan {
             _ => false,
         };
         is_pending |= !hides_rows && remove_conditions(&mut self.node, slot);
-        self.node.exprs_mut(&mut |expr| {
-            if let Expr::And(terms) = expr {
-                terms.sort_by_key(|term| reads(term, slot) || hides_rows && can_fail(term));
-            }
-            *expr = with_slot_filled(expr, slot, failing);
-        });
+        substitute(&mut self.node, slot, failing, hides_rows);
         is_pending
+    }
+
+    fn fail_in_place(&mut self, slot: usize, failing: &Expr, hides_rows: bool) {
+        for input in self.node.inputs_mut() {
+            deeper(|| input.fail_in_place(slot, failing, hides_rows));
+        }
+        substitute(&mut self.node, slot, failing, hides_rows);
     }
 
     /// A filter without columns would fail even if there is no row.
@@ -59,6 +66,16 @@ impl Plan {
         let fields = input.fields.clone();
         *self = Plan::new(Node::Distinct { input, on: Some(vec![failing.clone()]), ordered: true }, fields);
     }
+}
+
+/// Substitutes `failing` for the slot, and moves the terms that read it behind the others.
+fn substitute(node: &mut Node, slot: usize, failing: &Expr, hides_rows: bool) {
+    node.exprs_mut(&mut |expr| {
+        if let Expr::And(terms) = expr {
+            terms.sort_by_key(|term| reads(term, slot) || hides_rows && can_fail(term));
+        }
+        *expr = with_slot_filled(expr, slot, failing);
+    });
 }
 
 /// The inputs of which each output row needs a row, and whose further rows can only add to the output.
