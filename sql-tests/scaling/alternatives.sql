@@ -39,3 +39,4 @@ SELECT * FROM (SELECT id FROM member FOR UPDATE) locked WHERE id = 5;
 SELECT id FROM member WHERE id = (SELECT max(id) - 5 FROM member) OR team = (SELECT id FROM member WHERE data ->> 'sku' = 's9');
 SELECT b.id FROM member a JOIN member b ON b.id <= (SELECT max(id) FROM member WHERE team = a.id) WHERE a.id = 1;
 SELECT * FROM reading WHERE (sensor, at) BETWEEN (2, {rows} / 2) AND (2, {rows} / 2 + 20);
+SELECT id FROM member WHERE id = 5 AND id IN (SELECT id FROM member FOR UPDATE);

@@ -8,7 +8,7 @@ use crate::isolation_runner;
 use crate::process;
 
 /// Every spec, with the statements that split its tables after its setup.
-const SEVERAL_RANGES: [(&str, &str); 25] = [
+const SEVERAL_RANGES: [(&str, &str); 26] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("moved_children", ""),
@@ -16,6 +16,7 @@ const SEVERAL_RANGES: [(&str, &str); 25] = [
     ("cursor_effects", ""),
     ("partition_keys", ""),
     ("row_locks", "ALTER TABLE stock SPLIT AT VALUES (2), (3)"),
+    ("locking_subqueries", "ALTER TABLE stock SPLIT AT VALUES (2)"),
     ("unique_keys", "ALTER TABLE invoice SPLIT AT VALUES (2016, 2), (2016, 3)"),
     ("upserts", "ALTER TABLE member SPLIT AT VALUES (2)"),
     ("advisory_locks", ""),

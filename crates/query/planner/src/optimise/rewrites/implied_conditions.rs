@@ -7,6 +7,9 @@
 //!
 //! A relation is any input that is not itself a join. The new condition moves into it like one that the user wrote, and
 //! the join keeps its own. Only conditions that cannot fail are added, since they see more rows than the join does.
+//!
+//! As in PostgreSQL, a subquery with FOR UPDATE then locks only the rows that pass. Other sessions notice that, so it also gets
+//! the constants that can fail or that come from an outer row.
 
 use functions::{Expr, Quantifier};
 use sqlstate::SqlResult;
@@ -62,17 +65,36 @@ fn copy_constants(join: &mut Join, outer_row: &[usize], cx: &mut PassContext<'_>
             lists
         };
         let mut copies = lists_of(source);
-        copies.retain(|copy| is_safe(copy, outer_row));
         if copies.is_empty() {
             continue;
         }
         let known = lists_of(target);
         copies.retain(|copy| !known.iter().any(|known| known.same_as(copy)));
-        if let Some(relation) = restrictable(*kind, left, right, target).filter(|_| !copies.is_empty()) {
+        let is_guarded = copies.iter().any(can_fail) && (has_one_time_filter(left) || has_one_time_filter(right));
+        if copies.is_empty() {
+            continue;
+        }
+        let Some(relation) = restrictable(*kind, left, right, target) else { continue };
+        copies.retain(|copy| is_safe(copy, outer_row) || !is_guarded && relation.has_effects());
+        if !copies.is_empty() {
             push(relation, copies, cx)?;
         }
     }
     Ok(())
+}
+
+/// Whether the plan has a condition without columns, which may guard a constant that can fail.
+fn has_one_time_filter(plan: &Plan) -> bool {
+    plan.nodes().flat_map(filter_terms).any(is_row_free)
+}
+
+fn filter_terms(node: &Node) -> &[Expr] {
+    match node {
+        Node::Scan(Scan { filter: Some(condition), .. })
+        | Node::VirtualScan { filter: Some(condition), .. }
+        | Node::Filter { condition, .. } => conditions_of(condition),
+        _ => &[],
+    }
 }
 
 /// The operands of an equality that is transitive with any other of their type.
@@ -90,12 +112,7 @@ fn compare_alike(a: SqlType, b: SqlType) -> bool {
 
 /// Collects the conditions that list the values of the output column `id` other than NULL, restated for `operand`.
 fn value_lists(plan: &Plan, id: usize, operand: &Expr, lists: &mut Vec<Expr>) {
-    if let Node::Scan(Scan { filter: Some(condition), .. })
-    | Node::VirtualScan { filter: Some(condition), .. }
-    | Node::Filter { condition, .. } = &plan.node
-    {
-        lists.extend(conditions_of(condition).iter().filter_map(|term| restated(term, id, operand)));
-    }
+    lists.extend(filter_terms(&plan.node).iter().filter_map(|term| restated(term, id, operand)));
     deeper(|| match (&plan.node, plan.own_position(id)) {
         (Node::Project { input, exprs } | Node::Aggregate { input, keys: exprs, .. }, Some(position)) => {
             if let Some(id) = exprs.get(position).and_then(plain_column) {
@@ -191,7 +208,9 @@ fn relation_of(plan: &mut Plan, id: usize) -> Option<&mut Plan> {
         // A condition on a computed column would compute it for more rows.
         let computes = |node: &Node| matches!(node, Node::Project { .. }) && node.can_fail();
         let is_shield = computes(&plan.node) && plan.nodes().any(|node| matches!(node, Node::Join(_)));
-        return (plan.output_set().contains(id) && plan.is_repeatable() && !is_shield).then_some(plan);
+        let locks_rows = || plan.has_effects() && !plan.nodes().any(Node::is_write);
+        let is_restrictable = plan.output_set().contains(id) && (plan.is_repeatable() || locks_rows());
+        return (is_restrictable && !is_shield).then_some(plan);
     }
     let Node::Join(Join { kind, left, right, .. }) = &mut plan.node else { return None };
     let (kind, left, right) = (*kind, &mut **left, &mut **right);
