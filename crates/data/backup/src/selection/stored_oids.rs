@@ -152,7 +152,9 @@ impl Finder<'_> {
     fn add(&self, table: &TableDescriptor, found: &mut StoredOids) -> Result<(), String> {
         let path = SearchPath::empty(table.database);
         let definitions = self.source.definitions(&path);
-        let columns: Vec<_> = table.visible_columns().filter(|it| self.holds_oids(it.ty, &definitions)).collect();
+        let is_affected =
+            |it: &&ColumnDescriptor| self.holds_oids(it.ty, &definitions) || it.is_generated_from_table_oid();
+        let columns: Vec<_> = table.visible_columns().filter(is_affected).collect();
         for column in columns.iter().filter(|_| table.stores_rows()) {
             let description = format!("column \"{}\" of \"{}\"", column.name, table.name);
             found.columns.push((description, column.ty.element().is_some()));
@@ -166,7 +168,9 @@ impl Finder<'_> {
         }
         let nested = columns.iter().copied().find(|column| !self.is_replaced(column.ty));
         let mut stored = table.visible_columns().filter(|column| !column.is_virtual);
-        let computed = stored.find(|column| column.generated.iter().any(|it| self.uses_numbers(table, it)));
+        let computed = stored.find(|column| {
+            column.is_generated_from_table_oid() || column.generated.iter().any(|it| self.uses_numbers(table, it))
+        });
         if let Some(column) = nested.or(computed) {
             return Err(format!("column \"{}\"", column.name));
         }
@@ -196,7 +200,9 @@ impl Finder<'_> {
     fn kept_oids(&self, table: &TableDescriptor, columns: &[&ColumnDescriptor]) -> KeptOids {
         let primary_key = table.primary().and_then(|index| {
             let is_readable = columns.iter().all(|column| {
-                column.missing.is_none() && (self.is_replaced(column.ty) || !index.used_columns().contains(&column.id))
+                column.missing.is_none()
+                    && !column.is_generated_from_table_oid()
+                    && (self.is_replaced(column.ty) || !index.used_columns().contains(&column.id))
             });
             Some(OidKey { index: index.id.0, parts: self.key_parts(table, index).filter(|_| is_readable)? })
         });

@@ -78,6 +78,7 @@ impl TableDescriptor {
             || self.rewrite.is_some()
             || !self.inherits.is_empty()
             || self.has_virtual_columns()
+            || self.columns.iter().any(ColumnDescriptor::is_generated_from_table_oid)
             || self.indexes.iter().any(|index| index.without_overlaps)
             || self.partition_scheme().is_some() && self.indexes.iter().any(|index| !index.exclusion.is_empty())
             || self.checks.iter().any(|check| check.not_enforced || check.not_null)

@@ -5,10 +5,10 @@ use sqlstate::SqlResult;
 use types::{Datum, SqlType};
 
 use super::stored_expr::{ColumnReference, map_columns};
-use super::{ColumnId, StoredExpr, TableDescriptor};
+use super::{ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
 
 impl StoredExpr {
-    /// The column index by which a check refers to `tableoid`, which has no position in a row. It is that column's id.
+    /// The column index by which an expression refers to `tableoid`, which has no position in a row. It is that column's id.
     pub const TABLE_OID_INDEX: usize = (-6_i32).cast_unsigned() as usize;
 
     /// Stores an expression whose column indexes refer to [`TableDescriptor::row_columns`].
@@ -45,6 +45,15 @@ impl StoredExpr {
         table.expand_virtual_columns(&mut expr, 0)?;
         table.expand_virtual_columns(&mut expr, ids.len())?;
         Ok(expr)
+    }
+}
+
+impl ColumnDescriptor {
+    pub fn is_generated_from_table_oid(&self) -> bool {
+        let tree = self.generated.as_ref().and_then(StoredExpr::tree);
+        tree.is_some_and(|tree| {
+            tree.any(&mut |node| matches!(node, Expr::Column { index: StoredExpr::TABLE_OID_INDEX, .. }))
+        })
     }
 }
 

@@ -66,6 +66,12 @@ pub fn check(table: &TableDescriptor) -> SqlResult<()> {
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message)
             .with_detail("A generated column cannot reference another generated column."));
     }
+    // A scan of a parent computes a virtual column for the rows of all its children alike.
+    if table.visible_columns().any(|column| column.is_virtual && column.is_generated_from_table_oid()) {
+        return Err(
+            SqlError::not_supported("tableoid in a virtual generated column").with_hint("Declare the column STORED.")
+        );
+    }
     table.visible_columns().filter(|column| column.is_virtual).try_for_each(check_built_in)
 }
 

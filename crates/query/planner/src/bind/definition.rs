@@ -104,7 +104,7 @@ pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: E
     if !kind.follows_defaults() {
         expr.freeze_defaults();
     }
-    if let Definition::Check(table) = kind {
+    if let Definition::Check(table) | Definition::Generated(table) = kind {
         let (width, table_oid) = (table.row_columns().count(), StoredExpr::TABLE_OID_INDEX);
         substitute(&mut expr, &mut |index| {
             (index == width).then_some(Expr::Column { index: table_oid, ty: SqlType::OID })
@@ -211,14 +211,13 @@ impl Binder<'_> {
             Definition::TriggerWhen(table) => {
                 self.table_scope(table, Some("old")).joined(self.table_scope(table, Some("new")))
             }
-            Definition::Check(table) => {
+            Definition::Check(table) | Definition::Generated(table) => {
                 let mut scope = self.insert_scope(table, None);
                 let table_oid = Column::of_field(self.ids.allocate(), &system_field(table, SystemColumn::TableOid));
                 scope.relations[0].columns.push(Column { hidden: true, ..table_oid });
                 scope
             }
-            Definition::Generated(table)
-            | Definition::IndexKey(table)
+            Definition::IndexKey(table)
             | Definition::IndexPredicate(table)
             | Definition::Transform(table)
             | Definition::PartitionKey(table) => self.insert_scope(table, None),
