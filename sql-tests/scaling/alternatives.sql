@@ -15,6 +15,7 @@ CREATE INDEX ON member (active);
 CREATE INDEX ON member (team, seen);
 CREATE TABLE reading (sensor int, at int, PRIMARY KEY (sensor, at));
 INSERT INTO reading SELECT n % 5, n FROM generate_series(1, {rows}) n;
+CREATE INDEX ON reading ((sensor < at));
 PREPARE by_phones (text[]) AS SELECT id FROM member WHERE phone = ANY ($1);
 PREPARE by_names (text[]) AS SELECT id FROM member WHERE name ILIKE ANY ($1);
 PREPARE by_field (text, text) AS SELECT id FROM member WHERE data ->> $1 = $2;
@@ -40,3 +41,4 @@ SELECT id FROM member WHERE id = (SELECT max(id) - 5 FROM member) OR team = (SEL
 SELECT b.id FROM member a JOIN member b ON b.id <= (SELECT max(id) FROM member WHERE team = a.id) WHERE a.id = 1;
 SELECT * FROM reading WHERE (sensor, at) BETWEEN (2, {rows} / 2) AND (2, {rows} / 2 + 20);
 SELECT id FROM member WHERE id = 5 AND id IN (SELECT id FROM member FOR UPDATE);
+SELECT * FROM reading WHERE (sensor < at) = false;

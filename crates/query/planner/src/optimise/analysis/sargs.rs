@@ -45,6 +45,8 @@ pub struct Keys<'t> {
     ids: &'t [usize],
     /// `None` for an expression that reads a column which the query does not.
     expressions: Vec<Option<Expr>>,
+    /// The boolean key expressions whose negation has a form of its own, as `a >= b` is that of `a < b`.
+    negations: Vec<(ColumnId, Expr)>,
     limits: Option<&'t KeyLimits>,
     /// The parts that are stored as [`types::range_keys`].
     range_parts: Vec<ColumnId>,
@@ -62,6 +64,7 @@ impl<'t> Keys<'t> {
             columns,
             ids,
             expressions: Vec::new(),
+            negations: Vec::new(),
             limits: None,
             range_parts: Vec::new(),
             spatial_parts: Vec::new(),
@@ -108,8 +111,14 @@ impl<'t> Keys<'t> {
     }
 
     pub fn with_expressions(self, expressions: &[StoredExpr]) -> Keys<'t> {
-        let expressions = expressions.iter().map(|stored| self.bind(stored)).collect();
-        Keys { expressions, ..self }
+        let expressions: Vec<Option<Expr>> = expressions.iter().map(|stored| self.bind(stored)).collect();
+        let negation = |(position, key): (usize, &Option<Expr>)| {
+            let mut negated = Expr::Not(Box::new(key.as_ref().filter(|key| key.ty() == SqlType::BOOL)?.clone()));
+            simplify_expr(&mut negated);
+            (!matches!(negated, Expr::Not(_))).then(|| (ColumnId::of_expression(position), negated))
+        };
+        let negations = expressions.iter().enumerate().filter_map(negation).collect();
+        Keys { expressions, negations, ..self }
     }
 
     /// A stored expression in the form that it would have in this query.
@@ -198,6 +207,9 @@ impl<'t> Keys<'t> {
             && let Some(part) = self.key_part(condition)
         {
             found(part, is(true), true);
+        }
+        if let Some((part, _)) = self.negations.iter().find(|(_, negated)| negated.same_as(condition)) {
+            found(*part, is(false), true);
         }
         let (column, kind) = match condition {
             Expr::Call { function, args, .. } => {
