@@ -34,5 +34,7 @@ pub use definitions::{AggregateDefinition, ExprDefinitions, Function, Operator, 
 pub use modules::text_search::{Dictionary, LexemeCounts, Rewriter, document_vector, token_type};
 pub use native::{Call, ScalarFn};
 pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays};
-pub use tree::{Aggregate, Domain, DomainCheck, Expr, Quantifier, Routine, SliceBounds, SortKey, UserAggregate, codec};
+pub use tree::{
+    Aggregate, Domain, DomainCheck, Expr, FieldUse, Quantifier, Routine, SliceBounds, SortKey, UserAggregate, codec,
+};
 pub use types::procs::{ArgMode, FunctionEntry, FunctionKind, Volatility, all, by_id, by_name};

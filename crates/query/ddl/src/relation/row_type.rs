@@ -11,7 +11,7 @@ use catalog::{
     Catalog, ColumnId, Descriptor, DescriptorId, IndexColumn, ObjectId, Referent, RelationKind, StoredExpr,
     StoredQuery, TableDescriptor, TypeDefinition,
 };
-use functions::Expr;
+use functions::{Expr, FieldUse};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 
@@ -169,24 +169,12 @@ fn positional_users(descriptor: &Descriptor, containers: &BTreeSet<ObjectId>) ->
 /// dropped, or else when one is added. An added field is NULL in every value.
 fn depends_on_fields(node: &Expr, containers: &BTreeSet<ObjectId>, is_drop: bool) -> bool {
     let holds_row = |it: &Expr| ObjectId::of_type(it.ty().oid).is_some_and(|ty| containers.contains(&ty));
-    let is_null = |it: &Expr| matches!(it, Expr::Const { value, .. } if value.is_null());
-    let operands = node.children();
-    if !operands.iter().copied().any(holds_row) {
-        return false;
-    }
-    match (node, node.builtin_function().and_then(functions::by_id).map(|entry| entry.name)) {
-        (Expr::Field { .. } | Expr::Routine { .. } | Expr::Let { .. }, _) => false,
-        (Expr::IsNull { arg, negated }, _) => arg.ty().is_row() && (is_drop || *negated),
-        (Expr::IsDistinct { .. }, _) if operands.iter().copied().any(is_null) => false,
-        (_, Some("num_nulls" | "num_nonnulls")) => false,
-        (_, Some("cardinality" | "array_length" | "array_lower" | "array_upper" | "array_ndims")) => false,
-        (_, Some("record_eq" | "record_ne" | "array_eq" | "array_ne")) => {
-            is_drop || operands.iter().any(|it| it.ty().oid != operands[0].ty().oid)
-        }
-        (Expr::Extreme { .. }, _) => is_drop,
-        (_, Some(_)) => is_drop || !holds_row(node),
-        (_, None) => !holds_row(node),
-    }
+    let is_sensitive = match node.field_use() {
+        FieldUse::Opaque => false,
+        FieldUse::Values => is_drop,
+        FieldUse::Any => true,
+    };
+    is_sensitive && (holds_row(node) || node.children().into_iter().any(holds_row))
 }
 
 /// Fails if a query of the descriptor could not be printed, and so not be dumped, once the relation has other fields.

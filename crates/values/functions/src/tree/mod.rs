@@ -8,6 +8,7 @@ mod clone;
 pub mod codec;
 mod domain;
 mod equality;
+mod field_use;
 mod properties;
 mod remap;
 mod walk;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 
 pub use aggregate::{Aggregate, SortKey, UserAggregate};
 pub use domain::{Domain, DomainCheck};
+pub use field_use::FieldUse;
 
 use types::{CastMethod, Datum, FunctionId, Oid, SqlType, Volatility};
 
