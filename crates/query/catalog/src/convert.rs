@@ -86,8 +86,11 @@ impl Catalog {
         for expr in defaults.chain(copy.checks.iter_mut().map(|check| &mut check.condition)) {
             expr.set_text(&deparser.expression(expr, table));
         }
-        if let RelationKind::View { query } = &mut copy.kind {
-            Arc::make_mut(query).legacy_text = Some(deparser.query(query, &[]));
+        // A view that cannot be printed keeps its last text.
+        if let RelationKind::View { query } = &mut copy.kind
+            && let Ok(text) = deparser.query(query, &[])
+        {
+            Arc::make_mut(query).legacy_text = Some(text);
         }
         Descriptor::from(copy).encode()
     }

@@ -6,6 +6,7 @@ use catalog::{
     AclClass, AclItem, Catalog, DefaultAcl, DescriptorKind, ObjectId, PUBLIC_ROLE, PolicyDescriptor, RoleUse,
     Securable, StoredQuery, Table,
 };
+use sqlstate::SqlResult;
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::address::{Address, class};
@@ -22,7 +23,6 @@ const PARAMETER_ACL: Oid = Oid(6243);
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
     Some(match equal.relation.table.name.as_str() {
         "pg_policy" => policy_rows(cx, equal),
-        "pg_policies" => policy_texts(cx, equal),
         "pg_default_acl" => default_acls(cx, equal),
         "pg_init_privs" => initial_privileges(cx, equal),
         "pg_parameter_acl" => parameter_acls(cx, equal),
@@ -117,22 +117,22 @@ fn policy_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     policies(cx, equal.oid("polrelid")).map(make).collect()
 }
 
-fn policy_texts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |(table, policy): (&Table, &PolicyDescriptor)| {
+pub(super) fn policy_texts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let make = |(table, policy): (&Table, &PolicyDescriptor)| -> SqlResult<Row> {
         let name = |role: &Oid| if *role == PUBLIC_ROLE { "public" } else { cx.role_name(*role) };
         let mut roles: Vec<&str> = policy.roles.iter().map(name).collect();
         roles.sort_unstable();
         let print = |condition: &StoredQuery| cx.deparser().policy_condition(condition, table);
-        row! { equal.relation;
+        Ok(row! { equal.relation;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             policyname: &policy.name,
             permissive: if policy.permissive { "PERMISSIVE" } else { "RESTRICTIVE" },
             roles: array(SqlType::NAME, roles.into_iter().map(Datum::text).collect()),
             cmd: policy.command.spelling().0,
-            qual: policy.using.as_deref().map(print),
-            with_check: policy.with_check.as_deref().map(print),
-        }
+            qual: policy.using.as_deref().map(print).transpose()?,
+            with_check: policy.with_check.as_deref().map(print).transpose()?,
+        })
     };
     policies(cx, None).map(make).collect()
 }

@@ -4,6 +4,7 @@
 //! expression, and `pg_get_expr` prints it from the catalog.
 
 use catalog::{ColumnDescriptor, Deparser, TableDescriptor};
+use sqlstate::SqlResult;
 use types::{Datum, Oid};
 
 use crate::row::ToDatum;
@@ -76,12 +77,12 @@ impl NodeTree {
     }
 
     /// `None` if the object no longer exists.
-    pub fn print(self, deparser: Deparser<'_>) -> Option<String> {
+    pub fn print(self, deparser: Deparser<'_>) -> Option<SqlResult<String>> {
         let catalog = deparser.catalog;
         let list = |expressions: &[catalog::StoredExpr], table: &TableDescriptor| {
             expressions.iter().map(|expr| deparser.expression(expr, table)).collect::<Vec<_>>().join(", ")
         };
-        match self {
+        let text = match self {
             NodeTree::Default(table, attnum) => {
                 let table = catalog.table(table)?;
                 default_text(deparser, table, table.visible_columns().find(|column| column.attnum == attnum)?)
@@ -114,19 +115,22 @@ impl NodeTree {
                     catalog.routine(oid)?.parameters.iter().filter_map(|parameter| parameter.default.as_ref());
                 Some(defaults.map(|default| deparser.default_expression(default)).collect::<Vec<_>>().join(", "))
             }
-            NodeTree::PolicyUsing(oid) => catalog
-                .policy(oid)
-                .and_then(|(table, policy)| Some(deparser.policy_condition(policy.using.as_ref()?, table))),
-            NodeTree::PolicyCheck(oid) => catalog
-                .policy(oid)
-                .and_then(|(table, policy)| Some(deparser.policy_condition(policy.with_check.as_ref()?, table))),
+            NodeTree::PolicyUsing(oid) => {
+                let (table, policy) = catalog.policy(oid)?;
+                return Some(deparser.policy_condition(policy.using.as_ref()?, table));
+            }
+            NodeTree::PolicyCheck(oid) => {
+                let (table, policy) = catalog.policy(oid)?;
+                return Some(deparser.policy_condition(policy.with_check.as_ref()?, table));
+            }
             NodeTree::RowFilter(oid) => {
                 let publication = catalog.publication_by_oid(catalog.object(oid)?.descriptor().1)?;
                 let entry = publication.tables.iter().find(|entry| entry.oid == oid)?;
                 Some(deparser.expression(entry.filter.as_ref()?, catalog.table(entry.table)?))
             }
             NodeTree::Query(_) => None,
-        }
+        };
+        text.map(Ok)
     }
 }
 

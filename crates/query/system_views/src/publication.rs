@@ -78,6 +78,6 @@ fn published_table(
         schemaname: cx.schema_name(published.table.schema),
         tablename: &published.table.name,
         attnames: array(SqlType::NAME, published.sent_columns().map(|column| Datum::text(column.name.as_str())).collect()),
-        rowfilter: entry.and_then(|entry| NodeTree::RowFilter(entry.oid).print(cx.deparser())),
+        rowfilter: entry.and_then(|entry| Some(cx.deparser().expression(entry.filter.as_ref()?, cx.catalog.table(entry.table)?))),
     }
 }

@@ -17,9 +17,9 @@ fn relations<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, kinds: &str, name: 
 }
 
 /// `pg_get_viewdef`; `None` for a relation without a query.
-pub fn view_definition(deparser: Deparser<'_>, view: &TableDescriptor) -> Option<String> {
+pub fn view_definition(deparser: Deparser<'_>, view: &TableDescriptor) -> SqlResult<Option<String>> {
     let columns: Vec<&str> = view.visible_columns().map(|column| column.name.as_str()).collect();
-    Some(deparser.query(view.query()?, &columns) + ";")
+    view.query().map(|query| deparser.query(query, &columns).map(|text| text + ";")).transpose()
 }
 
 pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -37,28 +37,28 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     relations(cx, equal, "rp", "tablename").into_iter().map(make).collect()
 }
 
-pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |table: &Table| {
-        row! { equal.relation;
+pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let make = |table: &Table| -> SqlResult<Row> {
+        Ok(row! { equal.relation;
             schemaname: cx.schema_name(table.schema),
             viewname: &table.name,
             viewowner: cx.role_name(table.owner),
-            definition: view_definition(cx.deparser(), table),
-        }
+            definition: view_definition(cx.deparser(), table)?,
+        })
     };
     relations(cx, equal, "v", "viewname").into_iter().map(make).collect()
 }
 
-pub(super) fn materialized_views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |table: &Table| {
-        row! { equal.relation;
+pub(super) fn materialized_views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let make = |table: &Table| -> SqlResult<Row> {
+        Ok(row! { equal.relation;
             schemaname: cx.schema_name(table.schema),
             matviewname: &table.name,
             matviewowner: cx.role_name(table.owner),
             hasindexes: table.named_indexes().next().is_some(),
             ispopulated: is_populated(table),
-            definition: view_definition(cx.deparser(), table),
-        }
+            definition: view_definition(cx.deparser(), table)?,
+        })
     };
     relations(cx, equal, "m", "matviewname").into_iter().map(make).collect()
 }

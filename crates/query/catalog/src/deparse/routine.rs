@@ -1,6 +1,7 @@
 //! The definitions of routines.
 
 use functions::FunctionEntry;
+use sqlstate::SqlResult;
 use types::Oid;
 
 use super::Deparser;
@@ -44,18 +45,21 @@ impl Deparser<'_> {
     }
 
     /// `pg_get_function_sqlbody`; `None` unless the body is in SQL-standard form.
-    pub fn routine_body(self, routine: &RoutineDescriptor) -> Option<String> {
+    pub fn routine_body(self, routine: &RoutineDescriptor) -> Option<SqlResult<String>> {
         let body = routine.standard_body.as_ref()?;
         let deparser = Deparser { body_of: Some(routine.oid), ..self };
         if body.is_return {
-            return Some(format!("RETURN {}", deparser.returned_expression(body.statements.first()?)?));
+            return Some(
+                deparser.returned_expression(body.statements.first()?)?.map(|value| format!("RETURN {value}")),
+            );
         }
-        let statements = body.statements.iter().map(|statement| deparser.body_statement(statement) + ";\n");
-        Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<String>()))
+        let statements =
+            body.statements.iter().map(|statement| deparser.body_statement(statement).map(|text| text + ";\n"));
+        Some(statements.collect::<SqlResult<String>>().map(|text| format!("BEGIN ATOMIC\n{text}END")))
     }
 
     /// `pg_get_functiondef` of a function or procedure.
-    pub fn routine_definition(self, routine: &RoutineDescriptor) -> String {
+    pub fn routine_definition(self, routine: &RoutineDescriptor) -> SqlResult<String> {
         let kind = if routine.kind == RoutineKind::Procedure { "procedure" } else { "function" };
         let (name, arguments) =
             (self.catalog.qualified_name(routine.schema, &routine.name), self.routine_arguments(routine, true));
@@ -66,12 +70,12 @@ impl Deparser<'_> {
         for (name, value) in &routine.settings {
             out += &format!(" SET {} TO {}\n", quote_ident(name), setting_value(name, value));
         }
-        out + &self.routine_body(routine).unwrap_or_else(|| format!("AS {}", dollar_quoted(kind, &routine.source)))
-            + "\n"
+        let body = self.routine_body(routine).transpose()?;
+        Ok(out + &body.unwrap_or_else(|| format!("AS {}", dollar_quoted(kind, &routine.source))) + "\n")
     }
 
     /// `pg_get_functiondef` of a built-in function; `None` if its extension is not created.
-    pub fn built_in_definition(self, entry: &FunctionEntry) -> Option<String> {
+    pub fn built_in_definition(self, entry: &FunctionEntry) -> Option<SqlResult<String>> {
         let schema = self.catalog.builtin_schema(self.path.database, entry.extension)?;
         let (types, modes) =
             if entry.all_args.is_empty() { (&entry.args, &[][..]) } else { (&entry.all_args, &entry.arg_modes[..]) };

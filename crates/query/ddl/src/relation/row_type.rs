@@ -200,11 +200,16 @@ fn check_printable(
         _ => {}
     }
     for (user, query, routine) in queries {
-        if !dropped.contains(&user)
-            && query.may_convert_to(|ty| ty.oid == relation.oid)
-            && editor.catalog.row_conversions(relation.database, query, routine).unprintable.contains(&relation.oid)
-        {
-            let (name, user) = (&relation.name, editor.describe(user));
+        if dropped.contains(&user) || !query.may_convert_to(|ty| ty.oid == relation.oid) {
+            continue;
+        }
+        let (name, user) = (&relation.name, editor.describe(user));
+        let conversions = editor.catalog.row_conversions(relation.database, query, routine).map_err(|error| {
+            error.with_hint(format!(
+                "The error is in {user}, which converts rows to \"{name}\". Correct or drop it first."
+            ))
+        })?;
+        if conversions.unprintable.contains(&relation.oid) {
             let message = format!("cannot alter \"{name}\" because {user} converts a computed record to it");
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
                 .with_hint("In that definition, cast each row constructor to the type directly."));

@@ -127,7 +127,7 @@ fn a_view_of_version_7_with_namesakes_is_printed_like_a_new_one() {
     let table = testing::table(Oid(16_400), PUBLIC, "t", &[("a", SqlType::INT4), ("b", SqlType::INT4)]);
     let catalog = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
     let path = catalog.search_path(DATABASE, "root", &["public"]);
-    let print = |query: &StoredQuery| Deparser::new(&catalog, &path).query(query, &[]);
+    let print = |query: &StoredQuery| Deparser::new(&catalog, &path).query(query, &[]).unwrap();
     for source in [
         "select * from (select a, b as a from t) s",
         "select * from t x(b)",
@@ -166,7 +166,7 @@ fn a_row_in_a_view_of_version_7_keeps_its_attributes() {
     table.add_column("c", SqlType::DATE);
     let mut now = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
     now.set_row_tracer(&TextConverter);
-    let printed = Deparser::new(&now, &path).query(&old, &[]);
+    let printed = Deparser::new(&now, &path).query(&old, &[]).unwrap();
     assert!(printed.contains("ROW(1, NULL)::t") && printed.contains("ROW(w.q, NULL)"), "{printed}");
     // By position, the integer would have to become a date.
     bind_stored_query(&Arc::new(old), Environment::new(&now, &path, "")).unwrap();

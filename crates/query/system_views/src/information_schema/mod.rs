@@ -48,7 +48,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "information_schema_catalog_name" => tables::catalog_name(cx, equal),
         "schemata" => tables::schemata(cx, equal),
         "tables" => tables::tables(cx, equal),
-        "views" => tables::views(cx, equal),
+        "views" => tables::views(cx, equal)?,
         "sequences" => tables::sequences(cx, equal),
         "character_sets" => tables::character_sets(cx, equal),
         "collations" => tables::collations(cx, equal),

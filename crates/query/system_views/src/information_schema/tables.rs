@@ -1,6 +1,7 @@
 //! Schemata, tables, views, sequences.
 
 use catalog::{CheckOption, RelationKind, Table, TriggerEvent};
+use sqlstate::SqlResult;
 use types::Row;
 
 use super::data_type::integer_bits;
@@ -43,14 +44,14 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     relations(cx, equal, "table_schema", "table_name").into_iter().map(make).collect()
 }
 
-pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |view: &Table| {
+pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let make = |view: &Table| -> SqlResult<Row> {
         let is_updatable = yes_or_no(is_updatable(cx.catalog, cx.path, view));
-        row! { equal.relation;
+        Ok(row! { equal.relation;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(view.schema),
             table_name: &view.name,
-            view_definition: view_definition(cx.deparser(), view),
+            view_definition: view_definition(cx.deparser(), view)?,
             check_option: match view.check_option() {
                 None => "NONE",
                 Some(CheckOption::Local) => "LOCAL",
@@ -61,7 +62,7 @@ pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             is_trigger_updatable: yes_or_no(has_instead_trigger(view, TriggerEvent::Update)),
             is_trigger_deletable: yes_or_no(has_instead_trigger(view, TriggerEvent::Delete)),
             is_trigger_insertable_into: yes_or_no(has_instead_trigger(view, TriggerEvent::Insert)),
-        }
+        })
     };
     relations(cx, equal, "table_schema", "table_name")
         .into_iter()

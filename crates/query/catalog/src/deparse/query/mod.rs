@@ -14,6 +14,7 @@ mod write;
 
 use std::collections::BTreeSet;
 
+use sqlstate::SqlResult;
 use syntax::ast::{self, At, Name, QueryBody, Statement};
 
 use self::naming::{Naming, Range};
@@ -49,17 +50,17 @@ struct QueryWriter<'a> {
 
 impl Deparser<'_> {
     /// The query of a view. `columns` are the names for its output columns; if it is empty they keep their own.
-    pub fn query(self, stored: &StoredQuery, columns: &[&str]) -> String {
+    pub fn query(self, stored: &StoredQuery, columns: &[&str]) -> SqlResult<String> {
         match parse(stored) {
             Some(Statement::Query(query)) => self.print_query(stored, |writer| writer.named_query(&query, columns)),
-            _ => format!(" {}", stored.text),
+            _ => Ok(format!(" {}", stored.text)),
         }
     }
 
     /// A statement of `BEGIN ATOMIC`, whose later lines are indented by one more space.
-    pub(super) fn body_statement(self, stored: &StoredQuery) -> String {
+    pub(super) fn body_statement(self, stored: &StoredQuery) -> SqlResult<String> {
         match parse(stored).and_then(Statement::into_preparable) {
-            None => format!(" {}", stored.text),
+            None => Ok(format!(" {}", stored.text)),
             Some(statement) => {
                 self.print_query(stored, |writer| writer.indented(1, |writer| writer.statement(&statement)))
             }
@@ -67,7 +68,7 @@ impl Deparser<'_> {
     }
 
     /// The expression of a stored `SELECT expression`.
-    pub(super) fn returned_expression(self, stored: &StoredQuery) -> Option<String> {
+    pub(super) fn returned_expression(self, stored: &StoredQuery) -> Option<SqlResult<String>> {
         let Statement::Query(query) = parse(stored)? else { return None };
         let QueryBody::Select(select) = &query.body else { return None };
         let target = select.targets.first()?;
@@ -75,7 +76,7 @@ impl Deparser<'_> {
     }
 
     /// The first pass finds out which names can be used. A second one is needed only after relations have changed.
-    fn print_query(self, stored: &StoredQuery, print: impl Fn(&mut QueryWriter<'_>)) -> String {
+    fn print_query(self, stored: &StoredQuery, print: impl Fn(&mut QueryWriter<'_>)) -> SqlResult<String> {
         let mut writer = QueryWriter {
             deparser: self,
             stored,
@@ -86,7 +87,7 @@ impl Deparser<'_> {
             keys: BTreeSet::new(),
             has_implicit_range: false,
             converted: None,
-            conversions: self.outdated_conversions(stored),
+            conversions: self.outdated_conversions(stored)?,
             indent: 0,
             out: String::new(),
         };
@@ -95,7 +96,7 @@ impl Deparser<'_> {
             writer.out.clear();
             print(&mut writer);
         }
-        writer.out
+        Ok(writer.out)
     }
 }
 

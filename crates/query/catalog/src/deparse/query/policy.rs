@@ -1,16 +1,18 @@
 //! The conditions of policies, as `pg_get_expr` prints them.
 
+use sqlstate::SqlResult;
+
 use crate::deparse::Deparser;
 use crate::descriptor::{Referent, StoredQuery, TableDescriptor};
 
 impl Deparser<'_> {
-    pub fn policy_condition(self, stored: &StoredQuery, table: &TableDescriptor) -> String {
+    pub fn policy_condition(self, stored: &StoredQuery, table: &TableDescriptor) -> SqlResult<String> {
         let (Ok(condition), Some(Referent::Relation(bound)), Some(Referent::Column(named))) = (
             syntax::parse_expression(&stored.text),
             stored.referent(StoredQuery::POLICY_TABLE_POSITION),
             stored.referent(StoredQuery::POLICY_TABLE_NAME_POSITION),
         ) else {
-            return stored.text.clone();
+            return Ok(stored.text.clone());
         };
         let range = named.qualifier.as_ref().unwrap_or(&table.name);
         self.print_query(stored, |writer| {

@@ -1,5 +1,6 @@
 //! Rows as values in a stored query.
 
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{At, Expr, ExprKind, Name};
 
 use super::QueryWriter;
@@ -16,16 +17,30 @@ enum Field<'e> {
 }
 
 impl Deparser<'_> {
-    /// The conversions of a query, unless their types are known to have the attributes that they had.
-    pub(super) fn outdated_conversions(self, stored: &StoredQuery) -> RowConversions {
+    /// The conversions of a query, unless their types are known to have the attributes that they had. Fails if one
+    /// cannot be found, because the text as it was written would fill other attributes.
+    pub(super) fn outdated_conversions(self, stored: &StoredQuery) -> SqlResult<RowConversions> {
         let has_changed = |then: &RelationReference| {
             let now = self.catalog.table(then.oid).into_iter().flat_map(|table| table.visible_columns());
             now.map(|column| column.id).ne(then.columns.iter().map(|(id, _)| *id))
         };
         if !stored.may_convert_to(has_changed) {
-            return RowConversions::default();
+            return Ok(RowConversions::default());
         }
-        self.catalog.row_conversions(self.path.database, stored, self.body_of)
+        let explained = |error: SqlError| {
+            error
+                .with_detail(format!(
+                    "A definition cannot be printed for the current attributes of its row types: {}",
+                    stored.text
+                ))
+                .with_hint("Correct or drop that definition.")
+        };
+        let conversions = self.catalog.row_conversions(self.path.database, stored, self.body_of).map_err(explained)?;
+        let mut recorded = stored.choices.iter().flat_map(|choices| &choices.row_types);
+        if recorded.any(|then| conversions.unprintable.contains(&then.oid) && has_changed(then)) {
+            return Err(explained(SqlError::not_supported("printing the conversion of a computed record")));
+        }
+        Ok(conversions)
     }
 }
 

@@ -15,23 +15,27 @@ impl Functions {
         let (catalog, object) = (&self.catalog, args.first().map_or(Oid(0), |arg| self.object_in(arg)));
         // The last argument of the `_ext` variants is `pretty`.
         let deparser = self.deparser().pretty(function == "viewdef_wrap" || flag(args.last(), false));
-        let view = |oid: Oid| catalog.table(self.local(oid)?).and_then(|view| view_definition(deparser, view));
+        let view = |oid: Oid| {
+            self.local(oid).and_then(|oid| catalog.table(oid)).map_or(Ok(None), |view| view_definition(deparser, view))
+        };
         Ok(Some(match function.trim_end_matches("_ext") {
             // The defaults of built-in functions are plain text.
-            "expr" => NodeTree::parse(text(args[0]))
-                .map_or_else(|| Some(text(args[0]).to_owned()), |tree| tree.print(deparser)),
+            "expr" => match NodeTree::parse(text(args[0])) {
+                Some(tree) => tree.print(deparser).transpose()?,
+                None => Some(text(args[0]).to_owned()),
+            },
             "indexdef" => index_definition(deparser, object, args.get(1).map_or(0, |column| integer(column))),
             "constraintdef" => deparser.constraint_definition(object),
             "triggerdef" => catalog.trigger(object).map(|(table, trigger)| deparser.trigger_definition(table, trigger)),
-            "viewdef" | "viewdef_wrap" => view(object),
-            "viewdef_name" => view(self.relation(text(args[0]))?),
-            "ruledef" => catalog.table(view_of_rule(object)).and_then(|table| {
+            "viewdef" | "viewdef_wrap" => view(object)?,
+            "viewdef_name" => view(self.relation(text(args[0]))?)?,
+            "ruledef" => catalog.table(view_of_rule(object)).zip(view(view_of_rule(object))?).map(|(table, query)| {
                 let name = if deparser.pretty {
                     deparser.relation_name(table)
                 } else {
                     catalog.qualified_name(table.schema, &table.name)
                 };
-                Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {}", view(table.oid)?))
+                format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}")
             }),
             "partkeydef" => catalog.table(object).and_then(|table| deparser.partition_key(table)),
             "partition_constraintdef" => catalog.table(object).and_then(|table| deparser.partition_constraint(table)),
@@ -84,9 +88,9 @@ fn user_routine(deparser: Deparser<'_>, function: &str, routine: &RoutineDescrip
         "function_arguments" => Some(deparser.routine_arguments(routine, true)),
         "function_identity_arguments" => Some(deparser.routine_arguments(routine, false)),
         "function_result" => deparser.routine_result(routine),
-        "function_sqlbody" => deparser.routine_body(routine),
+        "function_sqlbody" => deparser.routine_body(routine).transpose()?,
         _ if routine.aggregate().is_some() => return Err(is_aggregate(&routine.name)),
-        _ => Some(deparser.routine_definition(routine)),
+        _ => Some(deparser.routine_definition(routine)?),
     })
 }
 
@@ -97,6 +101,6 @@ fn built_in_function(deparser: Deparser<'_>, function: &str, entry: &FunctionEnt
         "function_result" => entry.result_text(),
         "function_sqlbody" => None,
         _ if entry.kind == functions::FunctionKind::Aggregate => return Err(is_aggregate(entry.name)),
-        _ => deparser.built_in_definition(entry),
+        _ => deparser.built_in_definition(entry).transpose()?,
     })
 }
