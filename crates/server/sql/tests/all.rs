@@ -1,6 +1,7 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
 //! An architecture test fails if a file is not declared here.
 
+mod allocations;
 mod backup;
 mod builtins_page;
 mod check_table;
@@ -20,6 +21,7 @@ mod newer_catalog;
 mod newer_relations;
 mod notifications;
 mod pair;
+mod planning_work;
 mod plans;
 mod privileges;
 mod psql;

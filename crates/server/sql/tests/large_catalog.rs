@@ -1,8 +1,5 @@
 //! Incremental loading: the work of a schema change does not grow with the catalog.
 
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
-
 use catalog::{Descriptor, testing};
 use catalog_store::rows::descriptor_key;
 use keyspace::catalog_version_key;
@@ -10,31 +7,8 @@ use sql::session::Server;
 use txn::TxnOptions;
 use types::{Oid, SqlType};
 
+use crate::allocations::allocated_bytes;
 use crate::support::{block_on, connect, run, server};
-
-thread_local! {
-    static ALLOCATED: Cell<usize> = const { Cell::new(0) };
-}
-
-/// Counts the bytes that each thread allocates. That is a measure of work which does not depend on the machine.
-struct Counting;
-
-// SAFETY: it only forwards to the system allocator.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATED.set(ALLOCATED.get() + layout.size());
-        // SAFETY: the caller's contract is that of `System`.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: as above.
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
-
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
 
 /// Creates the tables `old{n}` as a node of an earlier release does: without a change record.
 async fn create_without_record(server: &Server, numbers: std::ops::Range<u32>) {
@@ -64,9 +38,9 @@ fn work_of_create_table(tables: u32) -> (usize, usize) {
             run(&mut session, &format!("SELECT * FROM {name}")).await.unwrap();
         };
         create("first").await;
-        let before = (server.catalogs().rows_read(), ALLOCATED.get());
+        let before = (server.catalogs().rows_read(), allocated_bytes());
         create("second").await;
-        (server.catalogs().rows_read() - before.0, ALLOCATED.get() - before.1)
+        (server.catalogs().rows_read() - before.0, allocated_bytes() - before.1)
     })
 }
 
