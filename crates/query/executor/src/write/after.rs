@@ -141,13 +141,21 @@ impl AfterQueue {
     }
 
     /// Queues the AFTER STATEMENT triggers of a command behind all events so far, in the opposite order of `events`.
-    pub fn end(&mut self, table: Oid, events: &[TriggerEvent]) {
+    pub async fn end(
+        &mut self,
+        ctx: &Context,
+        root: &WritePlan,
+        assigned: &AssignedColumns,
+        events: &[TriggerEvent],
+    ) -> SqlResult<()> {
         for event in events.iter().rev() {
-            if let Some(position) = self.statements.iter().position(|it| it.is_open_for(table, *event)) {
+            if let Some(position) = self.statements.iter().position(|it| it.is_open_for(root.table.oid, *event)) {
+                let triggers = Firing::for_statement(root, *event).select(ctx, TriggerTiming::After, assigned).await?;
                 let statement = self.statements.remove(position);
-                self.statements.push(StatementEvent { rows_before: Some(self.rows.len()), ..statement });
+                self.statements.push(StatementEvent { triggers, rows_before: Some(self.rows.len()), ..statement });
             }
         }
+        Ok(())
     }
 
     async fn begin_event(
@@ -157,20 +165,18 @@ impl AfterQueue {
         assigned: &AssignedColumns,
         event: TriggerEvent,
     ) -> SqlResult<()> {
-        let firing = Firing::for_statement(plan, event);
         if let Some(joined) = self.statements.iter_mut().find(|it| it.is_open_for(plan.table.oid, event)) {
-            joined.triggers = firing.select(ctx, TriggerTiming::After, assigned).await?;
             (joined.is_postponed, joined.rows_before) = (true, None);
             return Ok(());
         }
-        firing.fire_statement(ctx, TriggerTiming::Before, assigned).await?;
+        Firing::for_statement(plan, event).fire_statement(ctx, TriggerTiming::Before, assigned).await?;
         let capture = |name: fn(&TriggerDescriptor) -> &Option<String>| {
             plan.table.triggers.iter().any(|it| it.events.contains(&event) && name(it).is_some()).then(Arc::default)
         };
         self.statements.push(StatementEvent {
             plan: plan.clone(),
             event,
-            triggers: firing.select(ctx, TriggerTiming::After, assigned).await?,
+            triggers: TriggerNumbers::new(),
             tables: Transition {
                 old: capture(|trigger| &trigger.old_table),
                 new: capture(|trigger| &trigger.new_table),

@@ -266,7 +266,7 @@ impl Modification {
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
         let mut queue = self.queue.lock().await;
         if !self.writer.root.triggers.is_empty() {
-            queue.end(self.writer.root.table.oid, &self.node.operation.events());
+            Box::pin(queue.end(ctx, &self.writer.root, &self.writer.assigned, &self.node.operation.events())).await?;
         }
         if !self.subplans.scope.writes.is_shared() && !queue.is_empty() {
             Box::pin(queue.run(ctx)).await?;

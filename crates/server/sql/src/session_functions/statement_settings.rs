@@ -19,8 +19,15 @@ use crate::services::SessionState;
 use crate::settings::Active;
 
 /// The settings in which versions differ, besides the role.
-const FOLLOWED: [&str; 6] =
-    ["timezone", "datestyle", "intervalstyle", "bytea_output", "extra_float_digits", "search_path"];
+const FOLLOWED: [&str; 7] = [
+    "timezone",
+    "datestyle",
+    "intervalstyle",
+    "bytea_output",
+    "extra_float_digits",
+    "search_path",
+    "session_replication_role",
+];
 
 pub(crate) struct StatementSettings {
     first: Version,
@@ -89,6 +96,10 @@ impl StatementSettings {
         &self.current().active.eval
     }
 
+    pub fn is_replica(&self) -> bool {
+        self.current().active.is_replica
+    }
+
     /// The search path, which is resolved once for each version.
     pub fn path(&self, resolve: impl FnOnce() -> SearchPath) -> &SearchPath {
         self.current().path.get_or_init(resolve)
@@ -100,6 +111,7 @@ impl StatementSettings {
         if Arc::ptr_eq(&now, before)
             || now.eval == before.eval
                 && now.search_path == before.search_path
+                && now.is_replica == before.is_replica
                 && now.tracking.role == before.tracking.role
         {
             return Ok(());

@@ -364,7 +364,7 @@ impl Host for SessionHost {
     }
 
     fn is_replica(&self) -> bool {
-        self.functions.settings.at_start().is_replica
+        self.functions.settings.is_replica()
     }
 }
 

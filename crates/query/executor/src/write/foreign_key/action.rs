@@ -90,7 +90,7 @@ impl<'a> Cascade<'a> {
         } else {
             self.run_command(ctx, &mut writer, 0..count, queue).await?
         };
-        queue.end(self.plan.table.oid, &[self.event()]);
+        queue.end(ctx, &writer.root, &writer.assigned, &[self.event()]).await?;
         Ok(changed)
     }
 

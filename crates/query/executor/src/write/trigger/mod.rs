@@ -45,7 +45,7 @@ impl<'a> Firing<'a> {
         Firing { plan, event, old: None, new: None }
     }
 
-    /// The enabled triggers for this event and timing, before their WHEN conditions are considered.
+    /// The triggers for this event and timing, from the first enabled one on. That one may change `session_replication_role`.
     pub fn candidates(&self, ctx: &Context, timing: TriggerTiming, assigned: &AssignedColumns) -> TriggerNumbers {
         let table = &self.plan.table;
         let for_each_row = self.old.is_some() || self.new.is_some();
@@ -61,13 +61,16 @@ impl<'a> Firing<'a> {
             (trigger.timing, trigger.for_each_row) == (timing, for_each_row)
                 && trigger.events.contains(&self.event)
                 && (self.event != TriggerEvent::Update || is_affected(trigger))
-                && trigger.is_enabled(ctx.shared.host.is_replica())
         };
-        (0..table.triggers.len()).filter(|number| applies(&table.triggers[*number])).collect()
+        let numbers = (0..table.triggers.len()).filter(|number| applies(&table.triggers[*number]));
+        numbers.skip_while(|number| !table.triggers[*number].is_enabled(ctx.is_replica())).collect()
     }
 
-    /// Evaluates the WHEN condition of a trigger.
+    /// Whether a trigger is enabled now, and its WHEN condition holds.
     pub async fn satisfies(&self, ctx: &Context, number: usize) -> SqlResult<bool> {
+        if !self.plan.table.triggers[number].is_enabled(ctx.is_replica()) {
+            return Ok(false);
+        }
         let Some(condition) = &self.plan.triggers.0[number] else { return Ok(true) };
         let mut both = self.old.cloned().unwrap_or_else(|| vec![Datum::Null; self.plan.width]);
         both.extend(self.new.into_iter().flatten().cloned());
@@ -118,8 +121,10 @@ impl<'a> Firing<'a> {
         timing: TriggerTiming,
         assigned: &AssignedColumns,
     ) -> SqlResult<()> {
-        for number in self.select(ctx, timing, assigned).await? {
-            self.call(ctx, number, &[]).await?;
+        for number in self.candidates(ctx, timing, assigned) {
+            if self.satisfies(ctx, number).await? {
+                self.call(ctx, number, &[]).await?;
+            }
         }
         Ok(())
     }
