@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use functions::Expr;
 use planner::plan::expression::is_volatile;
-use types::FunctionId;
 
 /// The default demands all rows.
 #[derive(Clone, Default)]
@@ -49,15 +48,6 @@ impl Demand {
 
     /// The demand that an operator which evaluates `exprs` has to observe.
     pub fn for_exprs(&self, exprs: &[Expr]) -> Demand {
-        // The consumer must process each row under the settings that were made for it.
-        if exprs.iter().any(changes_settings) {
-            return Demand::at_most(1);
-        }
         if exprs.iter().any(|expr| self.restricts(expr)) { self.clone() } else { Demand::default() }
     }
-}
-
-fn changes_settings(expr: &Expr) -> bool {
-    const SET_CONFIG: FunctionId = FunctionId(2078);
-    expr.any(&mut |part| part.builtin_function() == Some(SET_CONFIG))
 }

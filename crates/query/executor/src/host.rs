@@ -18,6 +18,15 @@ pub struct StoredRows {
     pub decode: fn(&Catalog, &txn::KeyValue) -> SqlResult<Row>,
 }
 
+/// The session's settings at one moment.
+pub trait SettingsMark: Send {
+    /// Whether the session has the same values now.
+    fn is_current(&mut self) -> bool;
+
+    /// Takes back the changes since the mark. Calling the result makes them again, and keeps other changes.
+    fn postpone_changes(&self) -> Box<dyn FnOnce() + Send>;
+}
+
 /// The session and the node, as a running statement sees them.
 pub trait Host: Send + Sync {
     /// Evaluates the built-in functions that need the session and never wait.
@@ -103,6 +112,16 @@ pub trait Host: Send + Sync {
     /// Restores the session's present settings when the result is dropped.
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
         None
+    }
+
+    /// `None` without a session.
+    fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
+        None
+    }
+
+    /// Makes the rest of the statement run under the session's present settings.
+    fn adopt_settings(&self) -> SqlResult<()> {
+        Ok(())
     }
 
     /// The rows of a built-in set-returning function that needs the session.

@@ -6,12 +6,13 @@ use std::task::{self, Poll};
 
 use columnar::fragment::KeyFilter;
 use env::BoxFuture;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
 use crate::batch::{Batch, Rows};
 use crate::context::{Context, HeldRows};
-use crate::spill::Run;
+use crate::deferred_error::is_caused_by_row;
+use crate::spill::{Run, Spool};
 
 pub trait Operator: Send {
     /// Returns at least one row, or `None` at the end and on every later call.
@@ -27,6 +28,12 @@ pub trait Operator: Send {
     /// Before the first `next`, passes over at most so many rows without producing them, and returns their number. `None` if
     /// the operator cannot, or if producing them could fail or have an effect.
     fn skip<'a>(&'a mut self, _ctx: &'a Context, _rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
+        None
+    }
+
+    /// Reads all that so many further rows need from the transaction, but leaves the expressions that depend on settings for
+    /// `next`. No more rows may be requested afterwards. `None` if there are no such expressions, or the operator cannot.
+    fn detach<'a>(&'a mut self, _ctx: &'a Context, _rows: usize) -> Option<BoxFuture<'a, SqlResult<()>>> {
         None
     }
 
@@ -104,6 +111,25 @@ impl BufferedInput {
         self.operator.skip(ctx, rows)
     }
 
+    /// See [`Operator::detach`].
+    pub fn detach<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<()>>> {
+        self.operator.detach(ctx, rows)
+    }
+
+    /// Detaches the operator, or else replaces it by its next `rows` rows. The error of a row waits until that row is read.
+    pub async fn spool(&mut self, ctx: &Context, rows: usize) -> SqlResult<()> {
+        if let Some(detaching) = self.operator.detach(ctx, rows) {
+            return detaching.await;
+        }
+        let mut spooled = Spooled::default();
+        match spooled.read(ctx, &mut *self.operator, rows.saturating_sub(self.buffered.len())).await {
+            Err(error) if !is_caused_by_row(&error) => return Err(error),
+            outcome => spooled.error = outcome.err(),
+        }
+        self.operator = Box::new(spooled);
+        Ok(())
+    }
+
     /// Between one and `rows_max` rows; `None` at the end.
     pub async fn next(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
         if self.is_drained() {
@@ -151,6 +177,37 @@ impl BufferedInput {
             self.buffered = batch.into_iter();
         }
         Ok(self.buffered.next())
+    }
+}
+
+/// The rows that an operator has returned ahead of its consumer.
+#[derive(Default)]
+struct Spooled {
+    rows: Spool,
+    position: usize,
+    /// It follows the rows.
+    error: Option<SqlError>,
+}
+
+impl Spooled {
+    async fn read(&mut self, ctx: &Context, input: &mut dyn Operator, rows: usize) -> SqlResult<()> {
+        while self.rows.len() < rows {
+            let Some(batch) = input.next(ctx).await? else { break };
+            self.rows.append(ctx, batch)?;
+        }
+        Ok(())
+    }
+}
+
+impl Operator for Spooled {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            ctx.yield_if_due().await?;
+            match self.rows.batch_at(&mut self.position)? {
+                None => self.error.clone().map_or(Ok(None), Err),
+                batch => Ok(batch),
+            }
+        })
     }
 }
 

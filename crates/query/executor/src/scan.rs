@@ -38,6 +38,7 @@ use crate::expressions::Predicate;
 use crate::large_values::is_unread;
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
+use crate::stepping::Step;
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub use self::fragment::{FragmentScan, Part, Wanted, plan_fragment, wanted_columns};
@@ -52,6 +53,10 @@ pub struct Scan {
     filter: Option<Predicate>,
     key_filters: KeyFilters,
     demand: Demand,
+    step: Step,
+    /// A page whose rows from `tested` on have yet to pass the filter.
+    page: Batch,
+    tested: usize,
     consumer: Option<Consumer>,
     approximation: Option<Arc<Approximation>>,
     state: State,
@@ -86,6 +91,9 @@ impl Scan {
             filter,
             key_filters,
             demand,
+            step: Step::default(),
+            page: Batch::default(),
+            tested: 0,
             consumer: None,
             approximation: None,
             state: State::NotStarted,
@@ -96,6 +104,11 @@ impl Scan {
     /// A scan whose consumer may stop early.
     pub fn for_demand(node: PlanRef<plan::Scan>, demand: &Demand) -> Scan {
         Scan { demand: demand.clone(), ..Scan::new(node) }
+    }
+
+    pub fn with_step(mut self, step: Step) -> Scan {
+        self.step = step;
+        self
     }
 
     pub fn approximating(mut self, approximation: Option<Arc<Approximation>>) -> Scan {
@@ -156,6 +169,11 @@ impl Scan {
 
     /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.
     async fn read(&mut self, ctx: &Context) -> SqlResult<Option<(Batch, SqlResult<()>)>> {
+        if self.tested < self.page.len() {
+            let mut passed = Batch::default();
+            let outcome = Box::pin(self.filter_step(ctx, &mut passed)).await;
+            return Ok(Some((passed, outcome)));
+        }
         let (mut batch, is_filtered) = match &mut self.state {
             State::NotStarted | State::Done => return Ok(None),
             State::Fragment(scan) => match Box::pin(scan.next(ctx)).await? {
@@ -193,10 +211,27 @@ impl Scan {
             }
         };
         let outcome = match self.filter.as_mut().filter(|_| !is_filtered) {
+            Some(_) if batch.len() > self.step.rows() => {
+                (self.page, self.tested) = (std::mem::take(&mut batch), 0);
+                Ok(())
+            }
             Some(filter) => filter.retain(ctx, &mut batch).await,
             None => Ok(()),
         };
         Ok(Some((batch, outcome)))
+    }
+
+    /// Tests rows of the page until those of one step have passed.
+    async fn filter_step(&mut self, ctx: &Context, passed: &mut Batch) -> SqlResult<()> {
+        let filter = self.filter.as_mut().expect("only a filter leaves rows untested");
+        while self.tested < self.page.len() && passed.len() < self.step.rows() {
+            ctx.step().await?;
+            if filter.holds(ctx, self.page.row(self.tested)).await? {
+                passed.push(self.page.take_row(self.tested));
+            }
+            self.tested += 1;
+        }
+        Ok(())
     }
 
     /// [`Scan::read`] within a page that has large values.
@@ -311,7 +346,10 @@ impl Operator for Scan {
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        if matches!(&self.state, State::Running(running) if running.has_ended()) && self.error.raise().is_ok() {
+        if matches!(&self.state, State::Running(running) if running.has_ended())
+            && self.tested == self.page.len()
+            && self.error.raise().is_ok()
+        {
             return NextBatch::end();
         }
         NextBatch::new(async move {

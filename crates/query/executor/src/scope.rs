@@ -15,6 +15,7 @@ use crate::operator::BoxOperator;
 use crate::profile::{Profile, Recorder};
 use crate::row_locks::OnNewer;
 use crate::spill::{Meter, Spool};
+use crate::stepping::{SettingUse, Stepping};
 use crate::write::StatementWrites;
 
 /// The CTEs and working tables that a part of a plan may read, and the options of the statement. Cheap to clone.
@@ -34,6 +35,7 @@ pub struct Scope {
     pub(crate) runs_statements: bool,
     /// The data-modifying CTEs, and those that read one.
     pub(crate) writing_ctes: Vec<usize>,
+    pub(crate) stepping: Stepping,
 }
 
 struct Binding {
@@ -60,6 +62,15 @@ impl Scope {
 
     pub fn running_statements(self, runs_statements: bool) -> Scope {
         Scope { runs_statements, ..self }
+    }
+
+    /// The consumer of the plan takes `unchanged_for` rows before it may change settings.
+    pub fn using_settings(self, plan: SettingUse, unchanged_for: Demand) -> Scope {
+        Scope { stepping: Stepping::new(plan, unchanged_for), ..self }
+    }
+
+    pub(crate) fn with_stepping(&self, stepping: Stepping) -> Scope {
+        Scope { stepping, ..self.clone() }
     }
 
     /// Whether reading `plan` makes a data-modifying CTE run.

@@ -21,6 +21,7 @@ use columnar::fragment::KeyFilter;
 use env::FastPath;
 use functions::Expr;
 use planner::plan::Node;
+use planner::plan::expression::{may_run_statements, reads_settings};
 use sqlstate::SqlResult;
 use types::{Datum, SqlType};
 
@@ -60,6 +61,8 @@ struct Running {
     /// The position of the first key in an input row that has its keys already.
     keys_at: Option<usize>,
     is_ordered: bool,
+    /// A key may change the settings under which the arguments of its row are computed.
+    takes_single_rows: bool,
     groups: Groups,
     finished: Finished,
     memory: WorkMemory,
@@ -107,6 +110,8 @@ impl Aggregation {
         let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates);
         let (evaluator, meter) = (Evaluator::for_node(&plan.node), self.scope.meter(plan));
         let types = keys.iter().map(Expr::ty).chain(grouping_sets.iter().map(|_| SqlType::INT8)).collect();
+        let takes_single_rows = keys.iter().any(may_run_statements)
+            && calls.iter().any(|call| call.args.iter().chain(&call.filter).any(reads_settings));
         let mut groups = Groups::new(ctx, types, keys.len(), calls, evaluator, partial.is_some());
         match &*grouping_sets {
             None if keys.is_empty() => groups.create(&[])?,
@@ -126,6 +131,7 @@ impl Aggregation {
             keys_at: partial.as_ref().map(|_| 0),
             input: Some(BufferedInput::new(partial.unwrap_or(whole))),
             is_ordered: matches!(plan.node, Node::Aggregate { ordered: true, .. }),
+            takes_single_rows,
             finished: Finished::default(),
             memory: WorkMemory::new(ctx, &meter),
             overflow: None,
@@ -169,7 +175,8 @@ impl Running {
                 }
                 continue;
             };
-            match input.next(ctx, (self.memory.share() / ROW_BYTES).max(ROWS_MIN)).await? {
+            let rows_max = if self.takes_single_rows { 1 } else { (self.memory.share() / ROW_BYTES).max(ROWS_MIN) };
+            match input.next(ctx, rows_max).await? {
                 Some(batch) => self.add_batch(ctx, &batch).await?,
                 None => (self.input, self.finished) = (None, self.groups.take_all()),
             }

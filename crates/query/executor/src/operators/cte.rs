@@ -38,6 +38,7 @@ impl With {
             let of_readers = Demand::adjustable();
             let mut own = scope.clone();
             own.returns_single_rows |= modifies_rows(&cte.plan) && plan.observes_writes();
+            own.stepping.allow_batches_for(plan.nodes());
             let operator = opener(&cte.map(|cte| &cte.plan), &own, &of_readers)?;
             let buffer = CteBuffer::shared(operator, of_readers, &scope.meter(plan));
             if modifies_rows(&cte.plan) {

@@ -6,6 +6,7 @@ use functions::Expr;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::operator::BufferedInput;
+use crate::stepping::Step;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct Filter {
@@ -14,14 +15,16 @@ pub struct Filter {
     /// The condition, until its terms without columns are known to hold.
     untested: Option<PlanRef<Expr>>,
     demand: Demand,
+    step: Step,
     error: DeferredError,
 }
 
 impl Filter {
-    pub fn new(input: BoxOperator, condition: PlanRef<Expr>, demand: &Demand) -> Filter {
+    pub fn new(input: BoxOperator, condition: PlanRef<Expr>, demand: &Demand, step: Step) -> Filter {
         Filter {
             input: BufferedInput::new(input),
             demand: demand.for_exprs(std::slice::from_ref(&condition)),
+            step,
             untested: Some(condition.clone()),
             predicate: Predicate::new(condition),
             error: DeferredError::default(),
@@ -43,7 +46,7 @@ impl Operator for Filter {
                 return Ok(None);
             }
             self.untested = None;
-            while let Some(mut batch) = self.input.next(ctx, self.demand.rows()).await? {
+            while let Some(mut batch) = self.input.next(ctx, self.demand.rows().min(self.step.rows())).await? {
                 let outcome = self.predicate.retain(ctx, &mut batch).await;
                 if let Some(batch) = self.error.batch(batch, outcome)? {
                     return Ok(Some(batch));

@@ -34,7 +34,8 @@ use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::scope::Opener;
 use crate::spill::{Meter, WorkMemory};
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+use crate::stepping::Step;
+use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Join {
     spec: JoinSpec,
@@ -47,6 +48,7 @@ pub struct Join {
     right_hint: Option<KeyHint>,
     condition: JoinCondition,
     demand: Demand,
+    step: Step,
     state: State,
     probe: Probe,
     error: DeferredError,
@@ -61,7 +63,7 @@ enum State {
 }
 
 impl Join {
-    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<Join> {
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand, step: Step) -> SqlResult<Join> {
         let node = node_part!(plan, Node::Join(join) => join);
         let keys = node.map(|join| join.equal.as_slice());
         // An outer join needs all rows of the side that it preserves. A hint for the right side reads ahead on the left.
@@ -71,12 +73,12 @@ impl Join {
             left_hint.is_none() && !matches!(node.kind, JoinKind::Right | JoinKind::Full) && node.left.is_repeatable()
         });
         let open_input = |input: PlanRef, hint: &Option<KeyHint>, demand: &Demand| match hint {
-            Some(_) => Ok(scope.measured(&input, virtual_scan::open(&input, hint.clone(), demand))),
+            Some(_) => Ok(scope.measured(&input, virtual_scan::open(&input, hint.clone(), demand, Step::default()))),
             None => opener(&input, scope, demand),
         };
         let left = open_input(plan.input(0), &left_hint, demand)?;
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
-        Ok(Join { left_hint, right_hint, ..Join::over(plan, left, right, scope, demand) })
+        Ok(Join { left_hint, right_hint, step, ..Join::over(plan, left, right, scope, demand) })
     }
 
     pub fn over(plan: &PlanRef, left: BoxOperator, right: BoxOperator, scope: &Scope, demand: &Demand) -> Join {
@@ -103,6 +105,7 @@ impl Join {
             left_hint: None,
             right_hint: None,
             demand: demand.clone(),
+            step: Step::default(),
             state: State::NotStarted,
             probe: Probe::default(),
             error: DeferredError::default(),
@@ -214,20 +217,22 @@ impl Join {
 
     /// Joins left rows until the batch is full or the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        while !output.is_full() && matches!(self.state, State::InMemory { .. } | State::Spooled(_)) {
+        let rows_max = self.step.rows().min(BATCH_ROWS);
+        while output.len() < rows_max && matches!(self.state, State::InMemory { .. } | State::Spooled(_)) {
             let (spec, probe) = (&self.spec, &mut self.probe);
             if probe.position < probe.keys.len() {
+                probe.output_max = rows_max;
                 self.advance(ctx, output).await?;
                 continue;
             }
             probe.failure.take().map_or(Ok(()), Err)?;
-            if output.len() >= self.demand.rows() {
+            if output.len() >= self.demand.rows() || self.step.ends_with_batch && !output.is_empty() {
                 break;
             }
             let Some(rows) = self.left.next(ctx, usize::MAX).await? else { break };
             let mut keys = Batch::default();
             let failure = spec.evaluator.extend(ctx, &spec.left_keys, &rows, &mut keys).await.err();
-            *probe = Probe { rows, keys, failure, position: 0, current: None };
+            *probe = Probe { rows, keys, failure, ..Probe::default() };
         }
         Ok(())
     }

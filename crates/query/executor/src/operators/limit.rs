@@ -1,10 +1,13 @@
 //! LIMIT, OFFSET and FETCH FIRST … WITH TIES.
 
+use env::BoxFuture;
 use functions::{Expr, SortKey};
 use planner::plan::Node;
+use planner::plan::expression::reads_settings;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
 
+use crate::eval::may_wait;
 use crate::expressions::Evaluator;
 use crate::ordering::RowOrder;
 use crate::plan_ref::node_part;
@@ -75,6 +78,16 @@ pub async fn limit_count(ctx: &Context, limit: &Option<Expr>) -> SqlResult<usize
     Ok(count(ctx, limit, sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "LIMIT").await?.unwrap_or(usize::MAX))
 }
 
+/// The value of a LIMIT or OFFSET clause, if it is valid and will be the same whenever it is evaluated.
+fn fixed_count(ctx: &Context, expr: &Option<Expr>, if_absent: usize) -> Option<usize> {
+    let Some(expr) = expr else { return Some(if_absent) };
+    if may_wait(expr) || reads_settings(expr) {
+        return None;
+    }
+    let Ok(Datum::Int8(count)) = expr.eval(&[], &ctx.eval()) else { return None };
+    usize::try_from(count).ok()
+}
+
 async fn offset_count(ctx: &Context, offset: &Option<Expr>) -> SqlResult<usize> {
     Ok(count(ctx, offset, sqlstate::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE, "OFFSET").await?.unwrap_or(0))
 }
@@ -90,6 +103,19 @@ async fn count(ctx: &Context, expr: &Option<Expr>, state: &'static str, clause: 
 }
 
 impl Operator for Limit {
+    fn detach<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<()>>> {
+        if self.is_done || self.ties.is_some() {
+            return None;
+        }
+        let (to_skip, to_return) = match &self.remaining {
+            Some(remaining) => (remaining.to_skip, remaining.to_return),
+            None => (fixed_count(ctx, &self.offset, 0)?, fixed_count(ctx, &self.limit, usize::MAX)?),
+        };
+        let needed = to_return.min(rows).saturating_add(to_skip);
+        self.input_demand.set(needed);
+        self.input.detach(ctx, needed)
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         if self.is_done {
             return NextBatch::end();

@@ -18,6 +18,7 @@ use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::scan::{KeyedRow, lock};
 use crate::speculation::WIDTH_MAX;
+use crate::stepping::Step;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct LookupJoin {
@@ -26,6 +27,7 @@ pub struct LookupJoin {
     test: MatchTest,
     lookups: Option<Lookups>,
     demand: Demand,
+    step: Step,
     /// How many input rows were last looked up together. It starts at the demand, and doubles.
     keys_max: usize,
     /// Input rows. The lookups are for those from `position` on.
@@ -45,7 +47,7 @@ struct MatchTest {
 }
 
 impl LookupJoin {
-    pub fn new(input: BoxOperator, kind: JoinKind, plan: &PlanRef, demand: &Demand) -> LookupJoin {
+    pub fn new(input: BoxOperator, kind: JoinKind, plan: &PlanRef, demand: &Demand, step: Step) -> LookupJoin {
         assert!(!matches!(kind, JoinKind::Right | JoinKind::Full), "a lookup join cannot find unmatched table rows");
         let scan = node_part!(plan, Node::LookupJoin { scan, .. } => &**scan);
         let filter = scan.try_map(|scan| scan.filter.as_ref()).map(Predicate::new);
@@ -59,6 +61,7 @@ impl LookupJoin {
             test: MatchTest { kind, scan, filter, condition: JoinCondition::new(condition), first_candidates },
             lookups: None,
             demand: demand.clone(),
+            step,
             keys_max: 0,
             outer: Batch::default(),
             position: 0,
@@ -71,7 +74,8 @@ impl LookupJoin {
             Some(lookups) => lookups,
             none => none.insert(Lookups::new(ctx, self.test.scan.clone())?),
         };
-        while !output.is_full() {
+        let step = self.step.rows();
+        while !output.is_full() && output.len() < step {
             let Some(matches) = lookups.pending.front_mut() else {
                 if !output.is_empty() {
                     break;
@@ -87,7 +91,14 @@ impl LookupJoin {
                 continue;
             };
             let left = self.outer.row(self.position);
+            let is_divisible = self.test.kind.returns_right() && self.test.scan.lock.is_none();
+            let due = if is_divisible { step - output.len() } else { usize::MAX };
+            let later = (due < matches.rows.len()).then(|| matches.rows.split_off(due));
             self.test.join(ctx, left, matches, output).await?;
+            if let Some(later) = later {
+                matches.rows = later;
+                continue;
+            }
             if matches.has_ended() {
                 matches.error.take().map_or(Ok(()), Err)?;
                 push_left_only(output, self.test.kind, left, matches.has_match, self.test.scan.columns.len());

@@ -19,6 +19,7 @@ mod lock_rows;
 mod lookup_join;
 mod project;
 mod project_set;
+mod rebatch;
 mod recursive;
 mod reduction;
 mod sample;
@@ -31,6 +32,8 @@ mod values;
 mod virtual_scan;
 mod window;
 
+use functions::Expr;
+use planner::plan::expression::may_run_statements;
 use planner::plan::{self, Node, deeper};
 use sqlstate::SqlResult;
 
@@ -39,6 +42,7 @@ pub use self::fragments::{ScanFragment, fragments};
 use self::shuffle::{Adaptive, Stage};
 use crate::plan_ref::node_part;
 use crate::scan::Scan;
+use crate::stepping::Step;
 use crate::{BoxOperator, Demand, PlanRef, Scope, write};
 
 /// Opens the operators of `plan` for a consumer that reads all rows. Nothing runs until the first `next`.
@@ -48,7 +52,10 @@ pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
 
 /// Like [`open`], for a consumer that may stop early.
 pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
-    let operator = deeper(|| open_node(plan, scope, demand))?;
+    let operator = deeper(|| match scope.stepping.enter(plan) {
+        None => open_node(plan, scope, demand, Step::default()),
+        Some((step, of_inputs)) => open_node(plan, &scope.with_stepping(of_inputs), demand, step),
+    })?;
     let operator = scope.measured(plan, operator);
     Ok(match shuffled_stage(plan) {
         Some(stage) => Box::new(Adaptive::new(stage, operator, scope, demand)),
@@ -62,30 +69,31 @@ fn shuffled_stage(plan: &PlanRef) -> Option<Stage> {
     Stage::of(plan).filter(|stage| !stage.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
 }
 
-fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
+fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlResult<BoxOperator> {
     // A streaming operator passes its consumer's demand on. A blocking one reads all of its input.
     let streamed = || open_for(&plan.input(0), scope, demand);
+    let batched = || streamed().map(|input| rebatch::wrap(input, &plan.input(0), scope, demand));
     let whole = || open(&plan.input(0), scope);
     let growing = |output_rows| growing::open(&plan.input(0), scope, open_for, demand, output_rows);
     let in_order = |ordered: bool| if ordered { growing(usize::MAX) } else { whole() };
     Ok(match &plan.node {
-        Node::Values { .. } => Box::new(values::Values::new(plan, demand)),
-        Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), scope, demand),
-        Node::VirtualScan { .. } => virtual_scan::open(plan, None, demand),
+        Node::Values { .. } => Box::new(values::Values::new(plan, demand, step)),
+        Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), scope, demand, step),
+        Node::VirtualScan { .. } => virtual_scan::open(plan, None, demand, step),
         Node::FunctionScan { ordinality, .. } => Box::new(function_scan::FunctionScan::new(plan, *ordinality)),
         Node::Filter { .. } => {
             let condition = node_part!(plan, Node::Filter { condition, .. } => condition);
-            Box::new(filter::Filter::new(streamed()?, condition, demand))
+            Box::new(filter::Filter::new(streamed()?, condition, demand, step))
         }
         Node::Barrier { .. } => streamed()?,
-        Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand)),
-        Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand)),
+        Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand).with_step(step)),
+        Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand, step)),
         Node::Join(node) if join::ExistenceJoin::suits(node) => {
-            Box::new(join::ExistenceJoin::open(plan, scope, open_for, demand)?)
+            Box::new(join::ExistenceJoin::open(plan, scope, open_for, demand, step)?)
         }
-        Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand)?),
-        Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
-        Node::Apply(_) => apply::open(streamed()?, plan, scope, open_for, demand),
+        Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand, step)?),
+        Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(batched()?, *kind, plan, demand, step)),
+        Node::Apply(_) => apply::open(batched()?, plan, scope, open_for, demand, step),
         Node::Aggregate { ordered, .. } => {
             Box::new(aggregate::Aggregation::over(plan, in_order(*ordered)?, scope).for_demand(demand))
         }
@@ -122,11 +130,13 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
 }
 
 /// A scan filters a whole page at a time, so a filter with side effects goes into an operator that observes the demand.
-fn open_scan(scan: PlanRef<plan::Scan>, scope: &Scope, demand: &Demand) -> BoxOperator {
+fn open_scan(scan: PlanRef<plan::Scan>, scope: &Scope, demand: &Demand, step: Step) -> BoxOperator {
+    let is_stepwise =
+        |filter: &Expr| step.is_limited() && (scope.stepping.is_change_certain() || may_run_statements(filter));
     match scan.try_map(|scan| scan.filter.as_ref()) {
-        Some(filter) if scan.lock.is_none() && demand.restricts(&filter) => {
-            Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan, demand)), filter, demand))
+        Some(filter) if scan.lock.is_none() && (demand.restricts(&filter) || is_stepwise(&filter)) => {
+            Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan, demand)), filter, demand, step))
         }
-        _ => Box::new(Scan::for_demand(scan, demand).approximating(scope.approximation.clone())),
+        _ => Box::new(Scan::for_demand(scan, demand).with_step(step).approximating(scope.approximation.clone())),
     }
 }

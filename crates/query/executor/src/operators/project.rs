@@ -12,12 +12,14 @@ use crate::eval::may_wait;
 use crate::expressions::Projection;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
+use crate::stepping::Step;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct Project {
     input: BufferedInput,
     projection: Projection,
     demand: Demand,
+    step: Step,
     /// The input rows whose results did not fit into the last batch.
     rest: Option<Batch>,
     error: DeferredError,
@@ -30,9 +32,14 @@ impl Project {
             input: BufferedInput::new(input),
             demand: demand.for_exprs(&exprs),
             projection: Projection::new(exprs),
+            step: Step::default(),
             rest: None,
             error: DeferredError::default(),
         }
+    }
+
+    pub fn with_step(self, step: Step) -> Project {
+        Project { step, ..self }
     }
 
     fn finish(&mut self, mut input: Batch, output: Batch, outcome: SqlResult<()>) -> SqlResult<Option<Batch>> {
@@ -71,6 +78,16 @@ impl Operator for Project {
         if is_silent { self.input.skip(ctx, rows) } else { None }
     }
 
+    fn detach<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<()>>> {
+        if self.projection.exprs().iter().any(may_wait) {
+            return None;
+        }
+        if !self.step.is_limited() {
+            return self.input.detach(ctx, rows);
+        }
+        Some(Box::pin(self.input.spool(ctx, rows)))
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;
@@ -80,7 +97,9 @@ impl Operator for Project {
                 let outcome = self.projection.resume(ctx, &rest, &mut output).await;
                 return self.finish(rest, output, outcome);
             }
-            let Some(input) = self.input.next(ctx, self.demand.rows()).await? else { return Ok(None) };
+            let Some(input) = self.input.next(ctx, self.demand.rows().min(self.step.rows())).await? else {
+                return Ok(None);
+            };
             ctx.step().await?;
             let exprs = self.projection.exprs();
             if exprs.len() == input.width() && (0..exprs.len()).all(|at| input_column(exprs, at) == Some(at)) {

@@ -10,6 +10,7 @@ use crate::deferred_error::DeferredError;
 use crate::expressions::Evaluator;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
+use crate::stepping::Step;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct ProjectSet {
@@ -19,19 +20,21 @@ pub struct ProjectSet {
     /// Calling the functions for surplus input rows could have a visible effect.
     is_volatile: bool,
     demand: Demand,
+    step: Step,
     /// The input row that is being expanded, and its sets.
     current: Option<(Row, SetRows)>,
     error: DeferredError,
 }
 
 impl ProjectSet {
-    pub fn new(input: BoxOperator, plan: &PlanRef, demand: &Demand) -> ProjectSet {
+    pub fn new(input: BoxOperator, plan: &PlanRef, demand: &Demand, step: Step) -> ProjectSet {
         ProjectSet {
             input: BufferedInput::new(input),
             exprs: node_part!(plan, Node::ProjectSet { exprs, .. } => exprs),
             evaluator: Evaluator::for_node(&plan.node),
             is_volatile: plan.node.is_volatile(),
             demand: demand.clone(),
+            step,
             current: None,
             error: DeferredError::default(),
         }
@@ -39,9 +42,13 @@ impl ProjectSet {
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         let mut bytes = 0;
-        while !output.is_full() && bytes < COMPUTED_BYTES {
+        while !output.is_full() && bytes < COMPUTED_BYTES && output.len() < self.step.rows() {
             ctx.step().await?;
-            let may_stop = self.is_volatile || self.current.is_none() && self.input.is_drained();
+            let is_batch_done = self.current.is_none() && self.input.is_drained();
+            if is_batch_done && self.step.ends_with_batch && !output.is_empty() {
+                break;
+            }
+            let may_stop = self.is_volatile || is_batch_done;
             if may_stop && output.len() >= self.demand.rows() {
                 break;
             }

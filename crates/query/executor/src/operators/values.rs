@@ -5,28 +5,30 @@ use planner::plan::Node;
 
 use crate::expressions::Evaluator;
 use crate::plan_ref::node_part;
+use crate::stepping::Step;
 use crate::{BATCH_ROWS, Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct Values {
     rows: PlanRef<Vec<Vec<Expr>>>,
     evaluator: Evaluator,
     demand: Demand,
+    step: Step,
     position: usize,
 }
 
 impl Values {
-    pub fn new(plan: &PlanRef, demand: &Demand) -> Values {
+    pub fn new(plan: &PlanRef, demand: &Demand, step: Step) -> Values {
         let rows = node_part!(plan, Node::Values { rows } => rows);
         let is_restricted = rows.len() > 1 && rows.iter().flatten().any(|expr| demand.restricts(expr));
         let demand = if is_restricted { demand.clone() } else { Demand::default() };
-        Values { rows, evaluator: Evaluator::for_node(&plan.node), demand, position: 0 }
+        Values { rows, evaluator: Evaluator::for_node(&plan.node), demand, step, position: 0 }
     }
 }
 
 impl Operator for Values {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            let end = self.rows.len().min(self.position + self.demand.rows().min(BATCH_ROWS));
+            let end = self.rows.len().min(self.position + self.demand.rows().min(self.step.rows()).min(BATCH_ROWS));
             let rows = &self.rows[self.position..end];
             self.position += rows.len();
             if self.evaluator == Evaluator::Asynchronous && rows.len() > 1 {

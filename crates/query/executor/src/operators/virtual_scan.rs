@@ -15,12 +15,13 @@ use super::key_hint::KeyHint;
 use crate::batch::Rows;
 use crate::eval::may_wait;
 use crate::plan_ref::node_part;
+use crate::stepping::Step;
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, StoredRows};
 
-pub fn open(plan: &PlanRef, hint: Option<KeyHint>, demand: &Demand) -> BoxOperator {
+pub fn open(plan: &PlanRef, hint: Option<KeyHint>, demand: &Demand, step: Step) -> BoxOperator {
     let scan = Box::new(VirtualScan { plan: plan.clone(), hint, rows: None, stored: None });
     match node_part!(plan, Node::VirtualScan { filter, .. } => filter).transpose() {
-        Some(filter) => Box::new(Filter::new(scan, filter, demand)),
+        Some(filter) => Box::new(Filter::new(scan, filter, demand, step)),
         None => scan,
     }
 }

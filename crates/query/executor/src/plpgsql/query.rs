@@ -254,7 +254,11 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let statement = self.single_statement(query).await?;
         let mut query = self.start(statement).await?;
         let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_rows)?, query.rows.declarations())?;
-        // PostgreSQL never fetches ahead in a routine that may commit. Here that would cost a join its batches of lookups.
+        // PostgreSQL never fetches ahead in a routine that may commit. Here that would cost a join its batches of lookups,
+        // so only the work whose timing the body could notice waits for its row.
+        if self.runtime.may_commit() {
+            query.rows.expect_setting_changes();
+        }
         let fetches_ahead = !self.runtime.may_commit() || self.runtime.is_free_of_effects(&query.rows);
         let (first, later) = if fetches_ahead { PREFETCH } else { (1, 1) };
         let (mut outcome, mut has_iterated) = (Continue(()), false);

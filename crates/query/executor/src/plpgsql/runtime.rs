@@ -133,6 +133,9 @@ pub trait Rows: Send {
     /// The table and the attribute number of a column whose values come straight from a table.
     fn origin(&self, column: usize) -> Option<(types::Oid, i16)>;
 
+    /// Announces that settings may change after any row. `next` then returns fewer rows if their values depend on settings.
+    fn expect_setting_changes(&mut self);
+
     fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>>;
 
     /// The number of rows returned or changed so far.

@@ -20,7 +20,7 @@ use super::stage::{Applied, apply_filter_subqueries, apply_subqueries, has_subqu
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
 use super::upfront::Upfront;
-use crate::plan::expression::{is_row_free, is_volatile, map_columns};
+use crate::plan::expression::{is_row_free, is_volatile, map_columns, may_run_statements, reads_settings};
 use crate::plan::{Field, FrameBound, LockTarget, Node, Plan, SetCall};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, OrderItem};
@@ -140,7 +140,8 @@ impl Binder<'_> {
         plan = self.windows(plan, &mut upper, &mut pending, &mut applied);
         plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
         plan = project_sets(plan, upper.exprs().collect(), &pending.sets, &mut pending.subqueries, &mut applied);
-        if select.from.is_empty() && upper.order_by.is_empty() && upper.distinct_on.is_empty() {
+        let has_effects = locks.is_empty() && upper.targets.iter().any(|target| may_run_statements(&target.expr));
+        if (select.from.is_empty() || has_effects) && upper.order_by.is_empty() && upper.distinct_on.is_empty() {
             plan = effects_before_subqueries(plan, &mut upper.targets, &pending.subqueries, &mut applied);
         }
         plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
@@ -378,8 +379,8 @@ impl Binder<'_> {
     }
 }
 
-/// Computes volatile entries before the subqueries that follow them, as in `SELECT set_config(…), (SELECT …)`. Several rows
-/// would pass each step as a batch, so this gives the written order only for one.
+/// Computes volatile entries before the subqueries that follow them, as in `SELECT set_config(…), (SELECT …)`. An entry
+/// that reads settings stays ahead of one that may change them.
 fn effects_before_subqueries(
     mut plan: Plan,
     targets: &mut [BoundTarget],
@@ -387,9 +388,10 @@ fn effects_before_subqueries(
     applied: &mut Applied,
 ) -> Plan {
     let last = targets.iter().rposition(|target| has_subquery(&target.expr)).unwrap_or(0);
-    for target in &mut targets[..last] {
+    let last_change = targets.iter().take(last + 1).rposition(|target| may_run_statements(&target.expr)).unwrap_or(0);
+    for (position, target) in targets[..last].iter_mut().enumerate() {
         plan = apply_subqueries(plan, [&mut target.expr], subqueries, applied);
-        if is_volatile(&target.expr) {
+        if is_volatile(&target.expr) || position < last_change && reads_settings(&target.expr) {
             (plan, target.expr) = applied.ids.extend(plan, target.expr.clone());
         }
     }

@@ -51,12 +51,51 @@ pub fn is_volatile(expr: &Expr) -> bool {
 }
 
 /// Whether the expression calls a user function that may write, or see the writes of the running statement.
+/// `set_config` counts too, because it runs the equivalent of SET.
 pub fn may_run_statements(expr: &Expr) -> bool {
     expr.any(&mut |part| match part {
         Expr::Routine { routine, .. } => routine.volatility == Volatility::Volatile,
         Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_run_statements(&check.condition)),
-        _ => false,
+        _ => is_set_config(part),
     })
+}
+
+pub(super) const SET_CONFIG: FunctionId = FunctionId(2078);
+
+pub(super) fn is_set_config(expr: &Expr) -> bool {
+    matches!(expr, Expr::Call { function: SET_CONFIG, .. })
+}
+
+/// Whether the value of the expression may depend on the settings under which it is evaluated.
+pub fn reads_settings(expr: &Expr) -> bool {
+    // A cast of these to text is immutable, although `bytea_output` or `extra_float_digits` affects it.
+    let has_style = |arg: &Expr| matches!(arg.ty().base(), SqlType::BYTEA | SqlType::FLOAT4 | SqlType::FLOAT8);
+    expr.any(&mut |part| match part {
+        // A literal is read under the settings with which the statement began.
+        Expr::Cast { arg, .. } if arg.ty() == SqlType::UNKNOWN => false,
+        Expr::Cast { arg, ty, .. } if ty.is_string() && !has_fixed_text(arg.ty()) => true,
+        Expr::Call { args, ty, .. } if ty.is_string() && args.iter().any(has_style) => true,
+        Expr::Routine { .. } => true,
+        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| reads_settings(&check.condition)),
+        _ => part.own_volatility() == Volatility::Stable || is_set_config(part),
+    })
+}
+
+/// True only if no setting affects the text form of the type's values.
+pub fn has_fixed_text(ty: SqlType) -> bool {
+    ty.is_string()
+        || matches!(
+            ty.base(),
+            SqlType::BOOL
+                | SqlType::INT2
+                | SqlType::INT4
+                | SqlType::INT8
+                | SqlType::NUMERIC
+                | SqlType::UUID
+                | SqlType::JSON
+                | SqlType::JSONB
+                | SqlType::VOID
+        )
 }
 
 /// Whether the expression calls `currval` or `lastval`.

@@ -3,7 +3,7 @@
 use functions::{Aggregate, Expr, Volatility};
 use types::SqlType;
 
-use super::expression::{is_volatile, may_run_statements, reads_last_value};
+use super::expression::{SET_CONFIG, is_set_config, is_volatile, may_run_statements, reads_last_value, reads_settings};
 use super::{ApplyKind, Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
 
 impl Plan {
@@ -27,14 +27,14 @@ impl Plan {
 
     /// Whether any node calls a user function that may write, or see the writes of the running statement.
     pub fn may_run_statements(&self) -> bool {
-        let is_volatile_routine =
-            |call: &SetCall| matches!(&call.function, Callee::Routine(it) if it.volatility == Volatility::Volatile);
-        self.nodes().any(|node| {
-            let mut aggregates = node.aggregates().filter_map(|call| call.user.as_ref());
-            node.any_expr(may_run_statements)
-                || node.set_calls().any(is_volatile_routine)
-                || aggregates.any(|user| user.finish.iter().chain([&user.transition]).any(may_run_statements))
-        })
+        self.nodes().any(Node::may_run_statements)
+    }
+
+    pub fn calls_set_config(&self) -> bool {
+        self.any_expr(|expr| expr.any(&mut is_set_config))
+            || self
+                .nodes()
+                .any(|node| node.set_calls().any(|call| matches!(call.function, Callee::Builtin(SET_CONFIG))))
     }
 
     /// Whether an expression can tell how many rows a write of the same statement has got through.
@@ -75,6 +75,28 @@ impl Node {
                 .filter_map(|call| call.user.as_ref())
                 .any(|user| user.finish.iter().chain(&user.inverse).chain([&user.transition]).any(is_volatile))
             || matches!(self, Node::Sample { sample, .. } if sample.seed.is_none())
+    }
+
+    /// See [`Plan::may_run_statements`].
+    pub fn may_run_statements(&self) -> bool {
+        let runs_statements = |call: &SetCall| match &call.function {
+            Callee::Routine(routine) => routine.volatility == Volatility::Volatile,
+            Callee::Builtin(function) => *function == SET_CONFIG,
+        };
+        let mut aggregates = self.aggregates().filter_map(|call| call.user.as_ref());
+        self.any_expr(may_run_statements)
+            || self.set_calls().any(runs_statements)
+            || aggregates.any(|user| user.finish.iter().chain([&user.transition]).any(may_run_statements))
+    }
+
+    /// Whether the work of this node itself may depend on the settings under which it is done.
+    pub fn reads_settings(&self) -> bool {
+        // The JSON aggregates print their arguments.
+        let is_dependent = |call: &Aggregate| call.user.is_some() || matches!(call.ty, SqlType::JSON | SqlType::JSONB);
+        self.is_write()
+            || self.any_expr(reads_settings)
+            || self.set_calls().any(|call| call.function.volatility() != Volatility::Immutable)
+            || self.aggregates().any(is_dependent)
     }
 
     pub(crate) fn set_calls(&self) -> impl Iterator<Item = &SetCall> {

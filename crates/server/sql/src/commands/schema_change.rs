@@ -11,7 +11,7 @@ use changes::subscribe::Progress;
 use ddl::{DdlContext, DdlHost, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, Subscriber};
 use env::BoxFuture;
 use env::sync::Mutex;
-use executor::{Context, PlanRef, Profile, Scope};
+use executor::{Context, Demand, PlanRef, Profile, Scope, SettingUse};
 use functions::Expr;
 use keyspace::{IndexId, Key, NodeId};
 use planner::bind::Environment;
@@ -340,6 +340,7 @@ impl DdlHost for Host<'_> {
         let scope = self.work.analysis.map_or_else(Scope::default, |analysis| {
             Scope::profiled(&analysis.lock().insert((plan.clone(), Profile::default())).1)
         });
+        let scope = scope.using_settings(SettingUse::of(&plan), Demand::default());
         Box::pin(async move {
             let mut root = executor::open(&plan, &scope)?;
             let mut rows = 0;

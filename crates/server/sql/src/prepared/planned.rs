@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, CatalogReads, Securable, TableUses};
-use executor::{Formats, PointRead, PointUpdate, RowWrite};
+use executor::{Formats, PointRead, PointUpdate, RowWrite, SettingUse};
 use functions::Expr;
 use planner::bind::{Bound, CurrentOf, CursorKey};
 use planner::plan::{Field, Node, Plan};
@@ -34,6 +34,7 @@ pub struct Planned {
     pub locks: bool,
     /// It calls a function that may write.
     pub calls_volatile_routine: bool,
+    pub setting_use: SettingUse,
     /// See [`Bound::has_time_literals`].
     pub has_time_literals: bool,
     /// It reads `pg_prepared_statements` or `pg_cursors`.
@@ -117,6 +118,7 @@ impl Planned {
             locks,
             calls_volatile_routine,
             shows_session,
+            setting_use: SettingUse::of(&plan),
             lifting: Lifting::new(prepared, lifted),
             statistics,
             cursor_keys,

@@ -279,6 +279,10 @@ impl Rows for StatementRows {
         self.0.fields()?.get(column)?.origin
     }
 
+    fn expect_setting_changes(&mut self) {
+        self.0.expect_setting_changes();
+    }
+
     fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>> {
         Box::pin(self.0.next(rows_max))
     }

@@ -1,8 +1,8 @@
 //! The settings under which a statement evaluates its expressions.
 //!
-//! They follow the changes that the statement's own calls make. They do not follow the session, whose settings also differ
-//! while a routine with a SET clause runs. Evaluation contexts borrow them, so each distinct version is kept until the
-//! statement ends.
+//! They follow the changes that the statement's own calls make, and those between two fetches from it. Otherwise they do not
+//! follow the session, whose settings also differ while a routine with a SET clause runs. Evaluation contexts borrow them, so
+//! each distinct version is kept until the statement ends.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -133,6 +133,11 @@ impl StatementSettings {
         };
         changes.current.store(number, Ordering::Release);
         Ok(())
+    }
+
+    /// Adopts the session's settings, whatever has changed them.
+    pub fn adopt(&self, state: &SessionState) -> SqlResult<()> {
+        self.follow(state, &self.current().active)
     }
 
     pub fn preserve(&self) -> PreservedVersion {

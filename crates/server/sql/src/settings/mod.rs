@@ -76,13 +76,13 @@ enum Source {
 }
 
 /// The state that a savepoint restores.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct Layers {
     session: Arc<Layer>,
     local: Arc<Layer>,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 struct Layer {
     known: BTreeMap<SettingId, Value>,
     /// Names with a dot, which are the client's own (`myapp.user`).
@@ -92,6 +92,24 @@ struct Layer {
 impl Layer {
     fn is_empty(&self) -> bool {
         self.known.is_empty() && self.custom.is_empty()
+    }
+
+    fn replay(&mut self, before: &Layer, after: &Layer) {
+        replay_entries(&mut self.known, &before.known, &after.known);
+        replay_entries(&mut self.custom, &before.custom, &after.custom);
+    }
+}
+
+fn replay_entries<K: Ord + Clone, V: PartialEq + Clone>(
+    entries: &mut BTreeMap<K, V>,
+    before: &BTreeMap<K, V>,
+    after: &BTreeMap<K, V>,
+) {
+    entries.retain(|key, _| after.contains_key(key) || !before.contains_key(key));
+    for (key, value) in after {
+        if before.get(key) != Some(value) {
+            entries.insert(key.clone(), value.clone());
+        }
     }
 }
 
@@ -354,6 +372,13 @@ impl Settings {
             self.layers = mark;
             self.refresh();
         }
+    }
+
+    /// Repeats the changes that led from one mark to another.
+    pub fn replay(&mut self, before: &Layers, after: &Layers) {
+        Arc::make_mut(&mut self.layers.session).replay(&before.session, &after.session);
+        Arc::make_mut(&mut self.layers.local).replay(&before.local, &after.local);
+        self.refresh();
     }
 
     /// Drops the transaction-local values after a commit.

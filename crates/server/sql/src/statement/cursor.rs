@@ -159,7 +159,7 @@ fn prepare_change(cx: &StatementContext, portal: &Portal) -> bool {
     if !cx.is_nested() || mark.is_none_or(|mark| portal.serial >= mark) {
         return false;
     }
-    if portal.is_running() {
+    if portal.is_reading() {
         cx.state().note_effect(Effect::Irreversible);
     }
     cx.state().may_retry_statement()

@@ -52,6 +52,25 @@ struct Running {
     root: BoxOperator,
     ctx: Context,
     demand: Option<Demand>,
+    /// The number of rows that the consumer takes before it may change settings, and the most that it ever does.
+    unchanged_for: Demand,
+    unchanged_max: usize,
+    /// See [`Execution::detach`].
+    is_detached: bool,
+}
+
+impl Running {
+    /// Prepares the operators to compute `wanted` rows under the session's present settings.
+    fn request(&self, wanted: usize) -> SqlResult<()> {
+        if let Some(demand) = &self.demand {
+            demand.set(wanted);
+        }
+        if self.unchanged_for.is_always_all() {
+            return Ok(());
+        }
+        self.unchanged_for.set(wanted.min(self.unchanged_max));
+        self.ctx.shared.host.adopt_settings()
+    }
 }
 
 impl ResultShape {
@@ -108,8 +127,15 @@ impl Execution {
     }
 
     /// A plan whose operators are open. `demand` limits the rows that they produce ahead of the consumer.
-    pub(super) fn of_plan(planned: Arc<Planned>, root: BoxOperator, ctx: Context, demand: Option<Demand>) -> Execution {
-        let running = Some(Box::new(Running { root, ctx, demand }));
+    pub(super) fn of_plan(
+        planned: Arc<Planned>,
+        root: BoxOperator,
+        ctx: Context,
+        demand: Option<Demand>,
+        unchanged_for: Demand,
+    ) -> Execution {
+        let running =
+            Some(Box::new(Running { root, ctx, demand, unchanged_for, unchanged_max: usize::MAX, is_detached: false }));
         Execution { running, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
@@ -164,6 +190,18 @@ impl Execution {
         self.running.is_some()
     }
 
+    /// True while it has rows to read from its transaction.
+    pub(super) fn is_reading(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| !running.is_detached)
+    }
+
+    /// Announces that the consumer may change settings after any row, however many it asks for.
+    pub fn expect_setting_changes(&mut self) {
+        if let Some(running) = &mut self.running {
+            running.unchanged_max = 1;
+        }
+    }
+
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
     pub async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
         let mut rows = self.next_with_keys(rows_max).await?;
@@ -215,6 +253,22 @@ impl Execution {
         self.prefetch(usize::MAX).await
     }
 
+    /// Reads the remaining rows, but leaves the select list to be computed under the settings of each fetch. Returns false,
+    /// without an effect, if the plan does not need or allow that.
+    pub(super) async fn detach(&mut self) -> SqlResult<bool> {
+        let may_detach = !self.has_failed && self.planned().is_some_and(|planned| planned.plan.is_repeatable());
+        let Some(mut running) = self.running.take_if(|_| may_detach) else { return Ok(false) };
+        self.has_failed = true;
+        running.request(usize::MAX)?;
+        let Running { root, ctx, is_detached, .. } = &mut *running;
+        if let Some(detaching) = root.detach(ctx, usize::MAX) {
+            detaching.await?;
+            *is_detached = true;
+        }
+        (self.has_failed, self.running) = (false, Some(running));
+        Ok(!self.is_reading())
+    }
+
     /// As [`Execution::materialize`], for rows that may never be fetched. The error of such a row waits until it is.
     pub(super) async fn read_ahead(&mut self) -> SqlResult<()> {
         match self.materialize().await {
@@ -257,11 +311,9 @@ impl Execution {
         let changes_rows = self.changes_rows();
         // After an error or a cancellation the operators are dropped, which stops their tasks.
         let Some(mut running) = self.running.take() else { return Ok(None) };
-        let Running { root, ctx, demand } = &mut *running;
-        if let Some(demand) = demand {
-            demand.set(wanted);
-        }
         self.has_failed = true;
+        running.request(wanted)?;
+        let Running { root, ctx, .. } = &mut *running;
         let batch = root.next(ctx).await?;
         self.has_failed = false;
         match &batch {

@@ -7,7 +7,7 @@ use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Relati
 use env::{BoxFuture, Budget};
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
-use executor::{Context, Host, RoutineResult, SpillSpace, StoredRows};
+use executor::{Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
 use functions::{Expr, Routine};
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
@@ -15,6 +15,7 @@ use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::context::Caller;
 use super::restricted::Restriction;
+use super::settings_mark::MarkedSettings;
 use super::snapshot::StatementSnapshot;
 use super::{Planned, RoutineCall, StatementContext};
 use crate::monitor::proto::Progress;
@@ -296,6 +297,14 @@ impl Host for SessionHost {
 
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
         Some(Box::new((self.cx.preserve_settings(), self.functions.settings.preserve())))
+    }
+
+    fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
+        Some(Box::new(MarkedSettings::new(self.functions.state.clone())))
+    }
+
+    fn adopt_settings(&self) -> SqlResult<()> {
+        self.functions.settings.adopt(self.cx.state())
     }
 
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {

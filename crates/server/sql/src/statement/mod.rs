@@ -51,6 +51,7 @@ pub mod runner;
 pub mod server_file;
 mod session_context;
 mod settings_guard;
+mod settings_mark;
 mod single_row;
 pub mod snapshot;
 mod table_functions;

@@ -96,6 +96,11 @@ impl Portal {
         execution.is_running() && execution.planned().is_some_and(|planned| test(planned))
     }
 
+    /// See [`Execution::is_reading`].
+    pub(super) fn is_reading(&self) -> bool {
+        matches!(&self.progress, Progress::Running(execution) if execution.is_reading())
+    }
+
     pub(super) fn is_running(&self) -> bool {
         matches!(&self.progress, Progress::Running(execution) if execution.is_running())
     }

@@ -125,8 +125,12 @@ pub async fn open(
     let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
     let plan = PlanRef::within(planned.clone(), |planned| &planned.plan);
     let scope = scope.with_on_newer(on_newer).running_statements(planned.calls_volatile_routine);
+    let follows_session = demand.is_some() && !planned.writes && planned.setting_use.reads();
+    let unchanged_for = if follows_session { Demand::adjustable() } else { Demand::default() };
+    let scope = scope.using_settings(planned.setting_use, unchanged_for.clone());
     let root = executor::open_for(&plan, &scope, &demand.clone().unwrap_or_default())?;
-    let mut execution = Execution::of_plan(planned, root, executor_context(cx, snapshot, invocation), demand);
+    let mut execution =
+        Execution::of_plan(planned, root, executor_context(cx, snapshot, invocation), demand, unchanged_for);
     if prefetch > 0 {
         cx.guard(execution.prefetch(prefetch)).await?;
     }

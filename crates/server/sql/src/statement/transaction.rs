@@ -154,7 +154,16 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
 
 /// Reads open portals to their end, before a top-level statement changes what they would see.
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
-    if !cx.is_nested() && read_portals(cx, |_| true).await? {
+    if cx.is_nested() {
+        return Ok(());
+    }
+    let mut has_detached = false;
+    for name in &cx.session.portals.running(|portal| portal.is_reading() && !portal.has_effects()) {
+        let Some(mut portal) = cx.session.portals.borrow(name) else { continue };
+        let Progress::Running(execution) = &mut portal.progress else { continue };
+        has_detached |= Box::pin(cx.guard(execution.detach())).await.map_err(without_restart)?;
+    }
+    if read_portals(cx, Portal::is_reading).await? || has_detached {
         // Their side effects are not the running statement's, and remain if it restarts.
         keep_side_effects(cx).await?;
     }

@@ -12,7 +12,7 @@ use super::subquery::Subquery;
 use crate::batch::{COMPUTED_BYTES, copy_batch};
 use crate::deferred_error::DeferredError;
 use crate::operators::join::{JoinCondition, push_left_only};
-use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator};
+use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, Rows};
 
 pub struct LateralJoin {
     outer: OuterRows,
@@ -28,6 +28,8 @@ pub struct LateralJoin {
 struct Current {
     outer: Row,
     inner: Inner,
+    /// The rest of the subquery's last batch.
+    untested: Rows,
     /// The rows of the subquery have been computed already.
     is_complete: bool,
     has_match: bool,
@@ -39,13 +41,13 @@ enum Inner {
 }
 
 impl LateralJoin {
-    pub fn new(outer: BoxOperator, subquery: Subquery, is_left_join: bool, demand: &Demand) -> LateralJoin {
+    pub fn new(outer: OuterRows, subquery: Subquery, is_left_join: bool, demand: &Demand) -> LateralJoin {
         let condition = subquery.node.try_map(|node| match &node.kind {
             ApplyKind::Lateral { condition, .. } => condition.as_ref(),
             _ => None,
         });
         LateralJoin {
-            outer: OuterRows::new(outer, demand),
+            outer,
             subquery,
             kind: if is_left_join { JoinKind::Left } else { JoinKind::Inner },
             condition: JoinCondition::new(condition),
@@ -61,12 +63,12 @@ impl LateralJoin {
             true => Inner::Running(self.subquery.open(ctx, &outer, &Demand::default()).await?),
             false => Inner::Cached { rows: self.subquery.rows(ctx, &outer).await?, position: 0 },
         };
-        Ok(Current { outer, inner, is_complete, has_match: false })
+        Ok(Current { outer, inner, untested: Rows::default(), is_complete, has_match: false })
     }
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        let mut bytes = 0;
-        while !output.is_full() && bytes < COMPUTED_BYTES {
+        let (mut bytes, step) = (0, self.outer.step.rows());
+        while !output.is_full() && bytes < COMPUTED_BYTES && output.len() < step {
             let Some(current) = &mut self.current else {
                 if !self.outer.is_next_due(output.len()) {
                     break;
@@ -79,16 +81,21 @@ impl LateralJoin {
                 break;
             }
             ctx.yield_if_due().await?;
+            let due = step - output.len();
             let batch = match &mut current.inner {
+                _ if current.untested.len() > 0 => current.untested.next_batch(due),
                 Inner::Running(operator) => operator.next(self.subquery.context()).await?,
                 Inner::Cached { rows, position } => copy_batch(rows.rows(), position),
             };
-            let Some(batch) = batch else {
+            let Some(mut batch) = batch else {
                 let inner_width = self.subquery.node.inner.fields.len();
                 push_left_only(output, self.kind, &current.outer, current.has_match, inner_width);
                 self.current = None;
                 continue;
             };
+            if batch.len() > due {
+                current.untested = batch.split_off(due).into_iter();
+            }
             for index in 0..batch.len() {
                 ctx.step().await?;
                 if self.condition.holds(ctx, &current.outer, batch.row(index)).await? {

@@ -18,7 +18,8 @@ use super::started::{Lead, StartedRun};
 use super::subquery::Subquery;
 use crate::expressions::Evaluator;
 use crate::speculation::{WIDTH_MAX, is_pure, run_ahead};
-use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand};
+use crate::stepping::Step;
+use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, SettingsMark};
 
 /// The most plan nodes that the runs of a subquery have open, with those beside them in enclosing batches.
 const NODES_MAX: usize = 32_768;
@@ -32,6 +33,9 @@ const PARAMS_MAX: usize = 1 << 16;
 pub struct OuterRows {
     input: BoxOperator,
     demand: Demand,
+    pub step: Step,
+    /// The settings under which the runs ahead and the memo's results were computed.
+    settings: Option<Box<dyn SettingsMark>>,
     /// The rows from `position` on have not been returned.
     rows: Batch,
     position: usize,
@@ -46,9 +50,21 @@ pub struct OuterRows {
 }
 
 impl OuterRows {
-    pub fn new(input: BoxOperator, demand: &Demand) -> OuterRows {
+    pub fn new(input: BoxOperator, demand: &Demand, step: Step) -> OuterRows {
         let (demand, rows, ahead) = (demand.clone(), Batch::default(), VecDeque::new());
-        OuterRows { input, demand, rows, position: 0, ahead, width: 0, width_max: None, failures: 0, pause: 0 }
+        OuterRows {
+            input,
+            demand,
+            step,
+            settings: None,
+            rows,
+            position: 0,
+            ahead,
+            width: 0,
+            width_max: None,
+            failures: 0,
+            pause: 0,
+        }
     }
 
     /// Whether the current batch of the input has been consumed.
@@ -58,6 +74,9 @@ impl OuterRows {
 
     /// Whether to go on after `produced` output rows: the consumer needs more, or the work for the next row is done.
     pub fn is_next_due(&self, produced: usize) -> bool {
+        if produced >= self.step.rows() || produced > 0 && self.step.ends_with_batch && self.is_drained() {
+            return false;
+        }
         produced < self.demand.rows()
             || self.ahead.front().is_some_and(|run| run.as_ref().is_none_or(StartedRun::is_complete))
     }
@@ -74,6 +93,13 @@ impl OuterRows {
             (self.rows, self.position) = (rows, 0);
             ctx.yield_if_due().await?;
         }
+        if self.step.watches_settings && self.have_settings_changed(ctx) {
+            self.ahead.clear();
+            self.back_off();
+            if let Some(memo) = &mut memo {
+                **memo = Memo::default();
+            }
+        }
         if self.ahead.is_empty() {
             if let Some(memo) = &mut memo {
                 memo.begin_batch();
@@ -86,6 +112,19 @@ impl OuterRows {
         subquery.started = self.ahead.pop_front().flatten();
         self.position += 1;
         Ok(Some(self.rows.take_row(self.position - 1).collect()))
+    }
+
+    /// Compares the settings with those of the last call.
+    fn have_settings_changed(&mut self, ctx: &Context) -> bool {
+        if self.settings.as_mut().is_some_and(|mark| mark.is_current()) {
+            return false;
+        }
+        std::mem::replace(&mut self.settings, ctx.shared.host.mark_settings()).is_some()
+    }
+
+    fn back_off(&mut self) {
+        (self.width, self.pause) = ((self.ahead.len() / 2).max(1), 1 << self.failures.min(16));
+        self.failures = self.failures.saturating_add(1);
     }
 
     /// The size of a batch starts at the demand, and doubles.
@@ -131,8 +170,7 @@ impl OuterRows {
         if self.ahead.len() == count {
             self.failures = 0;
         } else {
-            (self.width, self.pause) = ((self.ahead.len() / 2).max(1), 1 << self.failures.min(16));
-            self.failures += 1;
+            self.back_off();
         }
         Ok(())
     }

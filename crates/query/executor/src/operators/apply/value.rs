@@ -55,8 +55,7 @@ impl Compared {
 }
 
 impl SubqueryValue {
-    pub fn new(outer: BoxOperator, subquery: Subquery, meter: Meter, demand: &Demand) -> SubqueryValue {
-        let (outer, error) = (OuterRows::new(outer, demand), DeferredError::default());
+    pub fn new(outer: OuterRows, subquery: Subquery, meter: Meter) -> SubqueryValue {
         SubqueryValue {
             outer,
             subquery,
@@ -66,7 +65,7 @@ impl SubqueryValue {
             members: None,
             compared: None,
             meter,
-            error,
+            error: DeferredError::default(),
         }
     }
 

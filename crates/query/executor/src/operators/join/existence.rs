@@ -14,6 +14,7 @@ use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::scope::Opener;
 use crate::spill::{LastBlock, Spool};
+use crate::stepping::Step;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct ExistenceJoin {
@@ -26,6 +27,7 @@ pub struct ExistenceJoin {
     read: Spool,
     condition: JoinCondition,
     demand: Demand,
+    step: Step,
     error: DeferredError,
 }
 
@@ -34,7 +36,13 @@ impl ExistenceJoin {
         matches!(join.kind, JoinKind::Semi | JoinKind::Anti) && join.equal.is_empty()
     }
 
-    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<ExistenceJoin> {
+    pub fn open(
+        plan: &PlanRef,
+        scope: &Scope,
+        opener: Opener,
+        demand: &Demand,
+        step: Step,
+    ) -> SqlResult<ExistenceJoin> {
         let node = node_part!(plan, Node::Join(join) => join);
         // An input that generates its rows may never fill a batch. Tables are read faster in full batches.
         let generates = |node: &Node| matches!(node, Node::CteScan { .. } | Node::ProjectSet { .. });
@@ -47,6 +55,7 @@ impl ExistenceJoin {
             read: Spool::new(&scope.meter(plan)),
             condition: JoinCondition::new(node.try_map(|join| join.condition.as_ref())),
             demand: demand.clone(),
+            step,
             error: DeferredError::default(),
             node,
         })
@@ -59,7 +68,7 @@ impl ExistenceJoin {
             if is_semi && self.right.is_none() && self.read.is_empty() && self.node.left.is_repeatable() {
                 break;
             }
-            let Some(rows) = self.left.next(ctx, self.demand.rows()).await? else { break };
+            let Some(rows) = self.left.next(ctx, self.demand.rows().min(self.step.rows())).await? else { break };
             for index in 0..rows.len() {
                 let row = rows.row(index);
                 if self.has_match(ctx, row).await? == is_semi {

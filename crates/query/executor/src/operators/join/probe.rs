@@ -31,6 +31,8 @@ pub struct Probe {
     pub position: usize,
     /// For the row at `position`, once it has been looked up: its next candidate, and whether one has matched.
     pub current: Option<(Option<usize>, bool)>,
+    /// The number of rows at which the output is full.
+    pub output_max: usize,
 }
 
 impl Probe {
@@ -45,7 +47,7 @@ impl Probe {
         output: &mut Batch,
     ) -> SqlResult<()> {
         let (kind, left_width) = (node.kind, node.left.width());
-        while self.position < end && !output.is_full() {
+        while self.position < end && output.len() < self.output_max {
             ctx.step().await?;
             let (left, carried) = self.rows.row(self.position).split_at(left_width);
             let (next, has_match) =

@@ -46,16 +46,20 @@ pub(super) async fn open_locking_scan(
     projection_demand: Option<&Demand>,
 ) -> SqlResult<Option<BoxOperator>> {
     let (mut projections, mut source) = (Vec::new(), plan.clone());
+    let mut stepping = scope.stepping.clone();
     while let Node::Project { .. } = source.node {
         let input = source.input(0);
-        projections.push(std::mem::replace(&mut source, input));
+        let (step, of_input) = stepping.enter(&source).unwrap_or_default();
+        stepping = of_input;
+        projections.push((std::mem::replace(&mut source, input), step));
     }
     let Node::Scan(_) = source.node else { return Ok(None) };
     let node = node_part!(source, Node::Scan(scan) => scan);
     let Some(scan) = SkipLockedScan::open(ctx, node, mode, demand).await? else { return Ok(None) };
     let mut operator = scope.measured(&source, Box::new(scan));
-    for plan in projections.iter().rev() {
-        operator = scope.measured(plan, Box::new(Project::new(operator, plan, projection_demand.unwrap_or(demand))));
+    for (plan, step) in projections.into_iter().rev() {
+        let projection = Project::new(operator, &plan, projection_demand.unwrap_or(demand)).with_step(step);
+        operator = scope.measured(&plan, Box::new(projection));
     }
     Ok(Some(operator))
 }

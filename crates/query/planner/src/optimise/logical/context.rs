@@ -21,6 +21,8 @@ pub struct PassContext<'a> {
     pub needed: ColumnSet,
     /// During the search: the columns that the conditions of joins read.
     pub joined: ColumnSet,
+    /// The statement calls `set_config`, so a stable expression may have another value for each row.
+    pub changes_settings: bool,
     pub sources: Sources,
     pub sensitivity: Sensitivity,
     pub hints: Hints<'a>,
@@ -44,6 +46,7 @@ impl<'a> PassContext<'a> {
             partitions,
             needed,
             joined,
+            changes_settings: plan.calls_set_config(),
             sources,
             sensitivity,
             hints,

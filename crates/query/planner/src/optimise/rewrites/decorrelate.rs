@@ -80,7 +80,7 @@ fn semi_join(input: &mut Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Op
     let (Node::Apply(apply), &[result]) = (&mut input.node, &input.ids[..]) else { return None };
     let mut terms = conditions_of(condition).iter().enumerate();
     let (position, value) = terms.find_map(|(position, term)| Some((position, required_value(term, result)?)))?;
-    if apply.guard.is_some() || !may_run_once(apply) {
+    if apply.guard.is_some() || !may_run_once(apply, cx) {
         return None;
     }
     let (kind, comparison) = join_for(apply, value)?;
@@ -145,7 +145,7 @@ fn join_for(apply: &Apply, value: bool) -> Option<(JoinKind, Option<Expr>)> {
 }
 
 fn lateral_join(apply: &mut Apply, cx: &mut PassContext<'_>) -> Option<Plan> {
-    if !matches!(apply.kind, ApplyKind::Lateral { .. }) || apply.guard.is_some() || !may_run_once(apply) {
+    if !matches!(apply.kind, ApplyKind::Lateral { .. }) || apply.guard.is_some() || !may_run_once(apply, cx) {
         return None;
     }
     // A join would not keep the order of the rows that belong to one outer row.

@@ -58,7 +58,7 @@ impl Uncorrelated {
 /// are added to `cx.needed`.
 pub fn uncorrelated_form(apply: &Apply, cx: &mut PassContext<'_>) -> SqlResult<Option<Uncorrelated>> {
     cx.check_cancelled()?;
-    if apply.bindings.is_empty() || !may_run_once(apply) || apply.guard.as_ref().is_some_and(is_volatile) {
+    if apply.bindings.is_empty() || !may_run_once(apply, cx) || apply.guard.as_ref().is_some_and(is_volatile) {
         return Ok(None);
     }
     let form = match apply.kind {
