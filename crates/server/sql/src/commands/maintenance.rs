@@ -84,7 +84,7 @@ async fn check_tables(cx: &StatementContext, names: &[ObjectName]) -> SqlResult<
         require_rows(table, "check")?;
         require_owner(cx, catalog, table)?;
         open.used.record(table, TableUse::Read);
-        let _as_owner = cx.restrict_to(table.owner);
+        let _as_owner = cx.maintain_as(table.owner);
         cx.guard(verify::check_table(&ctx, table)).await?;
         if table.is_maintained() {
             cx.guard(Box::pin(super::incremental_view::check(cx, &ctx, table))).await?;

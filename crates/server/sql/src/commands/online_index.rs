@@ -170,7 +170,7 @@ impl FillStep {
         if !locks {
             snapshot.open.txn.set_lock_timeout(Some(LOCK_TIMEOUT));
         }
-        let _as_table_owner = cx.restrict_to(table.owner);
+        let _as_table_owner = cx.maintain_as(table.owner);
         match cx.guard(backfill(&snapshot.executor(cx), table, index.id, &batch)).await {
             Ok(next) => Ok(table.storage().zip(next)),
             // The other entry may come from a row that has changed since the batch was read.

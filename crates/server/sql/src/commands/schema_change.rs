@@ -57,6 +57,14 @@ impl<'a> Change<'a> {
         }
     }
 
+    /// True if it fills an index or a materialized view. The settings that their functions change end with it.
+    fn is_maintenance(self) -> bool {
+        match self.statement() {
+            Some(Ddl::CreateTableAs(create)) => create.materialized,
+            other => matches!(other, Some(Ddl::CreateIndex(_) | Ddl::Reindex(_) | Ddl::RefreshMaterializedView { .. })),
+        }
+    }
+
     /// True if it must not keep the users of its tables waiting while it waits for another transaction.
     fn gives_way(self) -> bool {
         matches!(self, Change::RewriteStep(RewriteStep::Begin { .. } | RewriteStep::Finish { .. }))
@@ -286,6 +294,7 @@ impl Attempt for Execute<'_> {
         let (host, path) = (self.host(cx, &snapshot), cx.search_path(&snapshot.catalog));
         let context = host.context(&snapshot, &path);
         let _editing = snapshot.open.txn.edit_catalog();
+        let _settings = self.work.change.is_maintenance().then(|| cx.preserve_settings());
         let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
         if self.work.change.gives_way() {
             snapshot.open.txn.set_lock_timeout(Some(GIVE_WAY_TIMEOUT));

@@ -47,7 +47,7 @@ impl MergeStep {
         let found = snapshot.catalog.index(self.index).filter(|(_, index)| index.method.is_vector());
         let Some((table, index)) = found else { return Ok(self.progress.clone().done()) };
         snapshot.open.used.record(table, TableUse::Write);
-        let _as_table_owner = cx.restrict_to(table.owner);
+        let _as_table_owner = cx.maintain_as(table.owner);
         let ctx = snapshot.executor(cx);
         cx.guard(vector_index::merge(&ctx, table, index.id, self.progress.clone())).await
     }

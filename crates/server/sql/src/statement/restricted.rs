@@ -131,6 +131,12 @@ impl StatementContext {
         })
     }
 
+    /// [`StatementContext::restrict_to`] for a maintenance command, which leaves no changed setting even in the owner's session.
+    pub fn maintain_as(&self, owner: Oid) -> (Option<Restriction>, PreservedSettings) {
+        let settings = self.preserve_settings();
+        (self.restrict_to(owner), settings)
+    }
+
     /// A role that may only maintain a table must not choose what the names in its owner's functions mean.
     fn settings_for(&self, owner: Oid) -> PreservedSettings {
         let (preserved, state, catalog) = (self.preserve_settings(), self.state(), self.catalog());
