@@ -177,6 +177,8 @@ async fn begin_slowly(seed: u64) -> (Cluster, Client) {
         knobs.log_total_bytes = LOG_TOTAL_BYTES;
         (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1);
     });
+    // A node watches its disk only if that reports its free space from the start.
+    cluster.set_free_mib(1, 50_000);
     cluster.bootstrap(1).await;
     let client = cluster.client();
     for n in 0..60 {
