@@ -262,6 +262,43 @@ async fn one_snapshot_is_enough_although_the_log_exceeds_its_limits_meanwhile() 
     assert!(cluster.log_bytes(1, &[LEFT]) <= LOG_TOTAL_BYTES, "the limits hold again");
 }
 
+/// After [`write_heavily`], a second snapshot would take minutes.
+async fn until_caught_up_from_the_log(cluster: &Cluster) {
+    until("catching up", || applied(cluster, 2) == applied(cluster, 1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_behind_a_snapshot_is_kept_during_a_long_installation() {
+    let (cluster, client) = begin_slowly(10).await;
+    let install_slowly = async {
+        cluster.slow_down(2, Duration::from_millis(20));
+        until("accepting the snapshot", || cluster.is_installing(2, LEFT)).await;
+        cluster.slow_down(2, Duration::from_secs(9));
+        until("the installation", || applied(&cluster, 2) > 0).await;
+        cluster.slow_down(2, Duration::from_millis(2));
+    };
+    tokio::join!(write_heavily(&client, 17), install_slowly);
+    until_caught_up_from_the_log(&cluster).await;
+}
+
+/// When the receiver has the entries from the time of the transfer, the later ones exceed the limits too.
+#[tokio::test(start_paused = true)]
+async fn the_log_behind_a_snapshot_is_kept_for_a_receiver_that_gains_slowly() {
+    let (cluster, client) = begin_slowly(11).await;
+    cluster.delay_messages_to(2, Duration::from_millis(300));
+    write_heavily(&client, 14).await;
+    until_caught_up_from_the_log(&cluster).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_behind_a_snapshot_is_given_up_if_its_receiver_responds_but_takes_no_entries() {
+    let (cluster, client) = begin_slowly(12).await;
+    cluster.lose_appends_to(&[2]);
+    write_heavily(&client, 16).await;
+    let kept = cluster.log_bytes(1, &[LEFT]);
+    assert!(kept < 16_000_000, "{kept} bytes of 32 MB");
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_log_behind_a_snapshot_is_given_up_on_a_low_disk_or_with_its_receiver() {
     for is_disk_low in [true, false] {

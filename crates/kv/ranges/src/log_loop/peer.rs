@@ -27,8 +27,8 @@ use crate::replica::Replica;
 
 pub struct SentSnapshot {
     pub index: u64,
-    /// The leader's last index when the transfer ended. `None` while it runs.
-    pub last_index_on_arrival: Option<u64>,
+    /// The count of entries that were written during its transfer and its installation. `None` while the transfer runs.
+    pub backlog: Option<u64>,
 }
 
 pub struct Peer {
@@ -48,7 +48,7 @@ pub struct Peer {
     /// The applied index that is flushed. This replica does not need the log below it.
     pub durable: u64,
     pub incoming: Option<Incoming>,
-    /// The last snapshot that this leader has sent to each replica, unless its transfer failed.
+    /// The last snapshot that this leader has sent to each replica, until the transfer fails or the replica catches up.
     pub snapshots_sent: BTreeMap<ReplicaId, SentSnapshot>,
     /// Why the replica is not being driven.
     pub halted: Option<Halt>,
@@ -253,8 +253,11 @@ impl Peer {
         self.released.1.as_ref().unwrap_or(&self.identity.descriptor)
     }
 
-    /// Records that a peer cannot take over, because it has just restarted or is about to stop.
+    /// Records that a peer cannot take over, because it has just restarted, is installing a snapshot or is about to stop.
     pub fn note_unready(&mut self, replica: ReplicaId, silence: u64) {
+        if let Some(SentSnapshot { index, backlog: Some(backlog) }) = self.snapshots_sent.get_mut(&replica) {
+            *backlog = self.consensus.last_index().saturating_sub(*index);
+        }
         self.unready.insert(replica, self.ticks);
         self.note_caught_up(silence);
     }
@@ -607,15 +610,24 @@ impl Peer {
         places.filter(|place| place + 1 >= self.consensus.first_index()).min()
     }
 
-    /// The lowest log position of the followers that are receiving a snapshot, or the entries written during its transfer.
+    /// The lowest log position of the followers that are receiving a snapshot, or are catching up after one.
     pub fn slowest_after_snapshot(&self, silence: u64, disks: &DiskSpace) -> Option<u64> {
         let places = self.snapshots_sent.iter().filter_map(|(id, sent)| {
-            let matched = self.consensus.peers().get(id)?.matched;
-            let is_receiving =
-                sent.last_index_on_arrival.is_none_or(|last| matched < last && self.is_heard(*id, silence));
-            (is_receiving && !disks.is_low(self.node_of(*id)?)).then_some(matched.max(sent.index))
+            let place = self.consensus.peers().get(id)?.matched.max(sent.index);
+            let lag = self.consensus.last_index().saturating_sub(place);
+            let is_catching_up =
+                |backlog: u64| (1..=BACKLOG_GROWTH_MAX * backlog).contains(&lag) && self.is_heard(*id, silence);
+            (sent.backlog.is_none_or(is_catching_up) && !disks.is_low(self.node_of(*id)?)).then_some(place)
         });
         places.filter(|place| place + 1 >= self.consensus.first_index()).min()
+    }
+
+    /// Forgets the snapshots whose receivers were removed, or have installed them and need no flushed entry.
+    pub fn forget_finished_snapshots(&mut self) {
+        self.snapshots_sent.retain(|id, sent| {
+            let matched = self.consensus.peers().get(id).map(|follower| follower.matched);
+            matched.is_some_and(|matched| matched <= sent.index || matched < self.durable)
+        });
     }
 
     /// Publishes which followers have caught up.
@@ -641,6 +653,9 @@ impl Peer {
 
 /// The ticks within which a healthy replica responds at least twice.
 const LATELY_TICKS: u64 = 5;
+
+/// The receiver of a snapshot is too slow for the load if its backlog grows by more than this factor.
+const BACKLOG_GROWTH_MAX: u64 = 2;
 
 /// The most entries that a replica may lag and still count as caught up.
 const CLOSE_ENTRIES: u64 = 256;

@@ -76,7 +76,7 @@ impl Transfers {
             peer.consensus.report_snapshot(to, false);
             return replicas.mark_dirty(range);
         };
-        peer.snapshots_sent.insert(to, SentSnapshot { index: head.index, last_index_on_arrival: None });
+        peer.snapshots_sent.insert(to, SentSnapshot { index: head.index, backlog: None });
         self.start(&replicas.shared, peer.replica.id, node, head, Arc::from(state), accept);
         self.allow_snapshots(replicas);
     }
@@ -96,7 +96,7 @@ impl Transfers {
             if !arrived {
                 peer.snapshots_sent.remove(&to);
             } else if let Some(sent) = peer.snapshots_sent.get_mut(&to) {
-                sent.last_index_on_arrival = Some(peer.consensus.last_index());
+                sent.backlog = Some(peer.consensus.last_index().saturating_sub(sent.index));
             }
         }
     }

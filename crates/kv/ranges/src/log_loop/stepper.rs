@@ -5,7 +5,7 @@ use keyspace::{RangeId, ReplicaId};
 
 use super::catch_up::CatchUp;
 use super::early::EarlyMessages;
-use super::peer::Peer;
+use super::peer::{Halt, Peer};
 use super::replicas::Replicas;
 use super::sleep;
 use crate::consensus::{RaftMessage, is_from_a_leader};
@@ -80,6 +80,10 @@ pub fn step(
     is_leaving: bool,
 ) {
     let Some(peer) = replicas.peers.get_mut(&range) else { return };
+    if matches!(peer.halted, Some(Halt::Installing)) && is_from_a_leader(&message) {
+        // The leader keeps the entries that follow the snapshot only for a replica that responds.
+        return replicas.enqueue(range, from, &PeerMessage::Unready);
+    }
     if peer.halted.is_some() || message.from != from.0 || message.to != peer.replica.id.0 {
         return;
     }

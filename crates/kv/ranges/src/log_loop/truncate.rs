@@ -1,9 +1,9 @@
 //! Log truncation. The log is the write-ahead log of the applied state, so only flushed entries may be removed. Some
 //! more are kept for lagging followers, to avoid snapshots, within a limit for the range and one for the node.
 //!
-//! The entries written during the transfer of a snapshot are exempt from both limits until its receiver has them. Without
-//! them it would need another snapshot, and under the same load that one would be outdated as well. Only a lack of disk
-//! space ends the exemption early.
+//! The entries that follow a snapshot are exempt from both limits until its receiver has caught up. Without them it would
+//! need another snapshot, and under the same load that one would be outdated as well. The exemption ends early if disk space
+//! is needed, or if the receiver stops responding or keeps falling behind.
 
 use std::cmp::Reverse;
 
@@ -81,6 +81,7 @@ pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Res
     // An exempt log does not count towards the node's limit, or it would displace the logs of all other ranges.
     let mut peers: Vec<&mut Peer> = Vec::new();
     for peer in replicas.peers.values_mut().filter(|peer| peer.halted.is_none()) {
+        peer.forget_finished_snapshots();
         let exempt_after = peer.slowest_after_snapshot(knobs.election_ticks, disks).filter(|_| !needs_space);
         let needed = within_range_limit(peer, knobs, disks).slowest(peer, knobs);
         truncate(peer, needed.into_iter().chain(exempt_after).min(), batch)?;

@@ -40,6 +40,8 @@ pub struct World {
     lost_snapshots: Mutex<BTreeSet<RangeId>>,
     /// Appends to these nodes do not arrive; heartbeats do.
     lost_appends: Mutex<BTreeSet<NodeId>>,
+    /// The additional delay of the messages to the replicas on these nodes.
+    latencies: Mutex<BTreeMap<NodeId, Duration>>,
     /// How long answers to requests of nodes are on their way.
     answers_take: Mutex<Duration>,
     clock: AtomicU64,
@@ -178,6 +180,7 @@ impl Network for Wires {
             if lost || self.world.cut.lock().contains(&(self.from, to)) || self.world.is_lost_part(&envelope) {
                 continue;
             }
+            let delay = delay + self.world.latencies.lock().get(&to).copied().unwrap_or_default();
             let world = self.world.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
@@ -241,6 +244,7 @@ impl Cluster {
             cut: Mutex::default(),
             lost_snapshots: Mutex::default(),
             lost_appends: Mutex::default(),
+            latencies: Mutex::default(),
             answers_take: Mutex::default(),
             clock: AtomicU64::new(1000),
             raft_messages: AtomicU64::new(0),
@@ -427,6 +431,11 @@ impl Cluster {
     /// From now on appends to exactly these nodes are lost.
     pub fn lose_appends_to(&self, nodes: &[u64]) {
         *self.world.lost_appends.lock() = nodes.iter().copied().map(NodeId).collect();
+    }
+
+    /// Delays the messages to the replicas on a node, as if it were in another region.
+    pub fn delay_messages_to(&self, node: u64, by: Duration) {
+        self.world.latencies.lock().insert(NodeId(node), by);
     }
 
     pub fn delay_answers(&self, by: Duration) {
