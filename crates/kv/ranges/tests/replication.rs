@@ -227,3 +227,30 @@ async fn the_ranges_of_a_returning_follower_share_one_window() {
     let burst = cluster.world.largest_burst.load(Ordering::SeqCst);
     assert!(burst < 2 << 20, "{burst} bytes were sent at once");
 }
+
+/// Hundreds of entries commit during each round trip to the learner.
+#[tokio::test(start_paused = true)]
+async fn a_distant_learner_of_a_busy_range_becomes_a_voter() {
+    let cluster = Cluster::new(9, 2, |_| {});
+    cluster.bootstrap(1).await;
+    cluster.delay_messages_to(2, Duration::from_millis(100));
+    let client = &cluster.client();
+    let writers = (0..40).map(|writer| async move {
+        for _ in 0..2000 {
+            client.put(&format!("k{writer}"), "value").await.unwrap();
+            sleep(Duration::from_millis(5)).await;
+        }
+    });
+    let add = |role| AdminRequest::ChangeReplicas { add: vec![replica(2, 202, role)], remove: vec![] };
+    let promotion = async {
+        client.admin("k", add(ReplicaRole::Learner)).await.unwrap();
+        while client.admin("k", add(ReplicaRole::Voter)).await.is_err() {
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = promotion => {}
+        _ = futures::future::join_all(writers) => panic!("it is not promoted while the load lasts"),
+    }
+}

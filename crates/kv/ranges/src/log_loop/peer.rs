@@ -70,6 +70,8 @@ pub struct Peer {
     /// quorum check.
     ticks: u64,
     heard: BTreeMap<ReplicaId, u64>,
+    /// The commit index at each of the last ticks, the newest first.
+    recent_commits: [u64; CLOSE_TICKS],
     /// The tick at which each peer last reported that it cannot take over.
     unready: BTreeMap<ReplicaId, u64>,
     /// The peers that have confirmed this replica's removal, and the latest descriptor that they sent.
@@ -138,6 +140,7 @@ impl Peer {
     ) -> Peer {
         let mut peer = Peer {
             opened_at: consensus.last_index(),
+            recent_commits: [consensus.committed_index(); CLOSE_TICKS],
             log_size: LogSize::new(applied.index, log_bytes),
             replica,
             durable: 0,
@@ -211,6 +214,8 @@ impl Peer {
 
     pub fn tick(&mut self, now: Mono, draw: RandomBelow<'_>) -> Result<(), Defect> {
         self.ticks += 1;
+        self.recent_commits.rotate_right(1);
+        self.recent_commits[0] = self.consensus.committed_index();
         self.consensus.tick(now, draw)
     }
 
@@ -637,7 +642,7 @@ impl Peer {
 
     /// The followers that are close behind, need no snapshot, and were heard recently.
     pub fn close(&self, silence: u64) -> impl Iterator<Item = ReplicaId> {
-        let (first, last) = (self.consensus.first_index(), self.consensus.committed_index());
+        let (first, last) = (self.consensus.first_index(), self.recent_commits[CLOSE_TICKS - 1]);
         // Zero means that it has not responded to this leader yet.
         let is_close = move |id: ReplicaId, matched: u64| {
             matched > 0
@@ -659,6 +664,9 @@ const BACKLOG_GROWTH_MAX: u64 = 2;
 
 /// The most entries that a replica may lag and still count as caught up.
 const CLOSE_ENTRIES: u64 = 256;
+/// The entries of up to this many ticks do not count as lag. A follower for which commits do not wait is always a round trip
+/// behind, however many entries that is.
+const CLOSE_TICKS: usize = 5;
 
 /// The size of an entry's content.
 pub fn content_bytes(content: &Content) -> usize {
