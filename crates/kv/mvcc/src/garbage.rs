@@ -8,7 +8,7 @@ use storage::{Batch, Family, Snapshot, after_entries, entries_end};
 
 use crate::pins::{Pin, Pins};
 use crate::record::{record_key, records_from};
-use crate::version::{decode_head, split_data_key};
+use crate::version::{data_key, decode_head, split_data_key};
 use crate::{Record, Result, remove_record};
 
 /// One chunk of work.
@@ -22,6 +22,8 @@ pub struct Collected {
     pub value_bytes: u64,
     /// The span to continue with after the batch is applied.
     pub resume: Option<Span>,
+    /// The last visited version, if the chunk ends among the replaced versions of a key. See [`collect_replaced`].
+    pub stopped_at: Option<(Key, Timestamp)>,
     /// The lowest GC threshold at which a visited version that stays becomes garbage.
     pub next_threshold: Option<Timestamp>,
     /// The count of such versions, and the GC threshold at which the last of them becomes garbage.
@@ -47,16 +49,7 @@ pub fn collect_versions(
     versions_max: u64,
     visited_max: u64,
 ) -> Result<Collected> {
-    let mut collector = Collector {
-        threshold,
-        collected: Collected::default(),
-        key: Vec::new(),
-        newer: None,
-        covered: false,
-        pin: None,
-        replaced_at: Timestamp::MAX,
-        deletion: None,
-    };
+    let mut collector = Collector::new(threshold);
     let mut visited = 0;
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
     iter.seek(&span.start)?;
@@ -75,6 +68,8 @@ pub fn collect_versions(
         if collector.collected.versions >= versions_max || (is_new_key && visited >= visited_max) {
             if is_new_key {
                 collector.leave_key();
+            } else if collector.covered {
+                collector.collected.stopped_at = Some((Key::from(key), collector.replaced_at));
             }
             // A deletion is removed only with or after the versions that it hides. The next call meets it again.
             collector.collected.resume = Some(Span::new(Key::from(key), span.end.clone()));
@@ -89,6 +84,34 @@ pub fn collect_versions(
         iter.next()?;
     }
     collector.leave_key();
+    Ok(collector.collected)
+}
+
+/// Finds up to `versions_max` further versions of the key at which a chunk has [stopped](Collected::stopped_at). Resuming with
+/// [`collect_versions`] alone would visit all newer versions of the key again for each chunk.
+pub fn collect_replaced(
+    snapshot: &dyn Snapshot,
+    (key, replaced_at): (Key, Timestamp),
+    pins: &Pins,
+    versions_max: u64,
+) -> Result<Collected> {
+    let mut collector = Collector { covered: true, pin: pins.of(&key), replaced_at, ..Collector::new(replaced_at) };
+    let (mut start, end) = (data_key(&key, replaced_at), after_entries(&key));
+    start.push(0);
+    let mut iter = snapshot.iter(Family::Data, &start, &end);
+    iter.seek(&start)?;
+    while iter.valid() {
+        let (found, at) = split_data_key(iter.key())?;
+        if found != &key[..] {
+            break;
+        }
+        if collector.collected.versions >= versions_max {
+            collector.collected.stopped_at = Some((key, collector.replaced_at));
+            break;
+        }
+        collector.visit(iter.key(), at, iter.value())?;
+        iter.next()?;
+    }
     Ok(collector.collected)
 }
 
@@ -161,6 +184,19 @@ struct Collector<'p> {
 }
 
 impl Collector<'_> {
+    fn new(threshold: Timestamp) -> Self {
+        Collector {
+            threshold,
+            collected: Collected::default(),
+            key: Vec::new(),
+            newer: None,
+            covered: false,
+            pin: None,
+            replaced_at: Timestamp::MAX,
+            deletion: None,
+        }
+    }
+
     fn enter_key(&mut self, key: &[u8]) {
         self.leave_key();
         self.key.clear();

@@ -73,7 +73,8 @@ pub use deleted::DeletedRun;
 pub use durable_lock::DurableLock;
 pub use export::{History, HistoryPage, last_written_keys, read_history, written_keys};
 pub use garbage::{
-    Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_versions,
+    Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_replaced,
+    collect_versions,
 };
 pub use intent::{Intent, Intents, get_intent, put_intent, remove_intent, resolve_intent};
 pub use pins::Pins;

@@ -159,6 +159,11 @@ proptest! {
             engine.write(&collected.batch, Durability::Logged).unwrap();
             span = collected.resume;
             next_threshold = next_threshold.into_iter().chain(collected.next_threshold).min();
+            if let Some(version) = collected.stopped_at {
+                let older = mvcc::collect_replaced(&*engine.snapshot(), version, &mvcc::Pins::default(), max).unwrap();
+                prop_assert!((1..=max).contains(&older.versions));
+                engine.write(&older.batch, Durability::Logged).unwrap();
+            }
             // Reads above the GC threshold are unchanged after every chunk.
             for at in threshold..42 {
                 prop_assert_eq!(scan(&engine, &Span::all(), at, Direction::Forward, 0).0, visible(&model, &Span::all(), at));

@@ -287,3 +287,26 @@ async fn gc_removes_only_invisible_versions() {
         cluster.restart(1).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn gc_does_not_read_the_recent_versions_of_a_hot_row_for_each_command() {
+    const OLD: u64 = 10_000;
+    const RECENT: u64 = 2_000;
+    let (cluster, client) = one_node(12).await;
+    for _ in 0..OLD {
+        client.put("hot", "old").await.unwrap();
+    }
+    client.commit(client.0.txn(), client.0.now(), &[("hot", None)]).await.unwrap();
+    let threshold = client.0.now();
+    for _ in 0..RECENT {
+        client.put("hot", "recent").await.unwrap();
+    }
+    let before = cluster.disk_reads(1);
+    let collected =
+        cluster.store(1).collect_garbage(keyspace::RangeId(2), threshold, &Default::default()).await.unwrap();
+    let reads = cluster.disk_reads(1) - before;
+    assert!(reads < OLD + 3 * RECENT, "{reads} reads");
+    assert_eq!(collected.versions, OLD + 1);
+    assert_eq!(client.get_at("hot", Timestamp(threshold.0 + 1)).await.unwrap(), None);
+    assert_eq!(client.get("hot").await.unwrap().as_deref(), Some("recent"));
+}

@@ -219,15 +219,23 @@ async fn collect_some(
     pins: Arc<Pins>,
     collected: &mut Collected,
 ) -> KvResult<Option<Span>> {
-    let span = span.clone();
+    let (span, kept) = (span.clone(), pins.clone());
     let search = move |engine: &dyn Snapshot| {
-        mvcc::collect_versions(engine, &span, threshold, &pins, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
+        mvcc::collect_versions(engine, &span, threshold, &kept, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
     };
     let found = remove(request, ticket, Priority::Background, search).await?;
     collected.versions += found.versions;
     collected.left.add(&found);
     if found.versions > 0 {
         env::probe!("versions_collected");
+    }
+    let mut stopped_at = found.stopped_at;
+    while let Some(version) = stopped_at {
+        let kept = pins.clone();
+        let search = move |engine: &dyn Snapshot| mvcc::collect_replaced(engine, version, &kept, VERSIONS_PER_COMMAND);
+        let older = remove(request, ticket, Priority::Background, search).await?;
+        collected.versions += older.versions;
+        stopped_at = older.stopped_at;
     }
     Ok(found.resume)
 }
