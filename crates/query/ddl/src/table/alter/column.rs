@@ -71,7 +71,8 @@ impl Alteration {
         } else {
             editor.cx.host.evaluate(&default)?
         };
-        if !self.is_empty && !value.is_null() {
+        // A table that is empty now may have rows at an older snapshot.
+        if self.original.stores_rows() && !value.is_null() {
             if let Datum::Enum(label) = &value
                 && editor.cx.host.is_version_active(V8).await
             {

@@ -50,11 +50,9 @@ impl Alteration {
             self.must_rewrite |= has_new_key || !self.scans(&table).is_empty();
             return Box::pin(self.finish_online(editor, table)).await;
         }
-        // A vector index has entries even if its table has no rows.
-        let has_stale_entries =
-            self.must_rewrite && table.stores_rows() && table.indexes.iter().any(|index| index.method.is_vector());
-        self.must_rewrite = (self.must_rewrite || has_new_key) && !self.is_empty;
-        if self.must_rewrite || has_new_key || has_stale_entries {
+        // An empty table needs new storage too. Older snapshots still see its deleted rows, and a vector index has entries.
+        self.must_rewrite = self.must_rewrite && table.stores_rows() || has_new_key;
+        if self.must_rewrite {
             editor.replace_storage(&mut table).await?;
             table.columns.iter_mut().for_each(|column| (column.missing, column.was_timestamp) = (None, false));
         }
