@@ -1,5 +1,6 @@
 //! The layers above the committed catalog: a transaction's own changes, and a session's temporary objects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -166,13 +167,30 @@ impl Catalog {
         catalog
     }
 
+    /// True if the transaction's changes fit the older descriptors in `shown`, which is this catalog [shown at](Catalog::shown_at)
+    /// `then`.
+    pub fn own_changes_fit(&self, shown: &Catalog, then: &Catalog) -> bool {
+        self.version == then.version || !shown.newer_misfits(then, self).iter().any(|id| self.own.contains_key(id))
+    }
+
     /// This catalog with the objects that other transactions have created or altered in `now`, for a transaction that goes
     /// on reading at this version's snapshot. A relation keeps its old definition if it is among `used` or was rewritten.
-    /// Also returns the relations that were added.
+    /// So does every object whose new definition would not fit an old one. Also returns the relations that were added.
     pub fn extended_by(&self, now: &Catalog, used: &[Oid]) -> (Catalog, Vec<Table>) {
+        let mut kept: BTreeSet<DescriptorId> = self.own.keys().copied().collect();
+        loop {
+            let (catalog, added) = self.extended_except(now, used, &kept);
+            let count = kept.len();
+            kept.extend(catalog.newer_misfits(self, now));
+            if kept.len() == count {
+                return (catalog, added);
+            }
+        }
+    }
+
+    fn extended_except(&self, now: &Catalog, used: &[Oid], kept: &BTreeSet<DescriptorId>) -> (Catalog, Vec<Table>) {
         let mut catalog = self.clone();
-        let changed =
-            now.differences_from(self).filter(|(id, _)| is_used_by_queries(id.0) && !self.own.contains_key(*id));
+        let changed = now.differences_from(self).filter(|(id, _)| is_used_by_queries(id.0) && !kept.contains(*id));
         let mut changed: Vec<_> = changed.map(|(id, entry)| (self.objects.descriptors.get(id), entry)).collect();
         // Schemas come first, then known objects, because a rename may free the name of a new one.
         changed.sort_by_key(|(old, new)| (new.descriptor.kind() != DescriptorKind::Schema, old.is_none()));

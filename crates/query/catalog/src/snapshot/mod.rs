@@ -21,6 +21,7 @@ mod publications;
 mod reads;
 mod requirement;
 mod role_uses;
+mod row_layouts;
 mod row_tracer;
 mod search_path;
 mod size;

@@ -242,13 +242,13 @@ async fn shown_at_snapshot(
     changed: &Catalog,
 ) -> SqlResult<Arc<Catalog>> {
     let then = cx.guard(cx.server().catalogs.at(snapshot, None)).await?;
-    if let Some(table) = changed.rewritten_since(&then, before) {
-        let detail = format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name);
-        return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
-            .with_detail(detail)
-            .with_hint(TRY_AGAIN));
-    }
-    Ok(Arc::new(changed.shown_at(&then)))
+    let shown = changed.shown_at(&then);
+    let detail = match changed.rewritten_since(&then, before) {
+        Some(table) => format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name),
+        None if changed.own_changes_fit(&shown, &then) => return Ok(Arc::new(shown)),
+        None => "A related table or composite type was changed by a concurrent transaction.".to_owned(),
+    };
+    Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN))
 }
 
 /// A change, and how it is observed.
