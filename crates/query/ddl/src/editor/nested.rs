@@ -3,6 +3,7 @@
 //! Nested statements change the session's catalog, while the statement edits its own copy. Both sets of changes are
 //! committed, so the catalog that the statement leaves must have both.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind};
@@ -81,16 +82,31 @@ impl Editor<'_> {
     }
 
     /// True if the statement works on the descriptor that a nested one has changed, uses its name, or needs it although
-    /// it is dropped.
+    /// it is dropped. Also true if one of the two relies on columns that the other has changed.
     fn collides(&self, session: &Catalog, id: DescriptorId) -> bool {
         if self.edited.contains(&id) || self.reserved.contains(&id) {
             return true;
         }
         let mut own = self.edited.iter().filter_map(|edited| self.descriptor(*edited));
         match session.get(id.0, id.1) {
-            Some((_, theirs)) => own.any(|own| share_a_name(&own, &theirs)),
+            Some((_, theirs)) => {
+                self.with_other_fields(session, &theirs).iter().any(|used| self.edited.contains(used))
+                    || own.any(|own| share_a_name(&own, &theirs) || self.with_other_fields(session, &own).contains(&id))
+            }
             None => own.any(|own| self.referenced_by(&own).contains(&id)),
         }
+    }
+
+    /// The relations that a descriptor uses, and whose columns differ between the statement's catalog and the session's.
+    fn with_other_fields(&self, session: &Catalog, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
+        let mut used = self.referenced_by(descriptor);
+        if let Descriptor::Relation(table) = descriptor {
+            used.extend(session.types_stored_in(table));
+        }
+        used.retain(|(_, oid)| {
+            self.catalog.table(*oid).zip(session.table(*oid)).is_some_and(|(own, theirs)| !own.has_same_fields(theirs))
+        });
+        used
     }
 }
 
