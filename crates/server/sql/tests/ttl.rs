@@ -160,6 +160,27 @@ fn a_schema_that_takes_over_the_name_during_a_run_keeps_its_rows() {
 }
 
 #[test]
+fn the_triggers_of_a_new_owner_do_not_run_as_the_earlier_one() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE ROLE heir; CREATE TABLE seen (who name); GRANT ALL ON seen TO heir;
+            CREATE FUNCTION who() RETURNS trigger LANGUAGE plpgsql
+                AS 'BEGIN INSERT INTO public.seen VALUES (current_user); RETURN NULL; END';
+            CREATE TABLE logs (at date) WITH (ttl_column = at);
+            INSERT INTO logs VALUES ('1990-01-01')";
+        cluster.run(schema).await;
+        let handover = "
+            BEGIN; ALTER TABLE logs OWNER TO heir;
+            CREATE TRIGGER who AFTER DELETE ON logs FOR EACH ROW EXECUTE FUNCTION who();
+            SELECT pg_sleep(30); COMMIT";
+        cluster.run(handover).await;
+        cluster.sleep(180).await;
+        assert_eq!(cluster.run("SELECT who FROM seen").await, "heir");
+    });
+}
+
+#[test]
 fn the_job_reports_policies_that_hide_rows_from_it() {
     support::block_on(async {
         let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;

@@ -19,7 +19,7 @@ impl Session {
         vector_merge::merge_batch(&self.statement_context(Placement::default()), index, progress).await
     }
 
-    /// Makes statements fail with 40001 unless `object` still has the name that it has in `catalog`.
+    /// Makes statements fail with 40001 unless `object` still has the names and the owner that it has in `catalog`.
     pub(crate) fn pin_name(&self, catalog: &Catalog, object: types::Oid) {
         let state = &self.context.state;
         state.pinned_names.lock().pin(catalog, state.database.oid, object);
