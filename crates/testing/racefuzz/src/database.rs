@@ -10,7 +10,7 @@ use crate::model::Product;
 use crate::schedule::{Scheduler, Session};
 use crate::script::{Effect, Request, Script, Statement, Step};
 
-const RESET: &str = "DROP SCHEMA IF EXISTS fuzz, moved CASCADE; CREATE SCHEMA fuzz; CREATE SCHEMA moved";
+const RESET: &str = "DROP SCHEMA IF EXISTS fuzz, moved, live, staged CASCADE; CREATE SCHEMA fuzz; CREATE SCHEMA moved";
 
 pub struct Database {
     /// These connect to the database of the user's URLs, in which nothing is changed.

@@ -120,6 +120,8 @@ pub enum Effect {
     Verify,
     Schema(Change),
     Nextval,
+    /// Writes to one of a pair of tables that swap their names, and returns which.
+    Side(usize),
     /// Opens the session's cursor, which counts from 1.
     Declare,
     Fetch,
@@ -183,6 +185,8 @@ pub enum Change {
         deletes: bool,
     },
     RestartSequence,
+    /// Swaps the names that lead to this pair of tables.
+    Swap(usize),
 }
 
 /// PL/pgSQL code. It reports through notices, which reach the client even if it fails after a commit. A notice has the
@@ -232,7 +236,12 @@ impl Routine {
         let Statement { prelude, sql, effect } = &self.body[position];
         let report = format!("RAISE NOTICE '{position} %', to_json(r);");
         let line = match effect {
-            Effect::Query | Effect::Rows(..) | Effect::Contents(_) | Effect::Verify | Effect::Nextval => {
+            Effect::Query
+            | Effect::Rows(..)
+            | Effect::Contents(_)
+            | Effect::Verify
+            | Effect::Nextval
+            | Effect::Side(_) => {
                 format!("{prelude}FOR r IN {sql} LOOP {report} END LOOP;")
             }
             Effect::Fetch => format!("{sql} INTO r; {report}"),

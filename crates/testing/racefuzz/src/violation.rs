@@ -16,6 +16,8 @@ pub enum Symptom {
     LostUpdate,
     /// The acknowledged writes do not explain the rows that a statement has read or written.
     WrongRows,
+    /// A committed write has reached a table by a name that had been given to another before.
+    WrongTable,
     /// The rows are explained only if a transaction is ordered before its COMMIT was sent. That is strictly serializable, but
     /// PostgreSQL never does it.
     CommitOrder,

@@ -19,6 +19,9 @@ impl Generator {
         if self.has(Feature::Sequences) && self.percent(45) {
             return Statement::new("SELECT nextval('counter')", Effect::Nextval);
         }
+        if self.has(Feature::Swaps) && self.percent(60) {
+            return self.write_pair();
+        }
         let table = self.table();
         match self.below(100) {
             // A referenced table is of interest when it loses keys, and a referencing one when it gains or moves rows.

@@ -39,10 +39,12 @@ pub enum Feature {
     EventTriggers,
     /// Most transaction blocks are prepared.
     TwoPhase,
+    /// Tables, schemas and views swap their names.
+    Swaps,
 }
 
 /// The weight of each feature. Indexes and foreign keys interact with most others.
-const FEATURES: [(Feature, u32); 18] = [
+const FEATURES: [(Feature, u32); 19] = [
     (Feature::Indexes, 4),
     (Feature::ForeignKeys, 5),
     (Feature::Checks, 1),
@@ -61,6 +63,7 @@ const FEATURES: [(Feature, u32); 18] = [
     (Feature::Inheritance, 1),
     (Feature::EventTriggers, 1),
     (Feature::TwoPhase, 2),
+    (Feature::Swaps, 1),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -10,6 +10,7 @@ mod generator;
 mod objects;
 mod sessions;
 mod setup;
+mod swaps;
 mod tables;
 
 use crate::script::Script;

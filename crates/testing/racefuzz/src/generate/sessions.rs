@@ -212,6 +212,7 @@ impl Generator {
             Feature::Triggers => self.change_trigger(table),
             Feature::Views => self.change_view(table),
             Feature::Sequences => Some(self.change_sequence()),
+            Feature::Swaps => Some(self.swap_names()),
             Feature::Metadata => self.change_metadata(table),
             Feature::Inheritance if !self.partitioned[table] => self.change_child(table),
             Feature::EventTriggers if self.percent(40) => self.change_event_trigger(),

@@ -54,6 +54,9 @@ impl Generator {
                 _ => None,
             });
         }
+        if self.has(Feature::Swaps) {
+            setup.extend(self.create_pairs());
+        }
         setup
     }
 

@@ -4,6 +4,7 @@
 //! that they explain every row that a session has seen.
 
 mod counters;
+mod names;
 mod product;
 mod responses;
 mod rows;
@@ -28,6 +29,7 @@ pub fn check(history: &History, product: Product) -> Vec<Violation> {
             unexplained.iter_mut().for_each(|violation| violation.symptom = Symptom::CommitOrder);
         }
         violations.extend(unexplained);
+        violations.extend(names::check(&timeline));
         violations.extend(counters::check_sequence(&timeline));
         violations.extend(counters::check_cursors(history));
     }
