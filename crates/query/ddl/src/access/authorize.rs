@@ -70,9 +70,9 @@ impl Check<'_, '_> {
                 self.own_relation(name).and_then(|_| self.sequence_options(options))
             }
             Ddl::AlterDatabase { name, .. } => self.own_database(name.as_str()),
-            Ddl::AlterEnum(AlterEnum { name, .. })
-            | Ddl::AlterComposite { name, .. }
-            | Ddl::AlterDomain { name, .. } => self.own_type(name).map(drop),
+            Ddl::AlterEnum(AlterEnum { name, .. }) | Ddl::AlterDomain { name, .. } => self.own_type(name).map(drop),
+            // The statement looks for a relation, which a domain or an enum of the same name does not hide.
+            Ddl::AlterComposite { name, .. } => self.own_type(name).and_then(|_| self.own_relation(name)).map(drop),
             Ddl::AlterRoutine { object, options } => self.own(object).and_then(|_| self.routine_options(options)),
             Ddl::AlterExtension { name, member, .. } => {
                 self.own_named(ObjectKind::Extension, &ObjectName::unqualified(name.clone()))?;
