@@ -31,6 +31,12 @@ pub fn authorize(editor: &Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     if editor.principal().is_superuser() { Ok(()) } else { Check(editor).statement(statement) }
 }
 
+/// Checks a subcommand of ALTER TABLE again just before it runs. An earlier one may have dropped the object that had one of its
+/// names, which then leads to another schema of the search path.
+pub fn authorize_subcommand(editor: &Editor<'_>, table: &Table, action: &AlterTableAction) -> SqlResult<()> {
+    if editor.principal().is_superuser() { Ok(()) } else { Check(editor).subcommand(table, action) }
+}
+
 #[derive(Clone, Copy)]
 struct Check<'e, 'a>(&'e Editor<'a>);
 
@@ -294,8 +300,12 @@ impl Check<'_, '_> {
 
     fn alter_table(self, alter: &AlterTable) -> SqlResult<()> {
         let Some(table) = self.own_relation(&alter.name)? else { return Ok(()) };
+        alter.actions.iter().try_for_each(|action| self.subcommand(&table, action))
+    }
+
+    fn subcommand(self, table: &Table, action: &AlterTableAction) -> SqlResult<()> {
         let has_foreign_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-        alter.actions.iter().try_for_each(|action| match action {
+        match action {
             AlterTableAction::AddColumn { column, .. } => self.column_constraints(&column.constraints),
             AlterTableAction::AddConstraint(constraint) => self.table_constraint(constraint),
             AlterTableAction::AttachPartition { partition: name, .. }
@@ -306,7 +316,7 @@ impl Check<'_, '_> {
                 Err(SqlError::permission_denied(message))
             }
             _ => Ok(()),
-        })
+        }
     }
 
     fn column_constraints(self, constraints: &[ColumnConstraint]) -> SqlResult<()> {

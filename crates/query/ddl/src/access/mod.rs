@@ -18,7 +18,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Access, Ddl, ObjectKind};
 use types::Oid;
 
-pub use self::authorize::{authorize, authorize_before_locking};
+pub use self::authorize::{authorize, authorize_before_locking, authorize_subcommand};
 use crate::{Editor, policy};
 
 pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {

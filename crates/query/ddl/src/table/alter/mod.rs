@@ -22,7 +22,7 @@ use types::Oid;
 use self::alteration::{AddedColumns, Alteration, Scope};
 use self::order::Step;
 pub use self::recursion::is_inherited;
-use crate::access::ownership;
+use crate::access::{authorize_subcommand, ownership};
 use crate::editor::{kinds, lookup, roles};
 use crate::relation::{columns, inheritance, not_null, partitions, triggers};
 use crate::table::partition::attach;
@@ -157,6 +157,9 @@ async fn run_steps(
     // The positions of ADD COLUMN IF NOT EXISTS subcommands whose column exists. Their constraints are skipped too.
     let mut skipped = BTreeSet::new();
     for (position, step) in order::steps(actions) {
+        if scope != Scope::Child {
+            authorize_subcommand(editor, &editor.table(table), &actions[position])?;
+        }
         match step {
             _ if skipped.contains(&position) => {}
             Step::Action(action) if scope == Scope::Child => alteration.apply_inherited(editor, action).await?,
