@@ -369,17 +369,22 @@ async fn stored_oids_name_the_objects_of_the_new_database() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_branch_has_the_writes_of_the_transaction_that_creates_it() {
+async fn a_template_must_have_no_writes_of_the_transaction_that_copies_it() {
     let (cluster, root) = with_ten_rows().await;
-    execute(&root, &["CREATE TABLE other AS TABLE t"]).await;
-    for (name, change, query, expected, shared) in [
-        ("deleted", "DELETE FROM t WHERE id > 4", "SELECT count(*) FROM t", "4", "1"),
-        ("indexed", "CREATE INDEX ON t (n)", "CHECK TABLE t", "0 rows", "1"),
-        ("large", "SELECT lo_from_bytea(700, 'abc')", "SELECT length(lo_get(700))", "3", "0 rows"),
+    execute(&root, &["CREATE TABLE child (id serial, parent int REFERENCES t INITIALLY DEFERRED)"]).await;
+    for (change, template) in [
+        ("INSERT INTO child (parent) VALUES (99)", "cairn"),
+        ("DELETE FROM t WHERE id > 4", "cairn STRATEGY wal_log"),
+        ("CREATE INDEX ON t (n)", "cairn"),
+        ("SELECT lo_from_bytea(700, 'abc')", "cairn"),
+        // The value of its sequence is not committed.
+        ("CREATE DATABASE middle TEMPLATE cairn", "middle"),
     ] {
-        execute(&root, &["BEGIN", change, &format!("CREATE DATABASE {name} TEMPLATE cairn"), "COMMIT"]).await;
-        assert_eq!(run(&connect_to(cluster.node(0), name).await, query).await, expected, "{change}");
-        let tables = format!("SELECT shared_tables FROM cairn.branches WHERE name = '{name}'");
-        assert_eq!(run(&root, &tables).await, shared, "{change}");
+        execute(&root, &["BEGIN", change]).await;
+        assert_eq!(run(&root, &format!("CREATE DATABASE b TEMPLATE {template}")).await, "0A000", "{change}");
+        execute(&root, &["ROLLBACK"]).await;
     }
+    execute(&root, &["BEGIN", "SAVEPOINT s", "DELETE FROM t", "CREATE DATABASE unrelated", "ROLLBACK TO s"]).await;
+    execute(&root, &["CREATE DATABASE b TEMPLATE cairn", "COMMIT"]).await;
+    assert_eq!(run(&connect_to(cluster.node(0), "b").await, "SELECT count(*) FROM t").await, "10");
 }

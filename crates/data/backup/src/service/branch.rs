@@ -39,31 +39,25 @@ pub struct Branch {
     pub shared_bytes: u64,
 }
 
-/// True unless a branch of `template` would have too many bases, or could not link its large objects.
-pub(super) fn may_branch(reader: &Transaction, links: &BTreeMap<TableId, Link>, template: &DatabaseDescriptor) -> bool {
-    let marker = template.large_object_storage();
-    links.get(&marker).is_none_or(|link| link.bases.len() < BASES_MAX) && !has_written(reader, marker)
-}
-
-/// True if the transaction may have written rows or index entries, which no committed snapshot has.
-fn has_written(reader: &Transaction, storage: TableId) -> bool {
-    reader.has_own_writes(reader.snapshot(), &table_span(storage))
+/// True unless a branch of `template` would have too many bases.
+pub(super) fn may_branch(links: &BTreeMap<TableId, Link>, template: &DatabaseDescriptor) -> bool {
+    links.get(&template.large_object_storage()).is_none_or(|link| link.bases.len() < BASES_MAX)
 }
 
 impl Service {
-    /// Links each table that has rows for `reader`, and changes its new storage id in `plan`. A table is copied instead if its
-    /// OIDs are replaced, or if the snapshot lacks rows that `reader` has written. The large objects are always linked, which
-    /// marks the database as a branch. `txn` will commit the descriptors.
+    /// Links each table that has rows at `at`, and changes its new storage id in `plan`. A table whose OIDs are replaced is
+    /// copied instead. The large objects are always linked, which marks the database as a branch.
+    /// `txn` will commit the descriptors.
     pub(super) async fn link_storage(
         &self,
         txn: &Transaction,
-        reader: &Transaction,
+        at: Timestamp,
         existing: &BTreeMap<TableId, Link>,
         parent: Oid,
         copy: &Restored,
         plan: &mut RestorePlan,
     ) -> SqlResult<()> {
-        let (relations, at) = (copy.stored_relations(), reader.timestamp().at);
+        let relations = copy.stored_relations();
         let database = copy.descriptors.iter().find(|it| matches!(it, Descriptor::Database(_))).map(Descriptor::oid);
         let (database, parent) = (database.expect("the copy has a database").0, parent.0);
         let ahead = self.txn.begin(TxnOptions::default()).await?;
@@ -77,7 +71,6 @@ impl Service {
                 let (old, new) = (TableId(relocation.old_storage), TableId(relocation.new_storage).for_branch());
                 let older = existing.get(&old);
                 if relocation.oids.is_some()
-                    || has_written(reader, old)
                     || relations.get(&old).is_some_and(|table| !table.stores_rows() || !has_rows && older.is_none())
                 {
                     continue;

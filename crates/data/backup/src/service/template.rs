@@ -9,7 +9,7 @@ use keyspace::cluster_version::V3;
 use keyspace::{IndexId, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
 use sqlstate::{SqlError, SqlResult};
-use txn::{IdKind, ScanSpec, Transaction, TxnClient};
+use txn::{CommandId, IdKind, ScanSpec, Transaction, TxnClient};
 
 use super::catalog_history::Source;
 use super::publish::allocate_oids;
@@ -50,8 +50,9 @@ pub fn copy_database<'a>(
         }
         let storages: Vec<TableId> =
             copy.stored_relations().into_keys().chain([template.large_object_storage()]).collect();
+        require_committed_rows(reader, &storages)?;
         let links = client.links_of(storages).await?;
-        let branches = branches.filter(|_| branch::may_branch(reader, &links, template));
+        let branches = branches.filter(|_| branch::may_branch(&links, template));
         let first =
             ScanSpec { rows_max: 1, ..ScanSpec::new(reader.snapshot(), table_span(template.large_object_storage())) };
         let has_large_objects = branches.is_some() || !reader.scan(first).next_page().await?.is_empty();
@@ -63,7 +64,7 @@ pub fn copy_database<'a>(
         let (types, objects) = (copy.types.clone(), copy.stored_oids.objects.clone());
         let mut plan = RestorePlan { relocations, types, objects, position: Position::default() };
         if let Some(service) = branches {
-            service.link_storage(txn, reader, &links, template.oid, &copy, &mut plan).await?;
+            service.link_storage(txn, reader.timestamp().at, &links, template.oid, &copy, &mut plan).await?;
             txn.fast_paths().count(FastPath::Branch);
         }
         copy_storage(client, txn, reader, &copy, &plan).await?;
@@ -71,6 +72,18 @@ pub fn copy_database<'a>(
         move_storage(&mut copy.descriptors, &plan.relocations);
         Ok(copy.descriptors)
     })
+}
+
+/// Fails if the transaction has written to one of the template's `storages`. Its writes need not form a consistent state with
+/// its snapshot: their checks may be pending, or may have read newer rows.
+fn require_committed_rows(reader: &Transaction, storages: &[TableId]) -> SqlResult<()> {
+    for storage in storages {
+        if !reader.writes_since(CommandId::default(), &table_span(*storage), 1)?.entries.is_empty() {
+            return Err(SqlError::not_supported("copying a database in a transaction that has written to it")
+                .with_hint("Commit the transaction first."));
+        }
+    }
+    Ok(())
 }
 
 fn keeps_old_oids(obstacle: &str) -> SqlError {
