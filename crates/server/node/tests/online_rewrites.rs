@@ -432,6 +432,24 @@ async fn the_functions_that_a_body_may_call_stay_as_they_are() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_old_types_of_converted_columns_stay_as_they_are() {
+    let (cluster, client) = start(1).await;
+    let columns = "CREATE TYPE mood AS ENUM ('calm'); CREATE TYPE spot AS (x int);
+        ALTER TABLE t ADD mood mood DEFAULT 'calm', ADD spots spot[]; ALTER TABLE t ALTER mood DROP DEFAULT";
+    client.batch_execute(&format!("{SCHEMA}; {columns}")).await.unwrap();
+    let changes = "ALTER mood TYPE text, ALTER spots TYPE jsonb USING to_jsonb(spots)";
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, changes).await;
+    let cases = [
+        ("ALTER TYPE mood RENAME VALUE 'calm' TO 'quiet'", "55006"),
+        ("ALTER TYPE spot ADD ATTRIBUTE y int", "55006"),
+        ("DELETE FROM closed", "1 rows"),
+    ];
+    check(&client, &cases).await;
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    check(&client, &[("SELECT DISTINCT mood FROM t", "calm"), ("DROP TYPE mood, spot", "0 rows")]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rewrite_keeps_the_values_of_generated_columns() {
     let (_cluster, client) = start(1).await;
     let schema = "CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';

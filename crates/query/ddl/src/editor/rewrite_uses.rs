@@ -45,10 +45,15 @@ pub fn redefined_by<'c>(
 }
 
 fn direct_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {
-    let of_target = catalog.definitions_used_by(&rewrite.target).into_iter().filter_map(|(_, oid)| catalog.object(oid));
+    let mut definitions = catalog.definitions_used_by(&rewrite.target);
+    // A conversion can read the labels and fields of a type that only the old rows have.
+    if let Some(source) = catalog.table(rewrite.target.oid) {
+        definitions.extend(catalog.types_stored_in(source));
+    }
+    let of_tables = definitions.into_iter().filter_map(|(_, oid)| catalog.object(oid));
     let of_values = rewrite.values.iter().flat_map(|(_, value)| value.objects());
     let own = (DescriptorKind::Relation, rewrite.target.oid);
-    of_target.chain(of_values).filter(|object| object.descriptor() != own).collect()
+    of_tables.chain(of_values).filter(|object| object.descriptor() != own).collect()
 }
 
 /// Relations are left out. A view may depend on the table, and the table must not depend on it in turn.
