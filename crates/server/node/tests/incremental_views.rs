@@ -463,11 +463,15 @@ async fn a_view_follows_all_that_a_body_in_a_string_may_use() {
     let objects = "CREATE TYPE mood AS ENUM ('a'); CREATE VIEW constant AS SELECT 1 AS c;
         CREATE FUNCTION hidden() RETURNS int IMMUTABLE RETURN 1;
         CREATE TYPE box1 AS (a int); CREATE FUNCTION unbox(box1) RETURNS int IMMUTABLE RETURN 1;
-        CREATE CAST (box1 AS int) WITH FUNCTION unbox;
+        CREATE CAST (box1 AS int) WITH FUNCTION unbox; CREATE TABLE price (amount numeric(5, 1));
         CREATE AGGREGATE total(int) (sfunc = int4pl, stype = int, initcond = 0)";
     execute(&client, &[objects]).await;
     for (statement, change) in [
         ("n := cardinality(enum_range(NULL::mood))", "ALTER TYPE mood ADD VALUE 'b'"),
+        (
+            "DECLARE a price.amount%TYPE := 1; BEGIN n := scale(a); END",
+            "ALTER TABLE price ALTER amount TYPE numeric(5, 2)",
+        ),
         ("n := c FROM constant", "CREATE OR REPLACE VIEW constant AS SELECT 2 AS c"),
         ("n := ROW(n)::box1::int", "CREATE OR REPLACE FUNCTION unbox(box1) RETURNS int IMMUTABLE RETURN 2"),
         (

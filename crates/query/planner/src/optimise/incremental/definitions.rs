@@ -38,7 +38,7 @@ impl UsedDefinitions {
         UsedDefinitions(used)
     }
 
-    /// False if a change of this descriptor leaves the definitions of all functions' results as they are.
+    /// False for a descriptor that defines no function's result, and for a table, whose rows can change at any time.
     pub fn may_include(descriptor: &Descriptor) -> bool {
         match descriptor {
             Descriptor::Relation(relation) => is_mere_definition(&relation.kind),

@@ -29,10 +29,10 @@ impl StringBodies {
             return Vec::new();
         }
         let is_dynamic = DYNAMIC_SQL.iter().any(|word| self.0.contains(word));
-        let is_named = |schema: Oid, name: &str| {
-            is_dynamic
-                || self.0.contains(name) && (schemas.contains(&schema) || self.0.contains(catalog.schema_name(schema)))
+        let occurs = |schema: Oid, name: &str| {
+            self.0.contains(name) && (schemas.contains(&schema) || self.0.contains(catalog.schema_name(schema)))
         };
+        let is_named = |schema: Oid, name: &str| is_dynamic || occurs(schema, name);
         let routines = catalog.routines(database).into_iter().filter(|it| is_named(it.schema, &it.name));
         let mut named: Vec<ObjectId> = routines.map(|it| ObjectId::Routine(it.oid)).collect();
         let operators = catalog.operators(database).into_iter().filter(|it| is_named(it.schema, &it.name));
@@ -41,6 +41,9 @@ impl StringBodies {
         named.extend(types.map(|it| ObjectId::Type(it.oid)));
         let relations = catalog.relations(database).into_iter().filter(|it| is_mere_definition(&it.kind));
         named.extend(relations.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::Relation(it.oid)));
+        // A table supplies types, as in `%TYPE`. Only a named one counts, or each new partition would be a change.
+        let tables = catalog.relations(database).into_iter().filter(|it| it.is_table() && occurs(it.schema, &it.name));
+        named.extend(tables.map(|it| ObjectId::Relation(it.oid)));
         for kind in [TextSearchKind::Configuration, TextSearchKind::Dictionary] {
             let objects = catalog.text_search_objects(database, kind).into_iter();
             named.extend(objects.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::TextSearch(it.oid)));
