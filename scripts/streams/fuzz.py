@@ -15,7 +15,7 @@ READ_SLOT = """
 class Publisher:
     def __init__(self, url: str) -> None:
         self.connection = psycopg.connect(url, autocommit=True, prepare_threshold=None)
-        self.connection.execute("CREATE PUBLICATION p")
+        self.connection.execute("CREATE PUBLICATION p WITH (publish_via_partition_root)")
         self.connection.execute("SELECT pg_create_logical_replication_slot('fuzz', 'pgoutput')")
 
     def changes_of(self, script: str) -> dict[str, TableChanges]:

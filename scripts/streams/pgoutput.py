@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 SHOWN_BYTES_MAX = 32
+FIRST_USER_OID = 16384
 
 
 @dataclass
@@ -22,6 +23,13 @@ class Message(io.BytesIO):
 
     def integer(self, size: int) -> int:
         return int.from_bytes(self.read(size), "big")
+
+    def name(self) -> str:
+        return b"".join(iter(lambda: self.read(1), b"\0")).decode()
+
+    def column(self) -> str:
+        _flags, name, type_oid, _typmod = self.integer(1), self.name(), self.integer(4), self.integer(4)
+        return f"{name}:{type_oid}" if type_oid < FIRST_USER_OID else name
 
     def value(self) -> str:
         kind = self.tag()
@@ -40,19 +48,21 @@ class Message(io.BytesIO):
 
 def changes_by_table(messages: Iterable[bytes]) -> dict[str, TableChanges]:
     names: dict[int, str] = {}
+    columns: dict[int, list[str]] = {}
     tables: dict[str, TableChanges] = {}
     for message in map(Message, messages):
         match message.tag():
             case "R":
                 oid = message.integer(4)
-                _schema, name, _columns = message.read().split(b"\0", 2)
-                names[oid] = name.decode()
+                names[oid], _identity = f"{message.name()}.{message.name()}", message.tag()
+                columns[oid] = [message.column() for _ in range(message.integer(2))]
             case "T":
                 count, _options = message.integer(4), message.integer(1)
                 for _ in range(count):
                     tables[names[message.integer(4)]] = TableChanges(is_truncated=True)
             case "I" | "U" | "D" as action:
-                table = tables.setdefault(names[message.integer(4)], TableChanges())
-                key, *values = message.last_row()
+                oid = message.integer(4)
+                table = tables.setdefault(names[oid], TableChanges())
+                key, *values = map("=".join, zip(columns[oid], message.last_row(), strict=True))
                 table.by_key.setdefault(key, []).append(" ".join([action, *values]))
     return tables
