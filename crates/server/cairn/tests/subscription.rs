@@ -7,6 +7,7 @@ use scratch_postgres::Postgres;
 
 use crate::process::operator::{Operator, commands_of};
 use crate::process::psql;
+use crate::wire::Wire;
 
 /// Repeats a query until it has the expected result.
 #[track_caller]
@@ -103,6 +104,30 @@ fn a_transaction_is_applied_once_or_skipped() {
     let lsn = psql(to, "SELECT substring(error FROM 'finished at ([0-9A-F/]+)') FROM cairn.jobs");
     psql(to, &format!("ALTER SUBSCRIPTION s SKIP (lsn = '{}'); ALTER SUBSCRIPTION s ENABLE", lsn.trim()));
     wait_for(to, "TABLE t ORDER BY n; SELECT subskiplsn FROM pg_subscription", "1\n2\n4\n0/0\n");
+}
+
+#[test]
+fn an_error_disables_its_own_subscription_during_a_swap_of_names() {
+    let (publisher, subscriber) = (Operator::new(), Operator::new());
+    let (from, to) = (&publisher.node.url, &subscriber.node.url);
+    psql(from, "CREATE TABLE t (n int); CREATE PUBLICATION a FOR TABLE t; CREATE PUBLICATION b");
+    psql(to, "CREATE TABLE t (n int CHECK (n <> 3))");
+    for name in ["a", "b"] {
+        psql(
+            to,
+            &format!(
+                "CREATE SUBSCRIPTION {name} CONNECTION '{from}' PUBLICATION {name} WITH (copy_data = off, disable_on_error)"
+            ),
+        );
+    }
+    let mut renamer = Wire::session(&subscriber.node.sql);
+    let swap =
+        "BEGIN; ALTER SUBSCRIPTION a RENAME TO c; ALTER SUBSCRIPTION b RENAME TO a; ALTER SUBSCRIPTION c RENAME TO b";
+    assert!(renamer.query(swap).errors.is_empty());
+    psql(from, "INSERT INTO t VALUES (3)");
+    wait_for(to, "SELECT count(*) FROM pg_stat_activity WHERE query = 'ALTER SUBSCRIPTION a DISABLE'", "1\n");
+    assert!(renamer.query("COMMIT").errors.is_empty());
+    wait_for(to, "SELECT subpublications FROM pg_subscription WHERE NOT subenabled", "{a}\n");
 }
 
 #[test]
