@@ -53,7 +53,7 @@ impl Rewrites {
         };
         let mut settings: Vec<(&str, &str)> = SETTINGS.to_vec();
         settings.extend(details.settings.iter().map(|setting| (setting.name.as_str(), setting.value.as_str())));
-        JobSession::with_settings(&self.0, &role.name, &database.name, &settings).await
+        JobSession::open(&self.0, role, database, &settings).await
     }
 
     async fn abandon(&self, job: u64, database: u32) -> SqlResult<()> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, TableDescriptor};
 use changes::subscribe::LocalSession;
 use env::BoxFuture;
 use futures::stream::{BoxStream, TryStreamExt};
@@ -48,33 +48,40 @@ struct Client<'a> {
 
 impl JobSession {
     /// The session belongs to `user` itself, so that a trigger cannot return to a more powerful role.
-    pub async fn open(server: &Arc<Server>, user: &str, database: &str) -> SqlResult<JobSession> {
-        JobSession::with_settings(server, user, database, &[]).await
-    }
-
-    /// Like [`JobSession::open`], with further settings, which take precedence. They need no privilege.
-    pub async fn with_settings(
+    /// The `further` settings take precedence, and need no privilege.
+    pub async fn open(
         server: &Arc<Server>,
-        user: &str,
-        database: &str,
+        user: &RoleDescriptor,
+        database: &DatabaseDescriptor,
         further: &[(&str, &str)],
     ) -> SqlResult<JobSession> {
         // The owner of the database can also set a default session user.
-        let identity = [("session_authorization", user)];
+        let identity = [("session_authorization", user.name.as_str())];
         let settings = identity
             .iter()
             .chain(&SETTINGS)
             .chain(further)
             .map(|&(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
-        let (user, database) = (user.to_owned(), database.to_owned());
-        server.connect(Startup { user, database, settings, is_job: true, ..Startup::default() }).await.map(JobSession)
+        let startup = Startup {
+            user: user.name.clone(),
+            database: database.name.clone(),
+            settings,
+            is_job: true,
+            ..Startup::default()
+        };
+        let session = server.connect(startup).await?;
+        if !session.is_of(user.oid, database.oid) {
+            let message = "the role or the database of the job was renamed";
+            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, message));
+        }
+        Ok(JobSession(session))
     }
 
     /// A session of a table's owner, in the table's database.
     pub async fn of_owner(server: &Arc<Server>, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<JobSession> {
-        let (user, database) = login(catalog, table)?;
-        let mut session = JobSession::open(server, &user, &database).await?;
+        let (user, database) = owner_and_database(catalog, table)?;
+        let mut session = JobSession::open(server, user, database, &[]).await?;
         if !catalog.has_trusted_search_path(table) {
             session.run("SET search_path = ''").await?;
         }
@@ -146,9 +153,15 @@ impl LocalSession for JobSession {
 
 /// The names of the table's owner and database.
 pub fn login(catalog: &Catalog, table: &TableDescriptor) -> SqlResult<(String, String)> {
+    owner_and_database(catalog, table).map(|(owner, database)| (owner.name.clone(), database.name.clone()))
+}
+
+pub fn owner_and_database<'c>(
+    catalog: &'c Catalog,
+    table: &TableDescriptor,
+) -> SqlResult<(&'c Arc<RoleDescriptor>, &'c Arc<DatabaseDescriptor>)> {
     let found = catalog.role_by_oid(table.owner).zip(catalog.database_by_oid(table.database));
-    let names = found.map(|(owner, database)| (owner.name.clone(), database.name.clone()));
-    names.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table has no owner or no database"))
+    found.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table has no owner or no database"))
 }
 
 fn no_client<T>() -> SqlResult<T> {

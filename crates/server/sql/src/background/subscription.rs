@@ -158,7 +158,7 @@ impl SubscriptionJobs {
         let found = catalog.role_by_oid(subscription.owner).zip(catalog.database_by_oid(subscription.database));
         let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, "a subscription has no owner or no database");
         let (owner, database) = found.ok_or_else(missing)?;
-        let mut session = JobSession::open(&self.server, &owner.name, &database.name).await?;
+        let mut session = JobSession::open(&self.server, owner, database, &[]).await?;
         session.run(SETTINGS).await?;
         Ok(session)
     }

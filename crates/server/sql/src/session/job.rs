@@ -19,6 +19,11 @@ impl Session {
         vector_merge::merge_batch(&self.statement_context(Placement::default()), index, progress).await
     }
 
+    pub(crate) fn is_of(&self, role: types::Oid, database: types::Oid) -> bool {
+        let state = &self.context.state;
+        state.role().oid == role && state.database.oid == database
+    }
+
     /// Makes statements fail with 40001 unless `object` still has the names and the owner that it has in `catalog`.
     pub(crate) fn pin_name(&self, catalog: &Catalog, object: types::Oid) {
         let state = &self.context.state;

@@ -15,7 +15,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
 use types::Oid;
 
-use crate::background::session::{JobSession, login};
+use crate::background::session::{JobSession, owner_and_database};
 use crate::services::Server;
 use crate::statement::owner_settings::view_settings;
 
@@ -198,8 +198,8 @@ impl Maintainer {
 
 /// A session of the view's owner, whatever the defaults of that role and of the database are.
 pub(super) async fn open_session(server: &Arc<Server>, catalog: &Catalog, view: &Table) -> SqlResult<JobSession> {
-    let ((user, database), settings) = (login(catalog, view)?, view_settings(catalog, view));
-    let mut session = JobSession::with_settings(server, &user, &database, &settings).await?;
+    let ((user, database), settings) = (owner_and_database(catalog, view)?, view_settings(catalog, view));
+    let mut session = JobSession::open(server, user, database, &settings).await?;
     session.run(SETTINGS).await?;
     Ok(session)
 }
