@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use backup::driver::{self, Driver};
 use backup::protocol::{BackupPlan, Call, PlanBackup, Request, Start, Started};
+use backup::{Archive, Scope, SourceCluster};
+use bytes::Bytes;
 use env::Env;
 use env::sync::Mutex;
-use external::ExternalDir;
+use external::{ExternalDir, Store};
 use jobs::{Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
 use prost::Message;
@@ -102,19 +105,40 @@ impl Cluster {
 
     /// Sends a request as the command line does.
     async fn call<M: Message + Default>(&mut self, lease: Lease, call: Call) -> M {
-        let (request, mut answer) = (Request { lease, call: Some(call) }, support::Answer::default());
-        self.session.parse("", "BACKUP PROTOCOL $1", &[]).await.unwrap();
-        self.session.bind("", "", vec![Some(request.encode_to_vec().into())], &[1]).await.unwrap();
-        self.session.execute("", 0, &mut answer).await.unwrap();
-        self.session.sync(&mut answer).await.unwrap();
-        let hex = answer.rows[0][0].as_deref().unwrap();
-        let bytes = (2..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
-        M::decode(&bytes.collect::<Vec<u8>>()[..]).unwrap()
+        M::decode(send(&mut self.session, &Request { lease, call: Some(call) }).await.unwrap()).unwrap()
     }
 
     async fn backups(&mut self) -> Vec<String> {
         let listed = self.run("LIST BACKUPS IN 'file:a'").await;
         listed.lines().map(|line| line.split('|').nth(1).unwrap().to_owned()).collect()
+    }
+}
+
+async fn send(session: &mut Session, request: &Request) -> SqlResult<Bytes> {
+    let mut answer = support::Answer::default();
+    session.parse("", "BACKUP PROTOCOL $1", &[]).await?;
+    session.bind("", "", vec![Some(request.encode_to_vec().into())], &[1]).await?;
+    session.execute("", 0, &mut answer).await?;
+    session.sync(&mut answer).await?;
+    let hex = answer.rows[0][0].as_deref().unwrap();
+    Ok((2..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect())
+}
+
+/// Leaves out the fields that the command line of cluster version 7 does not know.
+struct OlderClient(Arc<Server>);
+
+#[async_trait]
+impl backup::protocol::Cluster for OlderClient {
+    async fn call(&self, request: &Request) -> SqlResult<Bytes> {
+        let mut request = request.clone();
+        match &mut request.call {
+            Some(Call::PlanRestore(selection) | Call::Publish(selection)) => selection.cluster = 0,
+            Some(Call::Load(load)) => {
+                load.plan.relocations.iter_mut().for_each(|it| (it.oids, it.kept_oids) = (None, None))
+            }
+            _ => {}
+        }
+        send(&mut support::connect(&self.0).await, &request).await
     }
 }
 
@@ -417,6 +441,27 @@ fn oids_that_cannot_be_replaced_are_restored_if_they_keep_their_meaning() {
             assert!(error.starts_with("0A000"), "{table}: {error}");
         }
         successor.run("RESTORE TABLE built_in AS later FROM 'file:a'").await;
+    });
+}
+
+#[test]
+fn an_older_client_restores_only_oids_that_keep_their_meaning() {
+    support::block_on(async {
+        let files = ExternalDir::in_memory();
+        let (mut source, mut other) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
+        source.run("CREATE ROLE alice; CREATE TABLE t (r regrole); INSERT INTO t VALUES ('alice')").await;
+        source.run("BACKUP TO 'file:a'").await;
+        other.run("CREATE ROLE eve; CREATE ROLE alice").await;
+        for (cluster, expected) in [(&source, None), (&other, Some("0A000"))] {
+            let store = Store::of_url("file:a", Some(&files), false).unwrap();
+            let archive = Archive::open(&cluster.env, store, None).await.unwrap();
+            let point = archive.restore_point(None, SourceCluster::Named(1)).await.unwrap();
+            let (client, scope) =
+                (OlderClient(cluster.server.clone()), Scope::database("cairn", Some("copy")).unwrap());
+            let lease = driver::start(&client, true, String::new()).await.unwrap().job.lease();
+            let restored = Driver::new(&cluster.env, &client, &archive, lease).restore(&point, &scope).await;
+            assert_eq!(restored.as_ref().err().map(SqlError::state), expected);
+        }
     });
 }
 
