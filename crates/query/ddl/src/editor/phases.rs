@@ -134,9 +134,9 @@ impl Editor<'_> {
     }
 
     async fn end_phase(&self, phase: Phase<'_>) -> SqlResult<()> {
-        let (txn, before) = (self.cx.txn, self.cx.catalog);
+        let (txn, before) = (self.cx.txn, self.catalog_without_edits());
         let (mut written, mut descriptors) = (BTreeSet::new(), Vec::new());
-        for (storage, table) in self.stored_tables() {
+        for (storage, table) in stored_tables(&before, self.database()) {
             if txn.owns(&table_span(storage)) {
                 txn.keep(table_span(storage));
             }
@@ -162,12 +162,23 @@ impl Editor<'_> {
         phase.end(self.next_note()?, written.into_iter().collect(), descriptors)
     }
 
-    /// The tables that are logged or may become so, with their storage before the statement.
-    fn stored_tables(&self) -> Vec<(TableId, Oid)> {
-        let all = self.cx.catalog.relations(self.database()).into_iter();
-        let tables = all.filter(|table| table.is_table() && !table.is_temporary());
-        tables.filter_map(|table| Some((table.storage()?, table.oid))).collect()
+    /// What the statement's triggers and functions have changed belongs to the phase that it ends, like their writes.
+    fn catalog_without_edits(&self) -> Catalog {
+        let mut catalog = Catalog::clone(self.cx.catalog);
+        for id in self.catalog.changed_since(self.cx.catalog).into_iter().filter(|id| !self.edited.contains(id)) {
+            match self.descriptor(id) {
+                Some(descriptor) => catalog.put_own(descriptor),
+                None => catalog.remove(id.0, id.1),
+            }
+        }
+        catalog
     }
+}
+
+/// The tables that are logged or may become so, with their storage.
+fn stored_tables(catalog: &Catalog, database: Oid) -> Vec<(TableId, Oid)> {
+    let tables = catalog.relations(database).into_iter().filter(|table| table.is_table() && !table.is_temporary());
+    tables.filter_map(|table| Some((table.storage()?, table.oid))).collect()
 }
 
 /// No consumer reads a new table through a new publication yet, so restoring a dump copies nothing.
