@@ -117,6 +117,7 @@ async fn alter_descendants(
         return Ok(());
     }
     for child in inheritance::tree(editor, &table).iter().skip(1) {
+        check_not_dropped(editor, child)?;
         inheritance::require_owner(editor, child)?;
         alter_one(editor, child.oid, actions, Scope::Child, &mut added).await?;
     }
@@ -180,11 +181,21 @@ async fn run_steps(
             Step::ColumnKeys(column) => alteration.add_column_keys(editor, column).await?,
             Step::ColumnConstraints(column) => alteration.add_column_constraints(editor, column).await?,
         }
+        check_not_dropped(editor, &alteration.original)?;
     }
     if scope == Scope::Child {
         alteration.inherit(editor, added).await?;
     }
     alteration.finish(editor).await
+}
+
+/// A CASCADE can reach a table that the statement alters, through a function in its partition key.
+fn check_not_dropped(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
+    if editor.catalog.table(table.oid).is_none() {
+        let message = format!("cannot drop table \"{}\" while it is being altered", table.name);
+        return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
+    }
+    Ok(())
 }
 
 /// True if the statement only sets options and validates committed constraints. Concurrent writers enforce those themselves,
