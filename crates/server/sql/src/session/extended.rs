@@ -194,6 +194,7 @@ impl Session {
         let mut borrowed = cx.session().portals.borrow(name).ok_or_else(|| no_such_portal(name))?;
         let portal = &mut *borrowed;
         self.admission.admit(cx, &portal.prepared).await?;
+        let is_first = matches!(portal.progress, Progress::Bound(_));
         if let Progress::Bound(params) = &portal.progress {
             let request = Request { described: portal.described.as_deref(), ..Request::new(&portal.prepared, params) };
             let execution = retry(cx, Unit::Statement, &mut OpenPortal { request, first: rows_max }).await?;
@@ -217,13 +218,15 @@ impl Session {
                 return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
             }
         };
+        // The rows that were computed for an earlier message are formatted under the present settings.
+        let mut styles = if is_first { execution.take_styles() } else { Default::default() };
         let mut sent = 0;
         while sent < rows_max
             && let Some(rows) = cx.guard(execution.resume((rows_max - sent).min(executor::BATCH_ROWS))).await?
         {
             sent += rows.len();
             scope.refresh();
-            cx.guard(out.rows(execution.fields().unwrap_or_default(), &rows, &scope.eval())).await?;
+            cx.guard(styles.send(out, execution.fields().unwrap_or_default(), &rows, &scope.eval())).await?;
         }
         transaction::queue_notifications(cx.session())?;
         self.report(out)?;

@@ -49,12 +49,13 @@ impl Session {
     ) -> SqlResult<Produced> {
         self.admission.admit(cx, request.prepared).await?;
         let mut scope = None;
-        let execution =
+        let mut execution =
             retry(cx, Unit::Statement, &mut Drain { request, results, scope: &mut scope, failed_plan }).await?;
+        let styles = execution.take_styles();
         if let (Some(fields), Some(scope)) = (execution.fields(), &scope) {
             *stored = results.take_stored(execution.shape()).map(Box::new);
             if stored.is_none() {
-                results.flush(fields, &scope.eval()).await?;
+                results.flush(fields, styles, &scope.eval()).await?;
             }
         }
         self.report(results.out())?;
@@ -152,6 +153,10 @@ impl Drain<'_, '_> {
                 scope.refresh();
                 self.results.rows(fields, rows, &scope.eval()).await?;
             }
+        }
+        // The results of a write are formatted under the settings that its AFTER triggers leave.
+        if execution.planned().is_some_and(|planned| planned.writes) {
+            self.scope.iter_mut().for_each(EvalScope::refresh);
         }
         Ok(())
     }

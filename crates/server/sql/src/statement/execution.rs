@@ -11,6 +11,7 @@ use sqlstate::{Retry, SqlError, SqlResult};
 use types::Row;
 
 use super::Planned;
+use super::row_styles::RowStyles;
 
 /// How the rows of a statement are going to be consumed.
 #[derive(Clone, Copy)]
@@ -39,6 +40,8 @@ pub struct Execution {
     has_failed: bool,
     /// The error of the row that follows `ready`. See [`Execution::read_ahead`].
     deferred_error: Option<SqlError>,
+    /// Set for a query whose rows are buffered while it may change their text form.
+    styles: Option<Box<RowStyles>>,
 }
 
 /// What the client is told about a result besides its rows.
@@ -110,6 +113,7 @@ impl Execution {
             count: 0,
             has_failed: false,
             deferred_error: None,
+            styles: None,
         }
     }
 
@@ -136,7 +140,9 @@ impl Execution {
     ) -> Execution {
         let running =
             Some(Box::new(Running { root, ctx, demand, unchanged_for, unchanged_max: usize::MAX, is_detached: false }));
-        Execution { running, ..Execution::new(ResultShape::Planned(planned)) }
+        let is_buffered_query = !planned.writes && (planned.locks || planned.calls_volatile_routine);
+        let styles = (is_buffered_query && planned.setting_use.may_change_output()).then(Box::default);
+        Execution { running, styles, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
     pub(super) fn of_point_update(planned: Arc<Planned>, is_found: bool) -> Execution {
@@ -183,6 +189,11 @@ impl Execution {
 
     fn changes_rows(&self) -> bool {
         self.planned().is_some_and(|planned| planned.changes_rows)
+    }
+
+    /// The styles of the rows that have been computed so far. Those of later rows are not recorded.
+    pub fn take_styles(&mut self) -> RowStyles {
+        self.styles.take().map(|styles| *styles).unwrap_or_default()
     }
 
     /// True while it needs its transaction.
@@ -315,6 +326,9 @@ impl Execution {
         running.request(wanted)?;
         let Running { root, ctx, .. } = &mut *running;
         let batch = root.next(ctx).await?;
+        if let (Some(styles), Some(batch)) = (&mut self.styles, &batch) {
+            styles.record(ctx, batch.len())?;
+        }
         self.has_failed = false;
         match &batch {
             // The root does not count changed rows if it only projects the RETURNING list of a nested write.

@@ -47,6 +47,7 @@ mod restricted;
 mod results;
 pub mod retry;
 mod row_buffer;
+mod row_styles;
 pub mod runner;
 pub mod server_file;
 mod session_context;

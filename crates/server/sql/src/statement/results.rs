@@ -11,6 +11,7 @@ use sqlstate::SqlResult;
 use txn::Scratch;
 use types::{EvalContext, Row};
 
+use super::row_styles::RowStyles;
 use super::{Output, Planned, ResultShape, RowBuffer};
 
 pub struct ResultWriter<'a> {
@@ -92,11 +93,12 @@ impl<'a> ResultWriter<'a> {
     }
 
     /// Sends the buffered rows of a statement that has succeeded.
-    pub async fn flush(&mut self, fields: &[Field], eval: &EvalContext<'_>) -> SqlResult<()> {
+    pub async fn flush(&mut self, fields: &[Field], mut styles: RowStyles, eval: &EvalContext<'_>) -> SqlResult<()> {
         self.describe(fields)?;
         while !self.buffer.is_empty() {
             let rows = self.buffer.pop()?;
-            self.send(fields, &rows, eval).await?;
+            self.has_sent = true;
+            styles.send(&mut *self.out, fields, &rows, eval).await?;
         }
         Ok(())
     }

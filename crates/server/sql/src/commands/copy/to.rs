@@ -65,7 +65,7 @@ pub async fn run(
     let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
     let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
     let mut execution = runner::open(cx, &snapshot, invocation, consumer).await?;
-    let mut scope = cx.eval_scope();
+    let (mut scope, mut styles) = (cx.eval_scope(), execution.take_styles());
     let work = async {
         let mut out = peer.sink(cx, options.format, fields.len()).await?;
         let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
@@ -76,7 +76,7 @@ pub async fn run(
             scope.refresh();
             let eval = scope.eval();
             for row in rows.iter() {
-                writer.put(&mut piece.data, row, &eval)?;
+                writer.put(&mut piece.data, row, &styles.take(1, eval).1)?;
                 piece.end_message();
                 progress.rows += 1;
                 if piece.data.len() >= PIECE_BYTES {
