@@ -116,7 +116,7 @@ impl Scan {
         self
     }
 
-    /// A scan whose filter, which no range could evaluate, is evaluated by the operator above.
+    /// A scan whose filter is evaluated only by the operator above.
     pub fn unfiltered(node: PlanRef<plan::Scan>, demand: &Demand) -> Scan {
         Scan { filter: None, ..Scan::for_demand(node, demand) }
     }
@@ -131,7 +131,11 @@ impl Scan {
     async fn open_fragment(&mut self, ctx: &Context) -> SqlResult<Option<FragmentScan>> {
         let (node, key_filters) = (&self.node, &self.key_filters);
         let rows = |filter, reduction| Wanted { filter, key_filters, reduction, is_small: false };
-        match FragmentScan::open(ctx, node, rows(node.filter.as_ref(), wanted_columns(node))).await? {
+        let filtered = match node.filter.is_some() && self.filter.is_none() {
+            true => None,
+            false => FragmentScan::open(ctx, node, rows(node.filter.as_ref(), wanted_columns(node))).await?,
+        };
+        match filtered {
             None if node.filter.is_some() => {
                 let all_columns = Reduction::Rows { is_wanted: vec![true; node.columns.len()] };
                 FragmentScan::open(ctx, node, rows(None, all_columns)).await
@@ -158,6 +162,7 @@ impl Scan {
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
         let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();
         if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, &targets)
+            && self.filter.is_some()
             && !(may_stop_early && can_fail(filter))
         {
             reader.push_down(ctx, filter, self.lock.is_some()).await;

@@ -120,9 +120,13 @@ impl Stepping {
             Node::Modify(modify) => !matches!(modify.operation, Operation::Insert(_)) || !may_change(consumer),
             _ => false,
         };
-        if !self.unchanged_for.is_always_all() && !self.plan.calls_set_config && consumers.any(needs_batches) {
+        if self.may_change_above() && !self.plan.calls_set_config && consumers.any(needs_batches) {
             self.unchanged_for = Demand::default();
         }
+    }
+
+    pub fn may_change_above(&self) -> bool {
+        !self.unchanged_for.is_always_all()
     }
 
     pub fn is_change_certain(&self) -> bool {

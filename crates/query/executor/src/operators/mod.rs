@@ -54,7 +54,11 @@ pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
 pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
     let operator = deeper(|| match scope.stepping.enter(plan) {
         None => open_node(plan, scope, demand, Step::default()),
-        Some((step, of_inputs)) => open_node(plan, &scope.with_stepping(of_inputs), demand, step),
+        Some((step, of_inputs)) => {
+            let may_combine = step.is_limited() && !scope.stepping.may_change_above();
+            let operator = open_node(plan, &scope.with_stepping(of_inputs), demand, step)?;
+            Ok(if may_combine { rebatch::wrap(operator, plan, scope, demand) } else { operator })
+        }
     })?;
     let operator = scope.measured(plan, operator);
     Ok(match shuffled_stage(plan) {
@@ -72,7 +76,6 @@ fn shuffled_stage(plan: &PlanRef) -> Option<Stage> {
 fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlResult<BoxOperator> {
     // A streaming operator passes its consumer's demand on. A blocking one reads all of its input.
     let streamed = || open_for(&plan.input(0), scope, demand);
-    let batched = || streamed().map(|input| rebatch::wrap(input, &plan.input(0), scope, demand));
     let whole = || open(&plan.input(0), scope);
     let growing = |output_rows| growing::open(&plan.input(0), scope, open_for, demand, output_rows);
     let in_order = |ordered: bool| if ordered { growing(usize::MAX) } else { whole() };
@@ -92,8 +95,8 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
             Box::new(join::ExistenceJoin::open(plan, scope, open_for, demand, step)?)
         }
         Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand, step)?),
-        Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(batched()?, *kind, plan, demand, step)),
-        Node::Apply(_) => apply::open(batched()?, plan, scope, open_for, demand, step),
+        Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand, step)),
+        Node::Apply(_) => apply::open(streamed()?, plan, scope, open_for, demand, step),
         Node::Aggregate { ordered, .. } => {
             Box::new(aggregate::Aggregation::over(plan, in_order(*ordered)?, scope).for_demand(demand))
         }

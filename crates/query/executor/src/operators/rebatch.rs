@@ -1,10 +1,10 @@
-//! Combines the single rows of a routine that could change settings, so that their lookups can still share requests.
+//! Combines the single rows of a routine that could change settings, so that the operators above still get batches.
 //!
 //! If computing a row does change settings, that change is postponed until the rows before it have been consumed. From then on
 //! rows pass singly.
 
 use columnar::fragment::KeyFilter;
-use planner::plan::{Node, Plan};
+use planner::plan::Plan;
 use sqlstate::SqlResult;
 
 use crate::batch::COMPUTED_BYTES;
@@ -28,12 +28,7 @@ enum State {
 
 /// `input` is the operator of `plan`.
 pub fn wrap(input: BoxOperator, plan: &Plan, scope: &Scope, demand: &Demand) -> BoxOperator {
-    let may_split = |node: &Node| node.may_run_statements() || matches!(node, Node::CteScan { .. });
-    if !scope.stepping.splits_as_precaution()
-        || !plan.nodes().any(may_split)
-        || plan.has_effects()
-        || scope.drives_writes(plan)
-    {
+    if !scope.stepping.splits_as_precaution() || plan.has_effects() || scope.drives_writes(plan) {
         return input;
     }
     Box::new(Rebatch { input, demand: demand.clone(), state: State::NotStarted, error: DeferredError::default() })
