@@ -121,6 +121,10 @@ class Generator:
         for table in self.schema.tables.values():
             if table.rule is not None:
                 table.written_keys.clear()
+        return self.set_actions()
+
+    def set_actions(self) -> list[str]:
+        """It also makes PostgreSQL describe its tables again, which the renaming of a schema or a root does not."""
         actions = ALL_ACTIONS if self.schema.publishes_all_actions else "insert, truncate"
         return [f"ALTER PUBLICATION p SET (publish = '{actions}')"]
 
@@ -141,7 +145,7 @@ class Generator:
         table.written_keys.clear()
         old, table.extra_column = table.extra_column, self.fresh_name()
         if old is None:
-            return [f"ALTER TABLE {name} ADD {table.extra_column} int DEFAULT 8"]
+            return [f"ALTER TABLE {name} ADD {table.extra_column} int"]
         if self.random.random() < 0.5:
             return [f"ALTER TABLE {name} RENAME {old} TO {table.extra_column}"]
         table.extra_column = None
@@ -151,11 +155,11 @@ class Generator:
         (old, table), new = self.table(), self.fresh_name()
         table.written_keys.clear()
         self.schema.tables[new] = self.schema.tables.pop(old)
-        return [f"ALTER TABLE {old} RENAME TO {new}"]
+        return [f"ALTER TABLE {old} RENAME TO {new}", *self.set_actions()]
 
     def rename_schema(self) -> list[str]:
         old, self.schema.name = self.schema.name, "two" if self.schema.name == "one" else "one"
-        return [f"ALTER SCHEMA {old} RENAME TO {self.schema.name}"]
+        return [f"ALTER SCHEMA {old} RENAME TO {self.schema.name}", *self.set_actions()]
 
     def rename_label(self) -> list[str]:
         old, self.schema.label = self.schema.label, self.fresh_name()
