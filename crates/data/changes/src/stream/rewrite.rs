@@ -95,7 +95,11 @@ impl Rewrite<'_> {
         if !has_keys {
             return Ok(None);
         }
-        let keep = |old: Entry, new: Entry| Ok([old, new]);
+        // A new row still holds the values of the columns that were dropped after the rewrite.
+        let keep = |old: Entry, new: Entry| -> SqlResult<[Entry; 2]> {
+            let is_equal = old == new || old == self.new.encode(&self.new.decode(&new.key, &new.value)?)?;
+            Ok([if is_equal { new.clone() } else { old }, new])
+        };
         let matching = self.join(self.begin(olds).await?, |_, entry| Ok(entry.key.clone()), keep).await?;
         if matching.has_duplicates || !self.follows_keys {
             return Ok(Some(matching).filter(|matching| !matching.has_duplicates));
