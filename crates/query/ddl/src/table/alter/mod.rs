@@ -43,28 +43,36 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
             if alter.concurrently {
                 online::check_statement(editor, &table, &alter.actions)?;
             }
-            for action in &alter.actions {
-                check_applies(&table, action)?;
-                recursion::check_action(editor, &table, action, alter.only)?;
+            for group in order::groups(&alter.actions) {
+                alter_tree(editor, table.oid, &group, alter.only).await?;
             }
-            let actions: Vec<_> = alter.actions.iter().map(|action| by_column(&table, action)).collect();
-            if !alter.only {
-                recursion::drop_inherited_defaults(editor, &table, &actions);
-            }
-            let mut added = AddedColumns::new();
-            alter_one(editor, table.oid, &actions, Scope::Named { only: alter.only }, &mut added).await?;
-            if alter.only {
-                recursion::leave_to_children(editor, &table, &actions);
-            } else {
-                alter_descendants(editor, table.oid, &actions, added).await?;
-            }
-            existing_rows::check_foreign_keys(editor, true).await?;
             if alter.concurrently {
                 return online::check_referenced_indexes(editor, &editor.table(table.oid));
             }
             Ok(())
         }
     }
+}
+
+/// Applies a group of subcommands to a table and, unless `only` is set, to its descendants.
+async fn alter_tree(editor: &mut Editor<'_>, table: Oid, actions: &[&AlterTableAction], only: bool) -> SqlResult<()> {
+    let table = editor.table(table);
+    for action in actions {
+        check_applies(&table, action)?;
+        recursion::check_action(editor, &table, action, only)?;
+    }
+    let actions: Vec<_> = actions.iter().map(|action| by_column(&table, action)).collect();
+    if !only {
+        recursion::drop_inherited_defaults(editor, &table, &actions);
+    }
+    let mut added = AddedColumns::new();
+    alter_one(editor, table.oid, &actions, Scope::Named { only }, &mut added).await?;
+    if only {
+        recursion::leave_to_children(editor, &table, &actions);
+    } else {
+        alter_descendants(editor, table.oid, &actions, added).await?;
+    }
+    existing_rows::check_foreign_keys(editor, true).await
 }
 
 /// Turns the drop of a plain not-null constraint into DROP NOT NULL.

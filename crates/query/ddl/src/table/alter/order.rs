@@ -27,6 +27,29 @@ pub enum Step<'a> {
     ColumnConstraints(&'a ColumnDefinition),
 }
 
+/// Divides the subcommands into groups that run like consecutive statements.
+///
+/// Unlike in PostgreSQL, ATTACH and DETACH PARTITION can be part of a list. The other subcommands reach only the partitions that
+/// stay, so they run after a partition has left and before one joins.
+pub fn groups(actions: &[AlterTableAction]) -> Vec<Vec<&AlterTableAction>> {
+    let (mut before, mut others, mut after) = (Vec::new(), Vec::new(), Vec::new());
+    let mut attached: Vec<&str> = Vec::new();
+    for action in actions {
+        match action {
+            AlterTableAction::AttachPartition { partition, .. } => {
+                attached.push(partition.name.as_str());
+                after.push(action);
+            }
+            AlterTableAction::DetachPartition { partition, .. } if attached.contains(&partition.name.as_str()) => {
+                after.push(action);
+            }
+            AlterTableAction::DetachPartition { .. } => before.push(action),
+            _ => others.push(action),
+        }
+    }
+    [before, others, after].into_iter().filter(|group| !group.is_empty()).collect()
+}
+
 /// The steps in execution order, each with the position of its subcommand.
 pub fn steps(actions: &[AlterTableAction]) -> Vec<(usize, Step<'_>)> {
     let mut steps = Vec::with_capacity(actions.len());

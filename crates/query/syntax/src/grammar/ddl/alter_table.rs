@@ -26,14 +26,7 @@ impl Parser<'_> {
             let object = ObjectReference::new(kind, name);
             return Ok(ddl(Ddl::SetSchema { object, if_exists, schema: self.name()? }));
         }
-        // ATTACH and DETACH cannot be combined with other subcommands.
-        let actions = if self.is(Kw::Attach) {
-            vec![self.attach_partition(kind)?]
-        } else if self.is(Kw::Detach) {
-            vec![self.detach_partition()?]
-        } else {
-            self.list(Self::alter_table_action)?
-        };
+        let actions = self.list(|parser| parser.alter_table_action(kind))?;
         Ok(ddl(Ddl::AlterTable(AlterTable { kind, name, if_exists, only, concurrently, actions })))
     }
 
@@ -51,7 +44,7 @@ impl Parser<'_> {
         Ok(ddl(Ddl::Rename(Rename { object, if_exists, to: self.name()? })))
     }
 
-    fn alter_table_action(&mut self) -> SyntaxResult<AlterTableAction> {
+    fn alter_table_action(&mut self, kind: ObjectKind) -> SyntaxResult<AlterTableAction> {
         if let Some(action) = self.set_trigger_state()? {
             return Ok(action);
         }
@@ -106,6 +99,8 @@ impl Parser<'_> {
                 self.expect_kws(&[Kw::Cluster, Kw::On])?;
                 Ok(AlterTableAction::ClusterOn(self.name()?))
             }
+            Kw::Attach => self.attach_partition(kind),
+            Kw::Detach => self.detach_partition(),
             Kw::Replica => self.replica_identity().map(AlterTableAction::ReplicaIdentity),
             _ => self.alter_table_unsupported(keyword),
         }
