@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind};
+use catalog::{Catalog, ColumnId, Descriptor, DescriptorId, DescriptorKind, ObjectId, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
+use types::{Oid, SqlType};
 
 use super::Editor;
 
@@ -90,24 +90,42 @@ impl Editor<'_> {
         let mut own = self.edited.iter().filter_map(|edited| self.descriptor(*edited));
         match session.get(id.0, id.1) {
             Some((_, theirs)) => {
-                self.with_other_fields(session, &theirs).iter().any(|used| self.edited.contains(used))
-                    || own.any(|own| share_a_name(&own, &theirs) || self.with_other_fields(session, &own).contains(&id))
+                misfits(session, &self.catalog, &theirs).iter().any(|used| self.edited.contains(used))
+                    || own.any(|own| share_a_name(&own, &theirs) || misfits(&self.catalog, session, &own).contains(&id))
             }
             None => own.any(|own| self.referenced_by(&own).contains(&id)),
         }
     }
+}
 
-    /// The relations that a descriptor uses, and whose columns differ between the statement's catalog and the session's.
-    fn with_other_fields(&self, session: &Catalog, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
-        let mut used = self.referenced_by(descriptor);
-        if let Descriptor::Relation(table) = descriptor {
-            used.extend(session.types_stored_in(table));
-        }
-        used.retain(|(_, oid)| {
-            self.catalog.table(*oid).zip(session.table(*oid)).is_some_and(|(own, theirs)| !own.has_same_fields(theirs))
-        });
-        used
+/// The relations that have changed in `other` in a way that does not fit a descriptor of `source`.
+fn misfits(source: &Catalog, other: &Catalog, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
+    let versions = |oid: Oid| source.table(oid).zip(other.table(oid));
+    let (mut found, mut is_table) = (BTreeSet::new(), false);
+    if let Descriptor::Relation(table) = descriptor {
+        is_table = table.is_table();
+        found = source.types_stored_in(table);
+        found.retain(|(_, oid)| versions(*oid).is_some_and(|(old, new)| !old.has_same_fields(new)));
     }
+    for edge in descriptor.dependencies() {
+        let id = edge.referenced.descriptor();
+        let Some((old, new)) = versions(id.1).filter(|_| id != descriptor.id()) else { continue };
+        let is_kept = |column: ColumnId| field(old, column) == field(new, column);
+        let fits = match edge.referenced {
+            ObjectId::Column { column, .. } => is_kept(column),
+            _ if is_table => old.has_same_fields(new),
+            // A new column does no harm to a view or a function.
+            _ => old.visible_columns().all(|column| is_kept(column.id)),
+        };
+        if !fits {
+            found.insert(id);
+        }
+    }
+    found
+}
+
+fn field(table: &TableDescriptor, column: ColumnId) -> Option<(&str, SqlType)> {
+    table.visible_columns().find(|it| it.id == column).map(|it| (it.name.as_str(), it.ty))
 }
 
 fn share_a_name(a: &Descriptor, b: &Descriptor) -> bool {
