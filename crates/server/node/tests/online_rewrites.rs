@@ -432,6 +432,29 @@ async fn the_functions_that_a_body_may_call_stay_as_they_are() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_row_types_that_a_body_declares_stay_as_they_are() {
+    let (cluster, client) = start(1).await;
+    let objects = "CREATE TABLE shape (x int); CREATE TABLE unrelated (x int);
+        CREATE MATERIALIZED VIEW summary AS SELECT 1 AS x;
+        CREATE FUNCTION wrap(int) RETURNS text LANGUAGE plpgsql
+            AS 'DECLARE r shape; s summary; BEGIN r.x := $1; s.x := $1; RETURN r::text || s::text; END'";
+    client.batch_execute(&format!("{SCHEMA}; {objects}")).await.unwrap();
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ALTER code TYPE text USING wrap(code)").await;
+    let cases = [
+        ("ALTER TABLE shape ADD y int", "55006"),
+        ("ALTER TABLE shape RENAME TO form", "55006"),
+        ("DROP TABLE shape", "55006"),
+        ("DROP MATERIALIZED VIEW summary", "55006"),
+        ("CREATE INDEX ON shape (x)", "0 rows"),
+        ("ALTER TABLE unrelated ADD y int", "0 rows"),
+        ("DELETE FROM closed", "1 rows"),
+    ];
+    check(&client, &cases).await;
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    check(&client, &[("SELECT count(*) FROM t WHERE code = wrap(id)", "1100"), ("DROP TABLE shape", "0 rows")]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_old_types_of_converted_columns_stay_as_they_are() {
     let (cluster, client) = start(1).await;
     let columns = "CREATE TYPE mood AS ENUM ('calm'); CREATE TYPE spot AS (x int);

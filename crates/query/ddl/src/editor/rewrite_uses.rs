@@ -33,6 +33,7 @@ pub fn redefined_by<'c>(
     let may_matter = |(kind, oid): DescriptorId| {
         let found = after.get(kind, oid).or_else(|| before.get(kind, oid));
         found.is_some_and(|(_, descriptor)| UsedDefinitions::may_include(&descriptor))
+            || before.table(oid).is_some_and(|old| has_lost_row_type(old, after))
     };
     if !changed.any(may_matter) {
         return Vec::new();
@@ -42,6 +43,12 @@ pub fn redefined_by<'c>(
         (definitions(before, rewrite) != definitions(after, rewrite)).then_some((table, rewrite.job))
     });
     redefined.collect()
+}
+
+/// True if a declaration that names the table, as with `%ROWTYPE`, has another meaning in `after`.
+fn has_lost_row_type(old: &Table, after: &Catalog) -> bool {
+    let is_kept = |new: &Table| new.schema == old.schema && new.name == old.name && new.has_same_fields(old);
+    !old.is_temporary() && !after.table(old.oid).is_some_and(is_kept)
 }
 
 fn direct_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {

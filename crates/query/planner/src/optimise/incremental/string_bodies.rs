@@ -42,8 +42,8 @@ impl StringBodies {
         let relations = catalog.relations(database).into_iter().filter(|it| is_mere_definition(&it.kind));
         named.extend(relations.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::Relation(it.oid)));
         // A table supplies types, as in `%TYPE`. Only a named one counts, or each new partition would be a change.
-        let tables = catalog.relations(database).into_iter().filter(|it| it.is_table() && occurs(it.schema, &it.name));
-        named.extend(tables.map(|it| ObjectId::Relation(it.oid)));
+        let tables = catalog.relations(database).into_iter().filter(|it| it.is_table() || it.stores_rows());
+        named.extend(tables.filter(|it| occurs(it.schema, &it.name)).map(|it| ObjectId::Relation(it.oid)));
         for kind in [TextSearchKind::Configuration, TextSearchKind::Dictionary] {
             let objects = catalog.text_search_objects(database, kind).into_iter();
             named.extend(objects.filter(|it| is_named(it.schema, &it.name)).map(|it| ObjectId::TextSearch(it.oid)));
