@@ -107,6 +107,16 @@ fn an_absent_key_gets_the_default_and_sequences_move_past_the_rows() {
 }
 
 #[test]
+fn an_import_into_a_partition_moves_the_sequences_of_its_ancestors() {
+    let script = r#"psql -Xq -c "CREATE TABLE p (id int GENERATED ALWAYS AS IDENTITY, n serial) PARTITION BY LIST (id);
+            CREATE TABLE middle PARTITION OF p DEFAULT PARTITION BY LIST (n);
+            CREATE TABLE leaf (n int NOT NULL, id int NOT NULL); ALTER TABLE middle ATTACH PARTITION leaf DEFAULT"
+        printf 'id,n\n7,20\n' | cairn import - --table leaf
+        psql -XAtq -c 'INSERT INTO p DEFAULT VALUES RETURNING id, n'"#;
+    Operator::new().prints(script, "8|21");
+}
+
+#[test]
 #[cfg_attr(not(feature = "dumps"), ignore = "needs the feature dumps")]
 fn a_dump_of_mysql_keeps_its_defaults_checks_and_generated_values() {
     let operator = Operator::new();

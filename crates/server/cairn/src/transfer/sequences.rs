@@ -1,16 +1,30 @@
 //! Moves the sequences of existing tables past the values that an import has loaded.
 
+use std::collections::BTreeSet;
+
 use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::{Client, Error};
 
-use super::table::Table;
+use super::table::{self, Table};
 use crate::connect;
+
+const ANCESTORS: &str =
+    "SELECT relid::text FROM pg_partition_ancestors($1::text::regclass) WHERE relid <> $1::text::regclass";
 
 /// Runs after the commit, because `setval` cannot be rolled back. Returns notes for the user.
 pub async fn advance(client: &Client, table: &Table) -> Vec<String> {
     let mut notes = Vec::new();
-    for column in &table.columns {
+    let ancestors = ancestors(client, table).await.unwrap_or_else(|error| {
+        let why = connect::describe(&error).0;
+        notes.push(format!("the sequences of the parents of {} may be behind its values: {why}", table.name));
+        Vec::new()
+    });
+    let mut seen = BTreeSet::new();
+    for column in table.columns.iter().chain(ancestors.iter().flat_map(|ancestor| &ancestor.columns)) {
         let Some(sequence) = &column.sequence else { continue };
+        if !seen.insert((&column.name, sequence)) {
+            continue;
+        }
         match advance_one(client, &table.name, &escape_identifier(&column.name), sequence).await {
             Ok(moved) => notes.extend(moved.map(|last| format!("the sequence {sequence} now continues after {last}"))),
             Err(error) => notes.push(format!(
@@ -21,6 +35,16 @@ pub async fn advance(client: &Client, table: &Table) -> Vec<String> {
         }
     }
     notes
+}
+
+/// The partitioned tables above a partition. Their sequences fill its rows too.
+async fn ancestors(client: &Client, partition: &Table) -> Result<Vec<Table>, Error> {
+    connect::clear_search_path(client).await?;
+    let mut ancestors = Vec::new();
+    for row in client.query(ANCESTORS, &[&partition.name]).await? {
+        ancestors.extend(table::find(client, row.get::<_, &str>(0)).await?);
+    }
+    Ok(ancestors)
 }
 
 /// The names are SQL. Returns the new position, unless the sequence was ahead.
