@@ -39,7 +39,10 @@ impl InitPlan {
     /// Replaces the body by one that fails where it needs the value.
     fn defer(&mut self, error: SqlError) -> SqlResult<()> {
         let (value, body) = (self.plan.input(0), self.plan.input(1));
-        if !is_confined_to_subquery(&error) || body.nodes().any(Node::is_write) {
+        // Nothing would undo the writes and locks that preceded the error, including those of a CTE's functions.
+        let may_have_effects = !value.is_repeatable()
+            || self.scope.runs_statements && value.nodes().any(|node| matches!(node, Node::CteScan { .. }));
+        if may_have_effects || !is_confined_to_subquery(&error) || body.nodes().any(Node::is_write) {
             return Err(error);
         }
         let mut failing = Plan::clone(&body);
