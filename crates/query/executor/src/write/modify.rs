@@ -33,7 +33,7 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator> {
     let node = node_part!(plan, Node::Modify(node) => &**node);
     // A volatile function in the input must see the rows that were written before it is called.
-    let input_runs_statements = node.input.may_run_statements();
+    let input_runs_statements = node.input.may_run_statements_between_rows();
     let table = &node.table;
     let may_observe_input = !table.triggers.is_empty()
         || !table.checks.is_empty()
@@ -187,7 +187,7 @@ impl Modification {
 
     /// Whether each input row must be written before the next one is computed.
     pub fn needs_single_rows(&self, ctx: &Context) -> bool {
-        self.node.input.may_run_statements() || self.observes_input(ctx)
+        self.node.input.may_run_statements_between_rows() || self.observes_input(ctx)
     }
 
     /// Whether the stages of a row could see the side effects of computing later rows, for example through `currval`.

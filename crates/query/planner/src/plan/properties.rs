@@ -31,15 +31,29 @@ impl Plan {
     }
 
     pub fn calls_set_config(&self) -> bool {
-        self.any_expr(|expr| expr.any(&mut is_set_config))
-            || self
-                .nodes()
-                .any(|node| node.set_calls().any(|call| matches!(call.function, Callee::Builtin(SET_CONFIG))))
+        self.nodes().any(Node::calls_set_config)
+    }
+
+    /// Whether `set_config` may be called for each of several rows, unlike in `WITH s AS (SELECT set_config(…))`.
+    pub fn repeats_set_config(&self) -> bool {
+        let repeats = |node: &Node| match node {
+            Node::Apply(apply) if !apply.bindings.is_empty() && apply.inner.calls_set_config() => true,
+            Node::Append(_) | Node::Recursive { .. } => node.inputs().into_iter().any(Plan::calls_set_config),
+            Node::FunctionScan { .. } => false,
+            Node::Values { .. } | Node::Project { .. } => node.calls_set_config() && !node.returns_one_row(),
+            _ => node.calls_set_config(),
+        };
+        self.calls_set_config() && self.nodes().any(repeats)
+    }
+
+    /// [`Plan::may_run_statements`], except for a `set_config` that is called only once.
+    pub fn may_run_statements_between_rows(&self) -> bool {
+        self.may_run_statements() && (self.calls_routine() || self.repeats_set_config())
     }
 
     /// Whether an expression can tell how many rows a write of the same statement has got through.
     pub fn observes_writes(&self) -> bool {
-        self.may_run_statements() || self.any_expr(reads_last_value)
+        self.may_run_statements_between_rows() || self.any_expr(reads_last_value)
     }
 
     /// Whether any node calls a user-defined function.
@@ -87,6 +101,24 @@ impl Node {
         self.any_expr(may_run_statements)
             || self.set_calls().any(runs_statements)
             || aggregates.any(|user| user.finish.iter().chain([&user.transition]).any(may_run_statements))
+    }
+
+    fn calls_set_config(&self) -> bool {
+        self.any_expr(|expr| expr.any(&mut is_set_config))
+            || self.set_calls().any(|call| matches!(call.function, Callee::Builtin(SET_CONFIG)))
+    }
+
+    /// True only if the node returns exactly one row, whatever the tables contain.
+    fn returns_one_row(&self) -> bool {
+        let mut node = self;
+        loop {
+            node = match node {
+                Node::Values { rows } => return rows.len() == 1,
+                Node::Aggregate { keys, grouping_sets: None, .. } => return keys.is_empty(),
+                Node::Project { input, .. } => &input.node,
+                _ => return false,
+            };
+        }
     }
 
     /// Whether the work of this node itself may depend on the settings under which it is done.

@@ -21,7 +21,7 @@ pub struct PassContext<'a> {
     pub needed: ColumnSet,
     /// During the search: the columns that the conditions of joins read.
     pub joined: ColumnSet,
-    /// The statement calls `set_config`, so a stable expression may have another value for each row.
+    /// The statement calls `set_config` repeatedly, so a stable expression may have another value for each row.
     pub changes_settings: bool,
     pub sources: Sources,
     pub sensitivity: Sensitivity,
@@ -46,7 +46,7 @@ impl<'a> PassContext<'a> {
             partitions,
             needed,
             joined,
-            changes_settings: plan.calls_set_config(),
+            changes_settings: plan.repeats_set_config(),
             sources,
             sensitivity,
             hints,

@@ -23,7 +23,7 @@ use types::{Datum, SqlType, operators};
 
 use self::derived_tables::tests_derived_table;
 use self::existence::{keep_existence, keep_values};
-use self::pull::{may_run_once, pull_join_conditions};
+use self::pull::{is_stable_between_rows, may_run_once, pull_join_conditions};
 pub use self::uncorrelated::{Link, uncorrelated_form};
 use crate::optimise::analysis::nulls::is_never_null;
 use crate::optimise::analysis::sargs::conditions_of;
@@ -80,7 +80,8 @@ fn semi_join(input: &mut Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Op
     let (Node::Apply(apply), &[result]) = (&mut input.node, &input.ids[..]) else { return None };
     let mut terms = conditions_of(condition).iter().enumerate();
     let (position, value) = terms.find_map(|(position, term)| Some((position, required_value(term, result)?)))?;
-    if apply.guard.is_some() || !may_run_once(apply, cx) {
+    // PostgreSQL, too, makes this join even if the statement changes settings.
+    if apply.guard.is_some() || !is_stable_between_rows(apply) {
         return None;
     }
     let (kind, comparison) = join_for(apply, value)?;

@@ -18,13 +18,19 @@ use crate::plan::{Apply, ApplyKind, Field, Join, JoinKind, KeyRanges, Node, Plan
 
 /// Whether running the subquery once is equivalent to running it for each outer row.
 pub fn may_run_once(apply: &Apply, cx: &PassContext<'_>) -> bool {
+    let sees_changes =
+        cx.changes_settings && !apply.bindings.is_empty() && apply.inner.nodes().any(Node::reads_settings);
+    !sees_changes && is_stable_between_rows(apply)
+}
+
+/// [`may_run_once`], on the assumption that no setting changes.
+pub fn is_stable_between_rows(apply: &Apply) -> bool {
     // PostgreSQL, too, calls a function in FROM only once if its arguments do not refer to the outer row.
     let is_stable = |node: &Node| matches!(node, Node::FunctionScan { .. }) || !node.is_volatile();
     apply.bindings.is_empty()
         || !apply.bindings.iter().any(|(_, expr)| is_volatile(expr))
             && !apply.inner.has_effects()
             && apply.inner.nodes().all(is_stable)
-            && !(cx.changes_settings && apply.inner.nodes().any(Node::reads_settings))
 }
 
 /// Pulls the conditions out of the inner plan, and substitutes the outer columns for the slots. Changes nothing if it

@@ -1,0 +1,14 @@
+-- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once.
+CREATE TABLE parent (id int PRIMARY KEY, name text);
+CREATE TABLE visit (id int PRIMARY KEY, name text, at timestamptz);
+CREATE TABLE child (id int PRIMARY KEY, parent_id int REFERENCES parent, n int UNIQUE);
+INSERT INTO parent SELECT i, i FROM generate_series(1, {rows}) i;
+INSERT INTO visit SELECT i, i * 2, '2020-01-01' FROM generate_series(1, 500) i;
+-- measured
+SELECT set_config('app.name', name, true) FROM parent p
+WHERE id < 500 AND NOT EXISTS (SELECT FROM visit v WHERE v.name = p.name AND v.at < now());
+WITH s AS (SELECT set_config('app.name', 'x', true))
+SELECT (SELECT count(*) FROM visit v WHERE v.name = p.name AND v.at < now()) FROM s, parent p WHERE id < 500;
+WITH added AS (INSERT INTO child SELECT id, id, id FROM visit RETURNING id)
+SELECT set_config('app.count', count(*)::text, true) FROM added;
+UPDATE visit SET name = s.name FROM (SELECT set_config('app.name', 'x', true) AS name) s;
