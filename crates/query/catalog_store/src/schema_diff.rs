@@ -136,6 +136,7 @@ fn erase_table(table: &TableDescriptor, how: TableUse) -> TableDescriptor {
         columns: table.columns.iter().map(|column| erase_column(column, how)).collect(),
         indexes: blank.indexes,
         rewrite: blank.rewrite,
+        newer_constraints: blank.newer_constraints,
         // Names, counters and settings that do not decide which rows are valid or how they are stored.
         schema: blank.schema,
         name: blank.name,

@@ -91,7 +91,10 @@ struct Checker<'a> {
 impl Checker<'_> {
     async fn check(&self) -> SqlResult<()> {
         let (ctx, table) = (self.ctx, &self.plan.table);
-        let keys = table.foreign_keys.iter().filter(|key| key.validated && !self.is_pending(Some(key.oid)));
+        let keys = table
+            .foreign_keys
+            .iter()
+            .filter(|key| key.validated && !table.is_newer_constraint(key.oid) && !self.is_pending(Some(key.oid)));
         let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
         let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
         let (of_vectors, others): (Vec<&IndexPlan>, Vec<&IndexPlan>) =
@@ -189,7 +192,7 @@ impl Checker<'_> {
         let row = self.decode(key, value).await?.ok_or_else(|| self.bad_row(key, "cannot be decoded"))?;
         for (column, value) in plan.table.row_columns().zip(&row) {
             let name = &column.name;
-            if value.is_null() && column.not_null && !column.is_virtual {
+            if value.is_null() && plan.table.is_never_null(column.id) && !column.is_virtual {
                 return Err(self
                     .bad_row(key, &format!("has a null value in not-null column \"{name}\""))
                     .on_column(name));
@@ -206,7 +209,8 @@ impl Checker<'_> {
         for check in
             plan.checks.iter().filter(|it| it.is_validated && it.condition.volatility() != Volatility::Volatile)
         {
-            if let Datum::Bool(false) = ctx.value(&check.condition, &row).await? {
+            let is_newer = plan.table.check_named(&check.name).is_some_and(|it| plan.table.is_newer_constraint(it.oid));
+            if !is_newer && let Datum::Bool(false) = ctx.value(&check.condition, &row).await? {
                 let problem = format!("violates check constraint \"{}\"", check.name);
                 return Err(self.bad_row(key, &problem).on_constraint(&check.name));
             }

@@ -74,6 +74,9 @@ pub struct TableDescriptor {
     pub policies: Vec<PolicyDescriptor>,
     /// Set while ALTER TABLE CONCURRENTLY copies the rows.
     pub rewrite: Option<Arc<TableRewrite>>,
+    /// The constraints and unique indexes that the rows of the transaction's snapshot may violate. A column stands for its
+    /// NOT NULL. Writers enforce them, but readers must not rely on them. The list is never stored.
+    pub newer_constraints: Vec<ObjectId>,
 }
 
 /// The second storage of a table, which a job fills and which writers maintain. No query reads it.
@@ -202,6 +205,7 @@ impl TableDescriptor {
             force_row_security: false,
             policies: Vec::new(),
             rewrite: None,
+            newer_constraints: Vec::new(),
         }
     }
 

@@ -110,12 +110,12 @@ impl<T: Value> Field for Vec<T> {
     }
 }
 
-/// Implements `Record` for a struct from its list of tags.
+/// Implements `Record` for a struct from its list of tags. The field after `without` is not stored.
 macro_rules! fields {
-    ($name:ident { $($tag:literal $field:ident),* $(,)? }) => {
+    ($name:ident { $($tag:literal $field:ident),* $(,)? } $(without $unstored:ident)?) => {
         impl $crate::format::record::Record for $name {
             fn write(&self, out: &mut Vec<u8>) {
-                let $name { $($field),* } = self;
+                let $name { $($field,)* $($unstored: _)? } = self;
                 $($crate::format::record::Field::put($field, $tag, out);)*
             }
 
@@ -128,7 +128,7 @@ macro_rules! fields {
                         _ => {}
                     }
                 }
-                Some($name { $($field: $field?),* })
+                Some($name { $($field: $field?,)* $($unstored: Default::default())? })
             }
         }
 
@@ -142,8 +142,8 @@ macro_rules! fields {
 
 /// Implements `Record` and `Value` for a struct from its list of tags, so that it can be a field of another record.
 macro_rules! record {
-    ($name:ident { $($tag:literal $field:ident),* $(,)? }) => {
-        $crate::format::record::fields!($name { $($tag $field),* });
+    ($name:ident { $($tag:literal $field:ident),* $(,)? } $(without $unstored:ident)?) => {
+        $crate::format::record::fields!($name { $($tag $field),* } $(without $unstored)?);
 
         impl $crate::format::record::Value for $name {
             fn encode(&self, out: &mut Vec<u8>) {

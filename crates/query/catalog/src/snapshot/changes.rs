@@ -163,6 +163,7 @@ impl Catalog {
             let table = then.table(table.oid).map_or_else(|| table.clone(), |old| with_indexes_of(old, table));
             catalog.put(Timestamp::ZERO, Descriptor::Relation(table));
         }
+        catalog.mark_newer_constraints(then, self);
         (catalog.version, catalog.privileges_version) = (then.version, None);
         catalog
     }
@@ -179,10 +180,11 @@ impl Catalog {
     pub fn extended_by(&self, now: &Catalog, used: &[Oid]) -> (Catalog, Vec<Table>) {
         let mut kept: BTreeSet<DescriptorId> = self.own.keys().copied().collect();
         loop {
-            let (catalog, added) = self.extended_except(now, used, &kept);
+            let (mut catalog, added) = self.extended_except(now, used, &kept);
             let count = kept.len();
             kept.extend(catalog.newer_misfits(self, now));
             if kept.len() == count {
+                catalog.mark_newer_constraints(self, now);
                 return (catalog, added);
             }
         }

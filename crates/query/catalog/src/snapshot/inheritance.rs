@@ -92,7 +92,9 @@ fn hierarchy_of(members: &[&Table]) -> TableDescriptor {
     hierarchy.columns.retain(|column| !column.hidden);
     // A child may drop a NOT NULL that it has inherited.
     for column in hierarchy.columns.iter_mut().filter(|column| column.not_null) {
-        column.not_null = members.iter().all(|member| member.column_named(&column.name).is_some_and(|it| it.not_null));
+        column.not_null = members
+            .iter()
+            .all(|member| member.column_named(&column.name).is_some_and(|it| member.is_never_null(it.id)));
     }
     for (name, id) in ["key", "row"].into_iter().zip(hierarchy.next_column.0..) {
         let column = ColumnDescriptor::new(ColumnId(id), 0, name, SqlType::RECORD);

@@ -14,6 +14,7 @@ mod edges;
 mod inheritance;
 mod key_limits;
 mod lookup;
+mod newer_constraints;
 mod objects;
 mod principal;
 mod protection;

@@ -139,6 +139,7 @@ impl Stages {
             inherits: _,
             children: _,
             had_children: _,
+            newer_constraints: _,
         } = &**table;
         let of_kind = match kind {
             RelationKind::Table { storage: _ }

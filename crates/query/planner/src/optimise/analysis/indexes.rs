@@ -86,9 +86,15 @@ impl<'p> TableScan<'p> {
         self.candidates_given(self.conditions()).filter(|candidate| candidate.classes.is_empty())
     }
 
+    /// The ordered candidates in which no two rows of the snapshot have equal keys.
+    pub fn unique_candidates(self) -> impl Iterator<Item = Candidate<'p>> {
+        let table = &self.scan.table;
+        self.ordered_candidates().filter(move |it| is_unique(it.index) && !table.is_newer_constraint(it.index.oid))
+    }
+
     /// Whether the filter fixes each key part of a unique index, so that at most one row passes.
     pub fn is_single_row(self) -> bool {
-        self.ordered_candidates().filter(|candidate| is_unique(candidate.index)).any(|candidate| {
+        self.unique_candidates().any(|candidate| {
             let sargs = candidate.keys.sargs(self.conditions(), 0);
             candidate.index.columns.iter().all(|part| value_of(&sargs, part.column).is_some())
         })

@@ -91,7 +91,7 @@ pub fn is_not_null(plan: &Plan, id: usize) -> bool {
             let is_partitioned = scan.table.partition_scheme().is_some();
             scan.table
                 .column(scan.columns[position])
-                .is_some_and(|it| it.not_null && (it.attnum != 0 || !is_partitioned))
+                .is_some_and(|it| scan.table.is_never_null(it.id) && (it.attnum != 0 || !is_partitioned))
                 || SystemColumn::of(scan.columns[position]).is_some()
                 || scan.filter.as_ref().is_some_and(is_rejected)
         }

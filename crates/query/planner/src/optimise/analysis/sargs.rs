@@ -180,7 +180,7 @@ impl<'t> Keys<'t> {
     }
 
     pub fn is_declared_not_null(&self, part: ColumnId) -> bool {
-        self.table.column(part).is_some_and(|column| column.not_null)
+        self.table.is_never_null(part)
     }
 
     /// All search arguments among `conditions`, which are numbered from `first`.

@@ -9,7 +9,7 @@ use catalog::IndexColumn;
 use functions::Expr;
 use types::{Collation, Datum, KeyFidelity, SqlType, operators};
 
-use super::indexes::{TableScan, is_unique};
+use super::indexes::TableScan;
 use super::nulls::add_rejected_columns;
 use super::sargs::{conditions_of, plain_column, without_widening};
 use crate::optimise::logical::{ColumnSet, refers_to};
@@ -232,7 +232,7 @@ impl RowPair {
     fn has_key_of(&self, table: TableScan<'_>) -> bool {
         // A unique index of a partitioned table includes the partition key. The hidden row id does not.
         let partition_key = table.scan.table.partition_scheme().map_or(&[][..], |scheme| &scheme.columns[..]);
-        table.ordered_candidates().filter(|candidate| is_unique(candidate.index)).any(|candidate| {
+        table.unique_candidates().any(|candidate| {
             let (parts, keys) = (&candidate.index.columns, &candidate.keys);
             let is_fixed = |part: &IndexColumn| {
                 let position = table.scan.columns.iter().position(|column| *column == part.column);

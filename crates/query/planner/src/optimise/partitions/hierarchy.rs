@@ -72,7 +72,7 @@ fn value_in(member: &Table, hierarchy: &Table, id: ColumnId, read: &dyn Fn(Colum
 /// Whether a check is false for every row that passes the filter. `ids` begins with those of the member's row.
 fn is_excluded(member: &Table, ids: &[usize], filter: &Expr) -> bool {
     let known = conjuncts(filter.clone());
-    let valid = member.checks.iter().filter(|check| check.validated);
+    let valid = member.checks.iter().filter(|check| check.validated && !member.is_newer_constraint(check.oid));
     let conditions = valid.filter_map(|check| check.condition.over_row(member).ok()).flat_map(conjuncts);
     conditions.filter(|it| it.volatility() == Volatility::Immutable && !it.calls_routine()).any(|condition| {
         let mut violation = Expr::Not(Box::new(condition));
