@@ -38,10 +38,10 @@ fn lock_on_relation(then: &Table, now: Option<&Table>) -> Option<LockMode> {
     if affects(TableUse::Lock) && !matches!(then.kind, RelationKind::Sequence(_)) {
         return Some(LockMode::Exclusive);
     }
-    // Older transactions learn of a new name by the lock, and a statement locks no view in advance.
-    let is_renamed_view =
-        matches!(then.kind, RelationKind::View { .. }) && now.is_some_and(|now| !has_same_names(then, now));
-    (is_renamed_view || affects(TableUse::Write)).then_some(LockMode::TableShare)
+    // Older transactions learn of a new name by the lock, and a statement locks no view or sequence in advance.
+    let is_renamed = matches!(then.kind, RelationKind::View { .. } | RelationKind::Sequence(_))
+        && now.is_some_and(|now| !has_same_names(then, now));
+    (is_renamed || affects(TableUse::Write)).then_some(LockMode::TableShare)
 }
 
 /// Describes a change that a statement has missed, because it used `table` under the catalog `then` when `now` was committed.

@@ -11,7 +11,7 @@ use super::Catalog;
 use super::objects::Entry;
 use crate::descriptor::{
     Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
-    ObjectId, RoutineDescriptor, Table, TableDescriptor, TypeDescriptor,
+    ObjectId, RelationKind, RoutineDescriptor, Table, TableDescriptor, TypeDescriptor,
 };
 
 impl Catalog {
@@ -165,6 +165,7 @@ impl Catalog {
         }
         catalog.mark_newer_constraints(then, self);
         (catalog.version, catalog.privileges_version) = (then.version, None);
+        catalog.sequence_names_version = None;
         catalog
     }
 
@@ -230,6 +231,35 @@ impl Catalog {
             }
         }
         catalog
+    }
+
+    /// This catalog, in which a name that has passed from one sequence to another means the same as in the committed catalog
+    /// `now`; `None` if it is known to already. Sequences have no snapshot, so their use cannot be ordered before the rename.
+    pub fn with_sequence_names_of(&self, now: &Catalog) -> Option<Catalog> {
+        if self.sequence_names_version.unwrap_or(self.version) >= now.version {
+            return None;
+        }
+        let mut catalog = Catalog { sequence_names_version: Some(now.version), ..self.clone() };
+        let is_sequence = |table: &TableDescriptor| matches!(table.kind, RelationKind::Sequence(_));
+        let mut displaced = Vec::new();
+        for old in self.find_all::<TableDescriptor>().filter(|table| is_sequence(table)) {
+            let holder = |catalog: &Catalog| catalog.named(NameClass::Relation, old.schema, &old.name).last().copied();
+            let is_own = |oid: Oid| self.own.contains_key(&(DescriptorKind::Relation, oid));
+            if let Some(oid) = holder(now).filter(|oid| *oid != old.oid && !is_own(*oid) && !is_own(old.oid))
+                && holder(self) == Some(old.oid)
+                && let Some((committed, Descriptor::Relation(new))) = now.get(DescriptorKind::Relation, oid)
+                && is_sequence(&new)
+            {
+                // It wins the name over a dropped sequence, which older defaults may still use.
+                catalog.put(committed, Descriptor::Relation(new));
+                catalog.newer.insert(oid);
+                displaced.extend(now.get(DescriptorKind::Relation, old.oid));
+            }
+        }
+        for (committed, descriptor) in displaced {
+            catalog.put_newer(committed, descriptor);
+        }
+        Some(catalog)
     }
 
     /// True if `then` has a committed version of the descriptor, which was replaced or dropped by this catalog's version.

@@ -80,6 +80,8 @@ pub struct Catalog {
     newer: OrdSet<Oid>,
     /// The later version whose privileges [`Catalog::with_privileges_of`] has applied.
     privileges_version: Option<Timestamp>,
+    /// The last version that was given to [`Catalog::with_sequence_names_of`].
+    sequence_names_version: Option<Timestamp>,
     /// The routines to which it has given a later body.
     redefined: OrdSet<Oid>,
     /// The tables and routines whose code it has made run as another role.

@@ -22,7 +22,7 @@ pub async fn describe(
     }
     if let Some(open) = cx.session.open() {
         let catalog = snapshot::catalog_of(cx, &open).await?;
-        latest_schema::include_labels(cx, &open, catalog).await?;
+        latest_schema::include_names(cx, &open, catalog).await?;
         let mut snapshot = snapshot::current(cx, open);
         return Ok(Some(newer_relations::plan(cx, Request::new(prepared, &[]), &mut snapshot).await?.planned));
     }
@@ -45,7 +45,7 @@ pub async fn refresh_labels(cx: &StatementContext) -> SqlResult<()> {
     cx.session.transaction().prefetched = None;
     let catalog = current_catalog(cx).await?;
     if let Some(open) = cx.session.open() {
-        latest_schema::include_labels(cx, &open, catalog).await?;
+        latest_schema::include_names(cx, &open, catalog).await?;
     }
     Ok(())
 }

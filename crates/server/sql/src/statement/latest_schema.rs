@@ -5,6 +5,7 @@
 //! nodes, like a table lock, so the latest catalog is fetched only if there was an announcement since the transaction began.
 //!
 //! * New enum labels become usable.
+//! * A name that has passed to another sequence means that one.
 //! * A SERIALIZABLE write moves its transaction past a change of indexes or partitions.
 //! * A transaction that has written under any other outdated definition fails its commit with 40001.
 
@@ -31,16 +32,18 @@ pub(super) async fn refresh(cx: &StatementContext, is_exact: bool) -> SqlResult<
     Ok(())
 }
 
-/// Gives the session's `catalog` the enum labels that exist now.
-pub async fn include_labels(cx: &StatementContext, open: &Open, catalog: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
+/// Gives the session's `catalog` the enum labels and the names of sequences that exist now.
+pub async fn include_names(cx: &StatementContext, open: &Open, catalog: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
     if open.txn.is_historic() {
         return Ok(catalog);
     }
     refresh(cx, true).await?;
     let Some(latest) = cx.session.block(|block| block.schema.latest.clone()).flatten() else { return Ok(catalog) };
-    // A dump must print the labels that it has seen in the schema.
+    // A dump must print the names that it has seen in the schema.
     let follows_renames = !cx.session.block_is(Block::never_writes);
-    let Some(extended) = catalog.with_labels_of(&latest, follows_renames).map(Arc::new) else { return Ok(catalog) };
+    let renamed = if follows_renames { catalog.with_sequence_names_of(&latest) } else { None };
+    let labelled = renamed.as_ref().unwrap_or(&*catalog).with_labels_of(&latest, follows_renames);
+    let Some(extended) = labelled.or(renamed).map(Arc::new) else { return Ok(catalog) };
     cx.session.set_catalog(Some(extended.clone()));
     Ok(extended)
 }

@@ -60,7 +60,7 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     if open.txn.is_fresh(open.txn.snapshot()) {
         return Ok(catalog);
     }
-    let catalog = latest_schema::include_labels(cx, open, catalog).await?;
+    let catalog = latest_schema::include_names(cx, open, catalog).await?;
     let role = cx.state().role().oid;
     if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
         return Ok(catalog);
