@@ -5,6 +5,7 @@ pub mod bind;
 mod collations;
 pub mod comments;
 mod departures;
+mod dropped_columns;
 mod key_formats;
 pub mod kinds;
 pub mod lookup;
@@ -538,6 +539,7 @@ impl<'a> Editor<'a> {
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
         self.adopt_nested_changes()?;
+        self.check_dropped_columns()?;
         self.flush().await?;
         self.check_other_sessions().await?;
         Box::pin(self.write_change_notes()).await?;
