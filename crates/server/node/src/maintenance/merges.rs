@@ -98,20 +98,15 @@ impl Merges {
 
     /// Returns true if some range was a candidate for a merge.
     async fn look_for_neighbours(&self, tried: &mut BTreeMap<RangeId, Mono>, after: Duration) -> bool {
-        let now = self.env.now();
-        tried.retain(|_, at| now.since(*at) < after);
         let size_max = self.env.knobs().range_bytes_max.get() / SIZE_DIVISOR;
         let led = self.store.leading();
         let is_candidate = |range: RangeId, bytes: u64| {
-            range != SYSTEM_RANGE
-                && bytes <= size_max
-                && !tried.contains_key(&range)
-                && self.store.quiet_for(range) >= after
+            range != SYSTEM_RANGE && bytes <= size_max && self.store.quiet_for(range) >= after
         };
-        let mut candidates = led.iter().filter(|status| is_candidate(status.descriptor.id, status.size_bytes));
-        let Some(status) = candidates.next() else { return false };
+        let candidates = led.iter().filter(|status| is_candidate(status.descriptor.id, status.size_bytes));
+        let candidates: BTreeMap<_, _> = candidates.map(|status| (status.descriptor.id, status)).collect();
+        let Some(status) = take_turn(tried, &candidates, self.env.now(), after) else { return false };
         let left = status.descriptor.id;
-        tried.insert(left, now);
         let end = &status.descriptor.span.end;
         if *end == Key::MAX {
             return true;
@@ -315,6 +310,23 @@ impl Merges {
     }
 }
 
+/// Chooses the candidate that was tried least recently, unless that was within `interval`.
+fn take_turn<'c, T>(
+    tried: &mut BTreeMap<RangeId, Mono>,
+    candidates: &'c BTreeMap<RangeId, T>,
+    now: Mono,
+    interval: Duration,
+) -> Option<&'c T> {
+    let is_recent = |at: &Mono| now.since(*at) < interval;
+    tried.retain(|range, at| is_recent(at) || candidates.contains_key(range));
+    let (range, candidate) = candidates.iter().min_by_key(|(range, _)| tried.get(*range).copied())?;
+    if tried.get(range).is_some_and(is_recent) {
+        return None;
+    }
+    tried.insert(*range, now);
+    Some(candidate)
+}
+
 fn attempt_of(range: &RangeDescriptor, merging: Merging) -> Attempt {
     let start = range.span.start.clone();
     match merging {
@@ -341,4 +353,22 @@ fn changed() -> KvError {
 
 fn refused(why: &str) -> KvError {
     KvError::Refused { why: why.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The ranges that are tried in six seconds, one a second and each at most every three.
+    fn turns(count: u64) -> Vec<u64> {
+        let (mut tried, candidates) = (BTreeMap::new(), (1..=count).map(|id| (RangeId(id), id)).collect());
+        let times = (0..6).map(|second| Mono::default() + Duration::from_secs(second));
+        times.filter_map(|now| take_turn(&mut tried, &candidates, now, Duration::from_secs(3)).copied()).collect()
+    }
+
+    #[test]
+    fn every_candidate_is_tried_before_any_is_tried_again() {
+        assert_eq!(turns(5), [1, 2, 3, 4, 5, 1]);
+        assert_eq!(turns(2), [1, 2, 1, 2]);
+    }
 }
