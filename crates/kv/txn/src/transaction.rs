@@ -328,6 +328,15 @@ impl Transaction {
         Ok(page)
     }
 
+    /// Like [`Transaction::writes_since`] for one key. Calls in key order read each spilled block once. `Some(None)` is a delete.
+    pub fn write_since(&self, since: CommandId, key: &[u8]) -> TxnResult<Option<Option<Bytes>>> {
+        let state = self.core.state.lock();
+        if state.buffer.first_author_since(key, since)?.is_none() {
+            return Ok(None);
+        }
+        state.buffer.get(key, CommandId::MAX)
+    }
+
     /// The buffered writes in `span` that the snapshot sees, as [`keyspace::PackedWrite`]s for a range to merge with its rows. `None`
     /// if they exceed `bytes_max`, or if the ranges are not asked for the span.
     pub fn own_writes(

@@ -80,10 +80,13 @@ pub async fn visit_writes(
 /// Call it after the transaction's last write. A stream finds the writes that have no copy by comparing each committed row with
 /// its last copy, so this notes those that leave no difference.
 pub async fn note_repeated_writes(txn: &Transaction, database: Oid) -> SqlResult<()> {
+    let ends = phase_ends(txn, database)?;
+    if ends.is_empty() {
+        return Ok(());
+    }
     let note = |CopiedWrite { phase, key: written, value }: CopiedWrite| -> SqlResult<()> {
-        let Some(end) = txn.first_writer(&Key::from(end_key(txn, database, phase)))? else { return Ok(()) };
-        let later = txn.writes_since(end, &Span::point(Key::from(&written[..])), 1)?.entries;
-        if later.first().is_some_and(|(_, last)| last.as_deref() == value.as_deref()) {
+        let Some(end) = ends.get(phase as usize) else { return Ok(()) };
+        if txn.write_since(*end, &written)?.is_some_and(|last| last.as_deref() == value.as_deref()) {
             let key = [&key(txn, database, REPEATS)[..], &written[..]].concat();
             put(txn, key, CommandId::default(), Kind::RepeatedWrite(RepeatedWrite { key: written }))?;
         }
@@ -114,11 +117,8 @@ pub struct Phase<'t> {
 impl<'t> Phase<'t> {
     /// It is found from the notes, so a rollback to a savepoint returns to the phase of that time.
     pub fn current(txn: &'t Transaction, database: Oid) -> SqlResult<Phase<'t>> {
-        let mut phase = Phase { txn, database, number: 0, first_command: CommandId::default() };
-        while let Some(command) = txn.first_writer(&Key::from(end_key(txn, database, phase.number)))? {
-            (phase.number, phase.first_command) = (phase.number + 1, command);
-        }
-        Ok(phase)
+        let ends = phase_ends(txn, database)?;
+        Ok(Phase { txn, database, number: ends.len() as u32, first_command: ends.last().copied().unwrap_or_default() })
     }
 
     /// The first command whose writes in `span` have no copies. A statement that ends a phase does not copy the storage that it fills.
@@ -165,6 +165,15 @@ impl<'t> Phase<'t> {
         let end = PhaseEnd { next_note, copy_prefix, tables, descriptors };
         put(self.txn, end_key(self.txn, self.database, self.number), self.txn.next_command(), Kind::PhaseEnd(end))
     }
+}
+
+/// The first command after each phase that has ended.
+fn phase_ends(txn: &Transaction, database: Oid) -> SqlResult<Vec<CommandId>> {
+    let mut ends = Vec::new();
+    while let Some(command) = txn.first_writer(&Key::from(end_key(txn, database, ends.len() as u32)))? {
+        ends.push(command);
+    }
+    Ok(ends)
 }
 
 fn end_key(txn: &Transaction, database: Oid, phase: u32) -> Vec<u8> {
