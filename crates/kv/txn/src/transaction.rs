@@ -316,16 +316,9 @@ impl Transaction {
         self.core.state.lock().buffer.may_have_writes_since(span, since)
     }
 
-    /// The newest values of those among the first `keys_max` written keys in `span` that the command `since` or a later one wrote.
+    /// The newest values of the keys in `span` that the command `since` or a later one wrote. It examines up to `keys_max` keys.
     pub fn writes_since(&self, since: CommandId, span: &Span, keys_max: usize) -> TxnResult<OwnPage> {
-        let state = &mut *self.core.state.lock();
-        let mut page = state.buffer.page(span, false, CommandId::MAX, keys_max)?;
-        for entry in std::mem::take(&mut page.entries) {
-            if state.buffer.first_author_since(&entry.0, since)?.is_some() {
-                page.entries.push(entry);
-            }
-        }
-        Ok(page)
+        self.core.state.lock().buffer.page_since(span, since, keys_max)
     }
 
     /// Like [`Transaction::writes_since`] for one key. Calls in key order read each spilled block once. `Some(None)` is a delete.

@@ -74,13 +74,25 @@ impl Buffer {
         span: &Span,
         reverse: bool,
         below: CommandId,
+        visitor: impl FnMut(Written<'_>) -> ControlFlow<()>,
+    ) -> TxnResult<()> {
+        self.visit_recent(span, reverse, CommandId::default(), below, visitor)
+    }
+
+    /// Like [`Buffer::visit`] without the runs whose commands are all below `since`.
+    pub(super) fn visit_recent(
+        &self,
+        span: &Span,
+        reverse: bool,
+        since: CommandId,
+        below: CommandId,
         mut visitor: impl FnMut(Written<'_>) -> ControlFlow<()>,
     ) -> TxnResult<()> {
         if span.is_empty() {
             return Ok(());
         }
         assert!(!self.needs_backlog(span, below), "the backlog is sorted before it is visited");
-        let mut merge = Merge::new(self, span, reverse)?;
+        let mut merge = Merge::new(self, span, reverse, since)?;
         let is_within = |key: &[u8]| {
             if reverse { compare_keys(key, &span.start).is_ge() } else { compare_keys(key, &span.end).is_lt() }
         };
@@ -99,9 +111,9 @@ impl Buffer {
 }
 
 impl<'a> Merge<'a> {
-    fn new(buffer: &'a Buffer, span: &Span, reverse: bool) -> TxnResult<Merge<'a>> {
+    fn new(buffer: &'a Buffer, span: &Span, reverse: bool, since: CommandId) -> TxnResult<Merge<'a>> {
         let mut merge = Merge { buffer, reverse, sources: SmallVec::new(), queue: SmallVec::new() };
-        for run in buffer.all_runs().filter(|run| run.overlaps(span)) {
+        for run in buffer.all_runs().filter(|run| run.last_command >= since && run.overlaps(span)) {
             let cursor =
                 if reverse { RunCursor::backward(run, &span.end) } else { RunCursor::forward(run, &span.start) };
             merge.sources.push(Source::Run(cursor?));

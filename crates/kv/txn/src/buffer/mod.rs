@@ -461,6 +461,29 @@ impl Buffer {
 
     /// Own writes in `span` that are visible below `below`, at most `rows_max` of them.
     pub fn page(&mut self, span: &Span, reverse: bool, below: CommandId, rows_max: usize) -> TxnResult<OwnPage> {
+        self.recent_page(span, reverse, CommandId::default(), below, rows_max)
+    }
+
+    /// The newest writes of the keys in `span` that were written at or above `since`. It examines up to `keys_max` keys.
+    pub fn page_since(&mut self, span: &Span, since: CommandId, keys_max: usize) -> TxnResult<OwnPage> {
+        let mut page = self.recent_page(span, false, since, CommandId::MAX, keys_max)?;
+        for entry in std::mem::take(&mut page.entries) {
+            if self.first_author_since(&entry.0, since)?.is_some() {
+                page.entries.push(entry);
+            }
+        }
+        Ok(page)
+    }
+
+    /// Like [`Buffer::page`] without the runs whose commands are all below `since`.
+    fn recent_page(
+        &mut self,
+        span: &Span,
+        reverse: bool,
+        since: CommandId,
+        below: CommandId,
+        rows_max: usize,
+    ) -> TxnResult<OwnPage> {
         let mut page = OwnPage::default();
         if !self.may_show(span, below) {
             return Ok(page);
@@ -468,7 +491,7 @@ impl Buffer {
         if self.needs_backlog(span, below) {
             self.sort_backlog()?;
         }
-        self.visit(span, reverse, below, |written| {
+        self.visit_recent(span, reverse, since, below, |written| {
             if page.entries.len() < rows_max {
                 page.entries.push((written.to_key(), written.to_value()));
                 return Continue(());

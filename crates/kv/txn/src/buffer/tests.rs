@@ -92,6 +92,12 @@ fn check(buffer: &mut Buffer, model: &Model, below: CommandId, span: &Span) -> R
     if !expected.is_empty() {
         prop_assert!(buffer.may_show(span, below));
     }
+    let later = model.iter().filter(|(command, number, _)| *command >= below && span.contains(&key(*number)));
+    let mut newest = BTreeMap::new();
+    for (_, number, written) in later {
+        newest.insert(key(*number), written.map(value));
+    }
+    prop_assert_eq!(buffer.page_since(span, below, usize::MAX).unwrap().entries, Vec::from_iter(newest));
     Ok(())
 }
 
@@ -163,6 +169,18 @@ fn one_write_stands_for_all() {
         let batch = batch.writes;
         assert_eq!(batch, [(k, write(Some("back"), true, true))]);
     }
+}
+
+#[test]
+fn a_page_of_recent_writes_skips_older_runs() {
+    let mut buffer = Buffer::new(1000, Some(Arc::new(MemoryScratch::default())), None);
+    for number in (0..200).rev() {
+        put(&mut buffer, key(number), write(Some("old"), false, false), CommandId(1)).unwrap();
+    }
+    put(&mut buffer, key(150), write(Some("new"), false, false), CommandId(2)).unwrap();
+    let page = buffer.page_since(&Span::all(), CommandId(2), 100).unwrap();
+    assert_eq!(page.entries, [(key(150), Some(Bytes::from("new")))]);
+    assert!(page.rest.is_none());
 }
 
 #[test]
