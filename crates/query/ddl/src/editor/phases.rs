@@ -88,7 +88,12 @@ impl Editor<'_> {
     /// Like [`Editor::has_changes`] without noted rewrites, so that a series of ALTER TABLE statements copies no rows.
     fn has_writes(&self, phase: &Phase<'_>, committed: &Catalog, table: &Table) -> SqlResult<bool> {
         let Some(storage) = table.storage() else { return Ok(false) };
-        let Some(since) = phase.after_rewrite(storage)? else { return Ok(self.has_changes(phase, committed, table)) };
+        let since = match phase.after_rewrite(storage)? {
+            Some(since) => since,
+            // The transaction owns the storage of a new table without having truncated it.
+            None if committed.table(table.oid).is_none() && table.truncations.is_none() => phase.first_command,
+            None => return Ok(self.has_changes(phase, committed, table)),
+        };
         Ok(self.cx.txn.may_have_writes_since(since.max(phase.first_command), &index_span(storage, IndexId::PRIMARY)))
     }
 
