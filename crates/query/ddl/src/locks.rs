@@ -241,10 +241,15 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
         Ddl::CreateTable(create) => {
             create.partition_of.iter().for_each(|clause| found(&clause.parent, ACCESS_EXCLUSIVE));
             create.inherits.iter().for_each(|parent| found(parent, LockMode::ShareUpdateExclusive));
+            let mut referenced = |name: &ObjectName, mode: LockMode| {
+                if !foreign_keys::may_be_self_reference(&create.name, name) {
+                    found(name, mode);
+                }
+            };
             for element in &create.elements {
                 match element {
-                    TableElement::Column(column) => of_column(column, found),
-                    TableElement::Constraint(constraint) => of_constraint(constraint, found),
+                    TableElement::Column(column) => of_column(column, &mut referenced),
+                    TableElement::Constraint(constraint) => of_constraint(constraint, &mut referenced),
                     TableElement::Like { .. } => {}
                 }
             }

@@ -9,6 +9,7 @@ use syntax::ast::*;
 use types::Oid;
 
 use crate::editor::{kinds, lookup, roles};
+use crate::relation::foreign_keys::may_be_self_reference;
 use crate::{DdlContext, Editor, address};
 
 /// [`authorize`] for the statement runner, so that a role cannot lock a table by a statement that it may not run.
@@ -290,10 +291,13 @@ impl Check<'_, '_> {
             self.own_relation(parent)?;
         }
         let inherited = create.partition_of.iter().flat_map(|clause| &clause.columns);
-        inherited.into_iter().try_for_each(|column| self.column_constraints(&column.constraints))?;
+        let check = |it: &References| {
+            if may_be_self_reference(&create.name, &it.table) { Ok(()) } else { self.references(it) }
+        };
+        inherited.flat_map(|column| references_of_column(&column.constraints)).try_for_each(check)?;
         create.elements.iter().try_for_each(|element| match element {
-            TableElement::Column(column) => self.column_constraints(&column.constraints),
-            TableElement::Constraint(constraint) => self.table_constraint(constraint),
+            TableElement::Column(column) => references_of_column(&column.constraints).try_for_each(check),
+            TableElement::Constraint(constraint) => references_of(constraint).map_or(Ok(()), check),
             TableElement::Like { table, .. } => self.on_relation(table, Privileges::SELECT).map(drop),
         })
     }
@@ -306,8 +310,12 @@ impl Check<'_, '_> {
     fn subcommand(self, table: &Table, action: &AlterTableAction) -> SqlResult<()> {
         let has_foreign_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
         match action {
-            AlterTableAction::AddColumn { column, .. } => self.column_constraints(&column.constraints),
-            AlterTableAction::AddConstraint(constraint) => self.table_constraint(constraint),
+            AlterTableAction::AddColumn { column, .. } => {
+                references_of_column(&column.constraints).try_for_each(|it| self.references(it))
+            }
+            AlterTableAction::AddConstraint(constraint) => {
+                references_of(constraint).map_or(Ok(()), |it| self.references(it))
+            }
             AlterTableAction::AttachPartition { partition: name, .. }
             | AlterTableAction::AttachIndex(name)
             | AlterTableAction::Inherit(name) => self.own_relation(name).map(drop),
@@ -315,20 +323,6 @@ impl Check<'_, '_> {
                 let message = format!("permission denied: the foreign keys of \"{}\" are system triggers", table.name);
                 Err(SqlError::permission_denied(message))
             }
-            _ => Ok(()),
-        }
-    }
-
-    fn column_constraints(self, constraints: &[ColumnConstraint]) -> SqlResult<()> {
-        constraints.iter().try_for_each(|constraint| match &constraint.kind {
-            ColumnConstraintKind::References(references) => self.references(references),
-            _ => Ok(()),
-        })
-    }
-
-    fn table_constraint(self, constraint: &TableConstraint) -> SqlResult<()> {
-        match &constraint.kind {
-            TableConstraintKind::ForeignKey { references, .. } => self.references(references),
             _ => Ok(()),
         }
     }
@@ -422,5 +416,19 @@ impl Check<'_, '_> {
             true => Err(SqlError::permission_denied("only superuser can define a leakproof function")),
             false => Ok(()),
         }
+    }
+}
+
+fn references_of_column(constraints: &[ColumnConstraint]) -> impl Iterator<Item = &References> {
+    constraints.iter().filter_map(|constraint| match &constraint.kind {
+        ColumnConstraintKind::References(references) => Some(references),
+        _ => None,
+    })
+}
+
+fn references_of(constraint: &TableConstraint) -> Option<&References> {
+    match &constraint.kind {
+        TableConstraintKind::ForeignKey { references, .. } => Some(references),
+        _ => None,
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use catalog::cluster_version::V5;
 use catalog::{
-    Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence, Table,
-    TableDescriptor,
+    Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence,
+    Privileges, Securable, Table, TableDescriptor,
 };
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Deferral, Name, ObjectName, References, ReferentialAction};
@@ -32,6 +32,9 @@ pub async fn add<'t>(
     }
     let own = find_key_columns(table, columns)?;
     let theirs = referenced_columns(&target, &references.columns)?;
+    if target.oid != table.oid && !editor.principal().has_on_columns(&target, &theirs, Privileges::REFERENCES) {
+        return Err(editor.principal().denied(&Securable::Relation(target.oid)));
+    }
     generated::check_stored(table, &own, "foreign key constraints")?;
     check_actions(table, &own, references)?;
     if own.len() != theirs.len() {
@@ -131,6 +134,12 @@ pub fn on_column(catalog: &Catalog, table: Oid, column: ColumnId) -> Vec<(&Table
         Some((table, table.foreign_keys.iter().find(|key| key.oid == constraint)?))
     };
     catalog.dependents(ObjectId::Column { table, column }).into_iter().filter_map(key_of).collect()
+}
+
+/// True if `referenced` may mean the new table `created`, which can hide another one. Such a name is neither authorized nor
+/// locked before [`add`] has resolved it.
+pub fn may_be_self_reference(created: &ObjectName, referenced: &ObjectName) -> bool {
+    referenced.schema.is_none() && referenced.name.text == created.name.text
 }
 
 fn referenced_table(editor: &Editor<'_>, table: &TableDescriptor, name: &ObjectName) -> SqlResult<Table> {
