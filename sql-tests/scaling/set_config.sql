@@ -1,4 +1,4 @@
--- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once.
+-- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once or in an upsert.
 CREATE TABLE parent (id int PRIMARY KEY, name text);
 CREATE TABLE visit (id int PRIMARY KEY, name text, at timestamptz);
 CREATE TABLE child (id int PRIMARY KEY, parent_id int REFERENCES parent, n int UNIQUE);
@@ -12,3 +12,9 @@ SELECT (SELECT count(*) FROM visit v WHERE v.name = p.name AND v.at < now()) FRO
 WITH added AS (INSERT INTO child SELECT id, id, id FROM visit RETURNING id)
 SELECT set_config('app.count', count(*)::text, true) FROM added;
 UPDATE visit SET name = s.name FROM (SELECT set_config('app.name', 'x', true) AS name) s;
+WITH written AS (
+  INSERT INTO visit SELECT i, 'y', now() FROM generate_series(251, 750) i
+  WHERE set_config('app.new', (coalesce(nullif(current_setting('app.new', true), '')::int, 0) + 1)::text, true) <> '0'
+  ON CONFLICT (id) DO UPDATE SET name = excluded.name
+  WHERE set_config('app.new', (current_setting('app.new')::int - 1)::text, true) <> '-1' RETURNING 1)
+SELECT count(*), current_setting('app.new') FROM written;

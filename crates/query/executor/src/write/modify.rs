@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::TriggerEvent;
 use functions::Expr;
-use planner::plan::expression::{is_volatile, may_run_statements, reads_last_value};
+use planner::plan::expression::{calls_volatile_routine, is_volatile, reads_last_value};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use sqlstate::{SqlError, SqlResult};
@@ -20,7 +20,7 @@ use super::constraints::is_constraint_violation;
 use super::direct;
 use super::plan::{WritePlan, has_before_row_trigger};
 use super::policy::Policies;
-use super::stages::{Stage, Stages};
+use super::stages::{Stage, Stages, follows_set_config};
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
@@ -33,7 +33,7 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator> {
     let node = node_part!(plan, Node::Modify(node) => &**node);
     // A volatile function in the input must see the rows that were written before it is called.
-    let input_runs_statements = node.input.may_run_statements_between_rows();
+    let input_runs_statements = runs_statements_between_rows(&node);
     let table = &node.table;
     let may_observe_input = !table.triggers.is_empty()
         || !table.checks.is_empty()
@@ -59,6 +59,10 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
     }))
 }
 
+fn runs_statements_between_rows(node: &plan::Modify) -> bool {
+    node.input.calls_volatile_routine() || follows_set_config(node) && node.input.repeats_set_config()
+}
+
 /// Whether the consumer must get each row before the next one is written.
 fn returns_single_rows(node: &plan::Modify, subplans: &Subplans) -> bool {
     subplans.scope.returns_single_rows && !node.returning.is_empty()
@@ -81,7 +85,7 @@ fn advances_sequence(expr: &Expr) -> bool {
 
 /// Whether the expression can tell how far a sequence has advanced.
 fn observes_sequences(expr: &Expr) -> bool {
-    may_run_statements(expr) || reads_last_value(expr) || advances_sequence(expr)
+    calls_volatile_routine(expr) || reads_last_value(expr) || advances_sequence(expr)
 }
 
 /// Whether RETURNING, ON CONFLICT, a policy or a view's condition observes sequences.
@@ -187,7 +191,7 @@ impl Modification {
 
     /// Whether each input row must be written before the next one is computed.
     pub fn needs_single_rows(&self, ctx: &Context) -> bool {
-        self.node.input.may_run_statements_between_rows() || self.observes_input(ctx)
+        runs_statements_between_rows(&self.node) || self.observes_input(ctx)
     }
 
     /// Whether the stages of a row could see the side effects of computing later rows, for example through `currval`.
@@ -214,6 +218,10 @@ impl Modification {
         returned: &mut Batch,
     ) -> SqlResult<bool> {
         let (mut bytes, is_single) = (0, returns_single_rows(&self.node, &self.subplans));
+        // Beside `set_config`, the input may compute its rows singly.
+        let gathers_input = self.subplans.scope.stepping.is_change_certain()
+            && !follows_set_config(&self.node)
+            && !(is_single || self.is_row_at_a_time() || self.needs_single_rows(ctx));
         // Returning rows ends the batch of claims.
         while returned.is_empty() || !is_single && claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {
             if let Some(row) = self.waiting.next() {
@@ -221,7 +229,8 @@ impl Modification {
                 continue;
             }
             let as_role = self.node.input_role.and_then(|role| ctx.shared.host.run_as(role));
-            let Some(mut batch) = input.next(ctx).await? else { return Ok(true) };
+            let batch = if gathers_input { Box::pin(input.next_full(ctx)).await? } else { input.next(ctx).await? };
+            let Some(mut batch) = batch else { return Ok(true) };
             drop(as_role);
             // The table's functions must not choose the search path under which that role computes the next rows.
             let _settings = self.node.input_role.and_then(|_| ctx.shared.host.preserve_settings());

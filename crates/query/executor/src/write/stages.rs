@@ -10,7 +10,7 @@ use catalog::{
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
-use planner::plan::expression::may_run_statements;
+use planner::plan::expression::{calls_volatile_routine, may_run_statements};
 use planner::plan::write::{Operation, inverted_classes};
 use planner::plan::{Modify, Plan};
 
@@ -257,7 +257,8 @@ impl Stages {
             | Stage::ViewChecks.when(!view_checks.is_empty())
             | Stage::Policies.when(!policy_checks.is_empty())
             | Stage::Returning.when(!returning.is_empty());
-        node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(may_run_statements(expr)));
+        let runs_statements = if follows_set_config(node) { may_run_statements } else { calls_volatile_routine };
+        node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(runs_statements(expr)));
         let mut subplans = node.inputs().skip(1);
         stages = stages | Stage::NestedStatements.when(subplans.any(Plan::may_run_statements));
         match operation {
@@ -269,6 +270,12 @@ impl Stages {
             Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
         }
     }
+}
+
+/// Whether each row is written before `set_config` runs for the next. An upsert would then need requests for each row, and
+/// clients such as PostgREST count the rows of their bulk upserts in a setting.
+pub fn follows_set_config(node: &Modify) -> bool {
+    !matches!(node.operation, Operation::Insert(Some(_)))
 }
 
 impl Stage {

@@ -13,6 +13,7 @@ use super::latest::row_lock;
 use super::plan::WritePlan;
 use super::subplans::Subplans;
 use super::unused::unused_columns;
+use crate::batch::COMPUTED_BYTES;
 use crate::plan_ref::node_part;
 use crate::row_locks::{OnNewer, RowLocks};
 use crate::scan::{Consumer, Scan};
@@ -70,6 +71,17 @@ impl Input {
         };
         ctx.yield_if_due().await?;
         Ok(Some(batch))
+    }
+
+    /// Like [`Input::next`], but combines small batches.
+    pub async fn next_full(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        let (mut rows, mut bytes) = (Batch::default(), 0);
+        while !rows.is_full() && bytes < COMPUTED_BYTES {
+            let Some(batch) = self.next(ctx).await? else { break };
+            bytes += batch.bytes();
+            rows.append(batch);
+        }
+        Ok((!rows.is_empty()).then_some(rows))
     }
 
     /// True if the rows need no further locks, and each comes only once.

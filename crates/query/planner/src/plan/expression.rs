@@ -51,13 +51,25 @@ pub fn is_volatile(expr: &Expr) -> bool {
 }
 
 /// Whether the expression calls a user function that may write, or see the writes of the running statement.
-/// `set_config` counts too, because it runs the equivalent of SET.
+pub fn calls_volatile_routine(expr: &Expr) -> bool {
+    any_evaluated(expr, is_volatile_routine)
+}
+
+/// Like [`calls_volatile_routine`], but `set_config` counts too, because it runs the equivalent of SET.
 pub fn may_run_statements(expr: &Expr) -> bool {
+    any_evaluated(expr, |part| is_volatile_routine(part) || is_set_config(part))
+}
+
+/// Tests the parts of an expression, and those of its domains' checks.
+fn any_evaluated(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
     expr.any(&mut |part| match part {
-        Expr::Routine { routine, .. } => routine.volatility == Volatility::Volatile,
-        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_run_statements(&check.condition)),
-        _ => is_set_config(part),
+        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| any_evaluated(&check.condition, test)),
+        _ => test(part),
     })
+}
+
+fn is_volatile_routine(expr: &Expr) -> bool {
+    matches!(expr, Expr::Routine { routine, .. } if routine.volatility == Volatility::Volatile)
 }
 
 pub(super) const SET_CONFIG: FunctionId = FunctionId(2078);

@@ -3,7 +3,9 @@
 use functions::{Aggregate, Expr, Volatility};
 use types::SqlType;
 
-use super::expression::{SET_CONFIG, is_set_config, is_volatile, may_run_statements, reads_last_value, reads_settings};
+use super::expression::{
+    SET_CONFIG, calls_volatile_routine, is_set_config, is_volatile, reads_last_value, reads_settings,
+};
 use super::{ApplyKind, Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
 
 impl Plan {
@@ -26,6 +28,11 @@ impl Plan {
     }
 
     /// Whether any node calls a user function that may write, or see the writes of the running statement.
+    pub fn calls_volatile_routine(&self) -> bool {
+        self.nodes().any(Node::calls_volatile_routine)
+    }
+
+    /// Like [`Plan::calls_volatile_routine`], but `set_config` counts too.
     pub fn may_run_statements(&self) -> bool {
         self.nodes().any(Node::may_run_statements)
     }
@@ -46,14 +53,9 @@ impl Plan {
         self.calls_set_config() && self.nodes().any(repeats)
     }
 
-    /// [`Plan::may_run_statements`], except for a `set_config` that is called only once.
-    pub fn may_run_statements_between_rows(&self) -> bool {
-        self.may_run_statements() && (self.calls_routine() || self.repeats_set_config())
-    }
-
     /// Whether an expression can tell how many rows a write of the same statement has got through.
     pub fn observes_writes(&self) -> bool {
-        self.may_run_statements_between_rows() || self.any_expr(reads_last_value)
+        self.calls_volatile_routine() || self.any_expr(reads_last_value)
     }
 
     /// Whether any node calls a user-defined function.
@@ -93,14 +95,16 @@ impl Node {
 
     /// See [`Plan::may_run_statements`].
     pub fn may_run_statements(&self) -> bool {
-        let runs_statements = |call: &SetCall| match &call.function {
-            Callee::Routine(routine) => routine.volatility == Volatility::Volatile,
-            Callee::Builtin(function) => *function == SET_CONFIG,
-        };
+        self.calls_volatile_routine() || self.calls_set_config()
+    }
+
+    fn calls_volatile_routine(&self) -> bool {
+        let is_volatile_call =
+            |call: &SetCall| matches!(&call.function, Callee::Routine(it) if it.volatility == Volatility::Volatile);
         let mut aggregates = self.aggregates().filter_map(|call| call.user.as_ref());
-        self.any_expr(may_run_statements)
-            || self.set_calls().any(runs_statements)
-            || aggregates.any(|user| user.finish.iter().chain([&user.transition]).any(may_run_statements))
+        self.any_expr(calls_volatile_routine)
+            || self.set_calls().any(is_volatile_call)
+            || aggregates.any(|user| user.finish.iter().chain([&user.transition]).any(calls_volatile_routine))
     }
 
     fn calls_set_config(&self) -> bool {
