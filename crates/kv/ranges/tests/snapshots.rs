@@ -73,13 +73,16 @@ async fn a_reinstalled_snapshot_leaves_other_ranges_alone() {
 }
 
 /// The disk is slow, so that the two would be put in place side by side, each clearing what the other one writes.
+/// The chunks for the right side must not keep the left one from applying its split either.
 #[tokio::test(start_paused = true)]
 async fn snapshots_that_hold_the_same_keys_take_turns() {
-    let (cluster, client) = begin(2).await;
-    cluster.slow_down(2, Duration::from_millis(1_500));
-    split(&client).await;
-    cluster.lose_snapshots(LEFT, false);
-    until_both_are_there(&cluster).await;
+    for seed in 0..20 {
+        let (cluster, client) = begin(seed).await;
+        cluster.slow_down(2, Duration::from_millis(1_500));
+        split(&client).await;
+        cluster.lose_snapshots(LEFT, false);
+        until_both_are_there(&cluster).await;
+    }
 }
 
 /// The snapshot of the whole arrives late, and is older than what the right side has by then.

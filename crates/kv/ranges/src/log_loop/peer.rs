@@ -635,6 +635,14 @@ impl Peer {
         });
     }
 
+    /// The right range of the split or merge that this replica is about to apply.
+    pub fn next_right_range(&self) -> Option<RangeId> {
+        match &self.unapplied.front()?.content {
+            Content::Command(encoded) if self.halted.is_none() => command::right_range(encoded),
+            _ => None,
+        }
+    }
+
     /// Publishes which followers have caught up.
     pub fn note_caught_up(&self, silence: u64) {
         self.replica.set_caught_up(self.close(silence).collect());

@@ -58,6 +58,10 @@ impl Receiver<'_> {
     pub fn chunk(&mut self, range: RangeId, from: ReplicaId, id: u64, number: u64, data: Bytes) {
         let heard_at = self.replicas.shared.env.now();
         self.replicas.mark_active(range);
+        // A split or merge waits until no write of its right range is queued, which a series of transfers would prevent.
+        if number == 0 && self.replicas.peers.values().any(|peer| peer.next_right_range() == Some(range)) {
+            return self.decline(range, from, id);
+        }
         let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         if range != SYSTEM_RANGE && self.replicas.shared.disk_space.low().is_some() {
             probe!("snapshot_declined_on_low_disk");
