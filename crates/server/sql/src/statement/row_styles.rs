@@ -33,7 +33,7 @@ impl RowStyles {
         Ok(())
     }
 
-    /// Removes up to `rows_max` rows of one style, and returns their number and their context. Unrecorded rows get `present`.
+    /// Removes up to `rows_max` rows of one style, and returns their count and their context. Unrecorded rows get `present`.
     pub fn take<'a>(&'a mut self, rows_max: usize, present: EvalContext<'a>) -> (usize, EvalContext<'a>) {
         if self.runs.front().is_some_and(|run| run.0 == 0) {
             self.runs.pop_front();
