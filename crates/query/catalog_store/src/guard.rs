@@ -44,13 +44,17 @@ struct Used {
     how: TableUse,
     /// For a write, the catalog in which it found the table's types and the foreign keys that reference it.
     catalog: Option<Arc<Catalog>>,
+    /// The number of tables that the transaction had defined. `catalog` shows those changes.
+    defined: usize,
 }
 
 impl Used {
     /// True if the check of this use makes that of the other one unnecessary.
-    fn covers(&self, table: &Table, how: TableUse) -> bool {
+    fn covers(&self, table: &Table, how: TableUse, has_catalog: bool) -> bool {
         let reads_partitions = how == TableUse::Read && table.may_have_children();
-        Arc::ptr_eq(&self.table, table) && (self.how == how || self.how > how && !reads_partitions)
+        Arc::ptr_eq(&self.table, table)
+            && (self.how == how || self.how > how && !reads_partitions)
+            && (self.catalog.is_some() || !has_catalog)
     }
 }
 
@@ -134,11 +138,12 @@ impl UsedTables {
         if !can_change(table) || self.is_defined(table.oid) {
             return false;
         }
+        let defined = self.defined.lock().len();
         let mut used = self.used.lock();
         let known = used.entry(table.oid).or_default();
-        let is_new = !known.iter().any(|known| known.covers(table, how));
+        let is_new = !known.iter().any(|known| known.covers(table, how, catalog.is_some()));
         if is_new {
-            known.push(Used { table: table.clone(), how, catalog: catalog.cloned() });
+            known.push(Used { table: table.clone(), how, catalog: catalog.cloned(), defined });
         }
         is_new
     }
@@ -171,7 +176,7 @@ impl UsedTables {
         for (list, catalog) in self.shared.lock().iter() {
             for (table, how) in list.iter().filter(|(table, _)| can_change(table)) {
                 let catalog = (*how == TableUse::Write).then(|| catalog.clone());
-                all.push(Used { table: table.clone(), how: *how, catalog });
+                all.push(Used { table: table.clone(), how: *how, catalog, defined: 0 });
             }
         }
         all
@@ -224,8 +229,22 @@ impl UsedTables {
     }
 
     pub fn rollback_modes_to(&self, modes: TableModes) {
-        self.defined.lock().retain(|_, (number, _)| *number < modes.defined);
+        if self.defined.lock().len() > modes.defined {
+            self.undefine_from(modes.defined);
+        }
         *self.locks.lock() = modes;
+    }
+
+    /// Forgets the definitions after the first `kept`, and the catalogs that show them. The writes under those catalogs are
+    /// undone too, so their uses remain only as table locks.
+    fn undefine_from(&self, kept: usize) {
+        self.defined.lock().retain(|_, (number, _)| *number < kept);
+        for uses in self.used.lock().values_mut() {
+            for undone in uses.iter_mut().filter(|it| it.defined > kept) {
+                (undone.catalog, undone.defined) = (None, kept);
+            }
+            uses.dedup_by(|later, earlier| earlier.covers(&later.table, later.how, later.catalog.is_some()));
+        }
     }
 
     pub fn cache(&self) -> &Arc<CatalogCache> {
