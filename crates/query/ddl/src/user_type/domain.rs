@@ -116,8 +116,12 @@ pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainCh
                 return Err(not_possible("key"));
             };
             let check = new_check(editor, &ty.name, &domain, constraint.name.as_ref(), condition).await?;
-            enforce(editor, &ty, if constraint.not_valid { Rule::NewValuesOnly } else { Rule::Check(&check) }).await?;
-            domain.checks.push(CheckDescriptor { validated: !constraint.not_valid, ..check });
+            domain.checks.push(CheckDescriptor { validated: !constraint.not_valid, ..check.clone() });
+            save(editor, &ty, domain);
+            // The check also applies to the values that its own functions store during the validation.
+            editor.publish()?;
+            let rule = if constraint.not_valid { Rule::NewValuesOnly } else { Rule::Check(&check) };
+            return enforce(editor, &ty, rule).await;
         }
         DomainChange::ValidateConstraint(name) => {
             let check =
