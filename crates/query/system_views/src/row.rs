@@ -1,11 +1,13 @@
 //! Builds rows from named columns, and finds rows by equality conditions.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use catalog::Map;
 use catalog::virtual_relations::VirtualRelation;
 use env::sync::RwLock;
 use hashbrown::HashMap;
+use types::modules::inet::Inet;
 use types::{ArrayValue, Datum, Oid, Row, SqlType};
 
 /// A Rust value that can fill a column of a system catalog.
@@ -65,6 +67,15 @@ fn vector(element: SqlType, elements: Vec<Datum>) -> Datum {
 pub fn array(element: SqlType, elements: Vec<Datum>) -> Datum {
     let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
     Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
+}
+
+/// The `inet` of a host. An IPv4 client of an IPv6 socket has its IPv4 address.
+pub fn inet(host: IpAddr) -> Datum {
+    let (address, width) = match host.to_canonical() {
+        IpAddr::V4(address) => (u128::from(address.to_bits()), 32),
+        IpAddr::V6(address) => (address.to_bits(), 128),
+    };
+    Datum::custom(Inet { address, width, prefix: width, is_cidr: false })
 }
 
 /// The positions of these columns in a relation's row.

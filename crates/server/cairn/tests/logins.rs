@@ -26,6 +26,18 @@ async fn value(client: &Client, query: &str) -> String {
 }
 
 #[tokio::test]
+async fn a_session_knows_the_addresses_of_its_connection() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(folder.path(), &[]);
+    let root = connect(&node, "root", "cairn").await.unwrap();
+    let server = value(&root, "SELECT concat(inet_server_addr(), ':', inet_server_port())").await;
+    assert_eq!(server, node.sql.to_string());
+    let client = "SELECT host(client_addr) FROM pg_stat_activity
+                  WHERE client_addr = inet_client_addr() AND client_port = inet_client_port()";
+    assert_eq!(value(&root, client).await, "127.0.0.1");
+}
+
+#[tokio::test]
 async fn the_most_specific_stored_setting_applies() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = Node::start(folder.path(), &[]);
@@ -120,7 +132,7 @@ fn the_socket_admits_a_system_user_without_a_password() {
     assert!(!logs_in(directory, "stranger"));
     assert!(!logs_in("127.0.0.1", name));
     let local = format!("host={directory} port={port} dbname=cairn user={name}");
-    assert_eq!(psql(&local, "SELECT inet_client_addr() IS NULL"), "t\n");
+    assert_eq!(psql(&local, "SELECT inet_client_addr() IS NULL AND inet_server_addr() IS NULL"), "t\n");
 
     assert_eq!(node.stop(), Some(0));
     assert!(!folder.path().join(format!(".s.PGSQL.{port}")).exists());

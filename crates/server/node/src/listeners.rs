@@ -270,8 +270,8 @@ pub(crate) async fn accept_clients(
             accepted = accept(&listener, &env) => accepted,
         };
         if SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE).is_ok() {
-            let front = front.clone();
-            env.spawn("client", async move { front.serve(stream, Some(client)).await });
+            let (front, server) = (front.clone(), stream.local_addr().ok());
+            env.spawn("client", async move { front.serve(stream, Some(client), server).await });
         }
     }
 }

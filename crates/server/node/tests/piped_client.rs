@@ -22,7 +22,7 @@ pub async fn connect(cluster: &Cluster, count: usize) -> Vec<Client> {
     let (front, mut clients) = (Front::new(env.clone(), gateway, security, Limits::default()), Vec::new());
     for _ in 0..count {
         let ((near, far), front) = (tokio::io::duplex(64 << 10), front.clone());
-        tokio::spawn(async move { front.serve(far, None).await });
+        tokio::spawn(async move { front.serve(far, None, None).await });
         let (client, connection) = Config::new().user("root").dbname("cairn").connect_raw(near, NoTls).await.unwrap();
         tokio::spawn(connection);
         clients.push(client);

@@ -25,7 +25,7 @@ pub async fn connect_as(node: &Node, user: &str, database: &str) -> Client {
     let security = Security::start(node.env(), Default::default()).unwrap();
     let front = Front::new(node.env().clone(), gateway, security, Limits::default());
     let (near, far) = tokio::io::duplex(1 << 16);
-    tokio::spawn(async move { front.serve(far, Some(([127, 0, 0, 1], 1).into())).await });
+    tokio::spawn(async move { front.serve(far, Some(([127, 0, 0, 1], 1).into()), None).await });
     let (client, connection) = Config::new().user(user).dbname(database).connect_raw(near, NoTls).await.unwrap();
     tokio::spawn(connection);
     client

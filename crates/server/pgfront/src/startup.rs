@@ -34,6 +34,7 @@ struct Admitted<'f> {
 /// Where a client connects from.
 struct Origin {
     address: Option<SocketAddr>,
+    server_address: Option<SocketAddr>,
     system_user: Option<String>,
 }
 
@@ -44,11 +45,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
 
 impl Front {
     /// Serves one connection to its end. Errors are sent to the client where possible, and are not returned.
-    pub fn serve<S>(self: &Arc<Self>, stream: S, client_address: Option<SocketAddr>) -> BoxFuture<'_, ()>
+    pub fn serve<S>(
+        self: &Arc<Self>,
+        stream: S,
+        client_address: Option<SocketAddr>,
+        server_address: Option<SocketAddr>,
+    ) -> BoxFuture<'_, ()>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        serve_boxed(self, Box::new(stream), Origin { address: client_address, system_user: None })
+        serve_boxed(self, Box::new(stream), Origin { address: client_address, server_address, system_user: None })
     }
 
     /// Like [`Front::serve`], for a Unix socket whose other end belongs to this user of the operating system.
@@ -56,7 +62,11 @@ impl Front {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        serve_boxed(self, Box::new(stream), Origin { address: None, system_user: Some(system_user) })
+        serve_boxed(
+            self,
+            Box::new(stream),
+            Origin { address: None, server_address: None, system_user: Some(system_user) },
+        )
     }
 }
 
@@ -139,6 +149,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
             database: database.clone(),
             settings: request.settings,
             client_address: address,
+            server_address: origin.server_address,
             max_connections: Some(front.limits.sessions),
             has_tls: front.security.has_tls(),
             is_job: false,

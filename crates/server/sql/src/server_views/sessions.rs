@@ -1,7 +1,7 @@
 //! `pg_stat_activity` and `cairn.sessions`: the sessions of all nodes, and what they wait for.
 
 use sqlstate::SqlResult;
-use system_views::row::{Equal, array, row};
+use system_views::row::{Equal, array, inet, row};
 use types::{Datum, Oid, Row};
 
 use super::ViewContext;
@@ -35,7 +35,7 @@ pub(super) async fn activity(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
             usesysid: Oid(session.user),
             usename: cx.name_of_role(Oid(session.user)),
             application_name: session.application_name,
-            client_addr: session.client_address,
+            client_addr: session.client_address.and_then(|address| address.parse().ok()).map(inet),
             client_port: session.client_port,
             backend_start: Datum::TimestampTz(session.session_start),
             xact_start: session.transaction_start.map(Datum::TimestampTz),

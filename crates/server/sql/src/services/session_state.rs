@@ -32,6 +32,7 @@ pub(crate) struct SessionState {
     pub user: Identity,
     pub database: Identity,
     pub client_address: Option<SocketAddr>,
+    pub server_address: Option<SocketAddr>,
     /// Microseconds since 2000.
     pub started_at: i64,
     /// A job has opened it, so it counts as no connection.
@@ -139,6 +140,7 @@ impl SessionState {
             user,
             database,
             client_address,
+            server_address: None,
             started_at,
             is_job: false,
             runs_code_as_owners: AtomicBool::new(false),

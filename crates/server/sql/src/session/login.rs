@@ -23,6 +23,8 @@ pub struct Startup {
     pub settings: Vec<(String, String)>,
     /// For `pg_stat_activity` and `inet_client_addr()`.
     pub client_address: Option<std::net::SocketAddr>,
+    /// The address that the client has connected to.
+    pub server_address: Option<std::net::SocketAddr>,
     /// The session limit of the listener that admitted the client.
     pub max_connections: Option<usize>,
     /// The value of the setting `ssl`: the listener offers TLS.
@@ -82,6 +84,7 @@ impl Server {
             let generation = settings.generation();
             let mut state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
             state.is_job = startup.is_job;
+            state.server_address = startup.server_address;
             debug_assert!(!state.is_job || state.role().oid == role.oid, "no stored default changes the role of a job");
             let state = Arc::new(state);
             let cancel_key = self.config.env.random_u64() as u32;

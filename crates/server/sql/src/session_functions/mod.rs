@@ -22,6 +22,7 @@ use catalog::{Catalog, Principal, Privileges, SearchPath, Securable};
 use env::sync::Mutex;
 use executor::Ctids;
 use sqlstate::{SqlError, SqlResult};
+use system_views::row::{ToDatum, inet};
 use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlType};
 
 use self::sequence::StatementSequences;
@@ -349,17 +350,12 @@ impl Environment for Functions {
             "pg_extension_config_dump" => self.dump_with_extension(Oid(oid(args[0])), text(args[1]))?,
             "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),
-            "inet_server_addr" | "inet_server_port" => Datum::Null,
-            "inet_client_addr" => match self.state.client_address {
-                Some(address) => Datum::parse(&address.ip().to_canonical().to_string(), entry.result.into(), ctx)?,
-                None => Datum::Null,
-            },
+            "inet_server_addr" => self.state.server_address.map(|address| inet(address.ip())).to_datum(),
+            "inet_server_port" => self.state.server_address.map(|address| i32::from(address.port())).to_datum(),
+            "inet_client_addr" => self.state.client_address.map(|address| inet(address.ip())).to_datum(),
+            "inet_client_port" => self.state.client_address.map(|address| i32::from(address.port())).to_datum(),
             "current_query" => Datum::text(self.state.query()),
             "pg_postmaster_start_time" | "pg_conf_load_time" => Datum::TimestampTz(self.server.started_at),
-            "inet_client_port" => match self.state.client_address {
-                Some(address) => Datum::Int4(i32::from(address.port())),
-                None => Datum::Null,
-            },
             source => match self.call_catalog(source, args)? {
                 Some(value) => value,
                 None => {
