@@ -117,12 +117,21 @@ pub(super) fn key_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
 }
 
 /// `(constraint's table, constraint, table that is used, columns that are used)`
-fn uses<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, &'a str, &'a Table, Vec<ColumnId>)> {
+type Use<'a> = (&'a Table, &'a str, &'a Table, Vec<ColumnId>);
+
+fn check_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
     let mut uses = Vec::new();
     for table in cx.own_relations() {
         for check in table.listed_checks() {
             uses.push((table, check.name.as_str(), table, check.columns.clone()));
         }
+    }
+    uses
+}
+
+fn key_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
+    let mut uses = Vec::new();
+    for table in cx.own_relations() {
         for index in key_indexes(table) {
             uses.push((table, index.name.as_str(), table, index.columns.iter().map(|key| key.column).collect()));
         }
@@ -137,7 +146,7 @@ fn uses<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, &'a str, &'a Table, Vec<
 
 pub(super) fn used_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (owner, constraint, table, columns) in uses(cx) {
+    for (owner, constraint, table, columns) in check_uses(cx).into_iter().chain(key_uses(cx)) {
         for column in columns.iter().filter_map(|id| table.column(*id)) {
             rows.push(row! { equal.relation;
                 table_catalog: cx.database_name(),
@@ -153,8 +162,9 @@ pub(super) fn used_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Ro
     rows
 }
 
+/// The standard lists no checks here.
 pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |(owner, constraint, table, _): (&Table, &str, &Table, Vec<ColumnId>)| {
+    let make = |(owner, constraint, table, _): Use<'_>| {
         row! { equal.relation;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(table.schema),
@@ -164,7 +174,7 @@ pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
             constraint_name: constraint,
         }
     };
-    uses(cx).into_iter().map(make).collect()
+    key_uses(cx).into_iter().map(make).collect()
 }
 
 pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -193,9 +203,10 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
     tables.flat_map(|table| table.listed_foreign_keys().filter_map(move |key| of(table, key))).collect()
 }
 
-/// A role sees only the checks of the tables and domains that it owns.
+/// A role sees only the checks of the tables and domains that it owns. The rows do not name their table, so the
+/// copies of an inherited check are listed once.
 pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |schema: types::Oid, name: &str, clause: String| {
+    let make = |(schema, name, clause): (types::Oid, String, String)| {
         row! { equal.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(schema),
@@ -203,21 +214,23 @@ pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             check_clause: clause,
         }
     };
-    let (principal, mut rows) = (cx.catalog.principal(cx.database(), cx.user), Vec::new());
+    let (principal, mut listed) = (cx.catalog.principal(cx.database(), cx.user), Vec::new());
     for table in cx.own_relations().into_iter().filter(|table| principal.has_privileges_of(table.owner)) {
         for check in table.listed_checks() {
             let clause = cx.deparser().expression(&check.condition, table);
-            rows.push(make(table.schema, &check.name, format!("({clause})")));
+            listed.push((table.schema, check.name.clone(), format!("({clause})")));
         }
         for column in not_null_columns(table) {
             let clause = format!("{} IS NOT NULL", quote_ident(&column.name));
-            rows.push(make(table.schema, &not_null_name(table, column), clause));
+            listed.push((table.schema, not_null_name(table, column), clause));
         }
     }
     for (ty, domain) in all_domains(cx).filter(|(ty, _)| principal.has_privileges_of(ty.owner)) {
         let clause =
             |check: &catalog::CheckDescriptor| format!("({})", cx.deparser().value_expression(&check.condition));
-        rows.extend(domain.checks.iter().map(|check| make(ty.schema, &check.name, clause(check))));
+        listed.extend(domain.checks.iter().map(|check| (ty.schema, check.name.clone(), clause(check))));
     }
-    rows
+    listed.sort_unstable();
+    listed.dedup();
+    listed.into_iter().map(make).collect()
 }

@@ -12,7 +12,7 @@ mod privileges;
 pub(crate) mod size;
 
 use catalog::quote::split_name;
-use catalog::{Deparser, OperatorClass, Privileges, RelationKind, Securable};
+use catalog::{Deparser, OperatorClass, Privileges, RelationKind, Securable, SystemColumn};
 use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
 
@@ -208,7 +208,11 @@ impl Functions {
     /// The qualified name of the sequence that a column owns.
     fn serial_sequence(&self, table: &str, column: &str) -> SqlResult<Datum> {
         let oid = self.relation(table)?;
-        let Some(owner) = self.catalog.table(oid).and_then(|table| table.column_named(column)) else {
+        let relation = self.catalog.table(oid);
+        let Some(owner) = relation.and_then(|table| table.column_named(column)) else {
+            if relation.is_some_and(|table| table.has_system_columns()) && SystemColumn::named(column).is_some() {
+                return Ok(Datum::Null);
+            }
             let message = format!("column \"{column}\" of relation \"{table}\" does not exist");
             return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
         };
