@@ -58,7 +58,7 @@ impl Domain {
     pub fn check_not_null(&self, value: &Datum) -> SqlResult<()> {
         if self.not_null && value.is_null() {
             let message = format!("domain {} does not allow null values", self.name);
-            return Err(SqlError::new(sqlstate::NOT_NULL_VIOLATION, message));
+            return Err(self.error(sqlstate::NOT_NULL_VIOLATION, message));
         }
         Ok(())
     }
@@ -66,7 +66,13 @@ impl Domain {
     /// The error for a value for which `check` is false.
     pub fn violation(&self, check: &DomainCheck) -> SqlError {
         let message = format!("value for domain {} violates check constraint \"{}\"", self.name, check.name);
-        SqlError::new(sqlstate::CHECK_VIOLATION, message)
+        self.error(sqlstate::CHECK_VIOLATION, message).on_constraint(&check.name)
+    }
+
+    fn error(&self, state: &'static str, message: String) -> SqlError {
+        let mut error = SqlError::new(state, message);
+        error.0.data_type = Some(self.name.clone());
+        error
     }
 }
 
