@@ -142,7 +142,11 @@ impl Active {
                 .unwrap_or_default(),
             array_nulls: flag(IDS.array_nulls),
             quote_all_identifiers: flag(IDS.quote_all_identifiers),
-            notice_rank: rank(&text(IDS.client_min_messages)),
+            notice_rank: match &*text(IDS.client_min_messages) {
+                // The level lies between LOG and NOTICE.
+                "info" => rank("notice"),
+                level => rank(level),
+            },
             optimizer: flag(IDS.optimizer),
             is_replica: &*text(IDS.replication_role) == "replica",
             row_security: flag(IDS.row_security),

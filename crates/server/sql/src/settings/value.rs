@@ -192,9 +192,15 @@ fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> Sq
     if let Some(word) = words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
         return Ok(Value::Text((*word).into()));
     }
-    // Where `on` and `off` are among the words, every spelling of true and false is.
-    let as_bool = parse_bool(text).map(|value| if value { "on" } else { "off" });
-    if let Some(word) = words.iter().find(|word| Some(**word) == as_bool) {
+    // PostgreSQL accepts some words that it does not list.
+    if definition.name == "client_min_messages" && text.eq_ignore_ascii_case("info") {
+        return Ok(Value::Text("info".into()));
+    }
+    let synonym = match parse_bool(text) {
+        Some(value) => Some(if value { "on" } else { "off" }),
+        None => text.eq_ignore_ascii_case("debug").then_some("debug2"),
+    };
+    if let Some(word) = words.iter().find(|word| Some(**word) == synonym) {
         return Ok(Value::Text((*word).into()));
     }
     Err(SqlError::new(
