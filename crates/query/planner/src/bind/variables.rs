@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use catalog::ColumnId;
+use catalog::{ColumnId, SystemColumn};
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
@@ -154,6 +154,10 @@ impl Binder<'_> {
                 let record = self.read_variable(variable);
                 let attribute = self.attribute_name(record.ty(), field);
                 let value = self.named_field(&record, &attribute).ok_or_else(|| {
+                    if record.ty().is_composite() && SystemColumn::named(field.as_str()).is_some() {
+                        let message = format!("system column \"{field}\" of a row variable is not supported");
+                        return self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
+                    }
                     let message = format!("record \"{}\" has no field \"{field}\"", names[names.len() - 2]);
                     self.error_at(at, sqlstate::UNDEFINED_COLUMN, message)
                 });

@@ -5,7 +5,7 @@ use types::{Datum, Row};
 
 use super::present;
 use crate::server_views;
-use crate::session_functions::Functions;
+use crate::session_functions::{Functions, oid};
 
 /// The counters of `pg_stat_user_tables` and its relatives, as the suffixes of their functions. They are all 0.
 const COUNTERS: [&str; 11] = [
@@ -31,8 +31,8 @@ impl Functions {
             "pg_is_wal_replay_paused" | "pg_get_wal_replay_pause_state" => {
                 return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "recovery is not in progress"));
             }
-            // Transaction ids do not wrap around, so no row ever needs freezing.
-            "xid_age" | "mxid_age" => Datum::Int4(0),
+            "xid_age" => Datum::Int4(self.xid_age(args[0])),
+            "mxid_age" => Datum::Int4(0),
             // The log goes to standard error, and values are not compressed one by one.
             "pg_current_logfile" | "pg_current_logfile_1arg" | "pg_column_compression" => Datum::Null,
             "pg_jit_available" => Datum::Bool(false),
@@ -53,6 +53,13 @@ impl Functions {
             }
             _ => None,
         }
+    }
+
+    /// An `xid` is a hash, so its age says only whether it is that of another transaction. No row ever needs freezing, and the
+    /// `relfrozenxid` of every table is 0.
+    fn xid_age(&self, xid: &Datum) -> i32 {
+        let (xid, own) = (oid(xid), oid(&Datum::xid(self.state.txn().0)));
+        i32::from(xid != 0 && xid != own)
     }
 
     /// `pg_class.relfilenode`, which equals the OID of a relation that has storage.
