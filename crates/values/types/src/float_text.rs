@@ -62,9 +62,11 @@ fn shortest(
     if special(out, value) {
         return;
     }
-    // Among two equally near decimals, chooses the one with an even last digit. Only long decimals can tie.
-    let digits = scientific.bytes().take_while(|b| *b != b'e').filter(u8::is_ascii_digit).count();
-    if digits >= 16 {
+    // Among two equally near decimals, chooses the one with an even last digit. Only decimals that are at least
+    // as dense as floats can tie, which takes 7 digits for `f32` and 16 for `f64`.
+    let decimal = || scientific.bytes().take_while(|b| *b != b'e').filter(u8::is_ascii_digit);
+    let (digits, is_odd) = (decimal().count(), decimal().last().is_some_and(|digit| digit % 2 == 1));
+    if is_odd && digits > (mantissa_bits as usize - 1) * 3 / 10 {
         let nearest = with_digits(digits - 1);
         if reads_back(&nearest) {
             scientific = nearest;

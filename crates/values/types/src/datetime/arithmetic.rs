@@ -36,7 +36,7 @@ pub fn adjust_interval(mut interval: Interval, typmod: i32) -> SqlResult<Interva
         return Ok(interval);
     }
     let (range, precision) = interval_parts(typmod);
-    let last = range.map_or(SECOND, |range| {
+    let last = range.filter(|range| *range != 0).map_or(SECOND, |range| {
         // YEAR has a higher bit than MONTH, though it is the larger unit.
         if range & (DAY | HOUR | MINUTE | SECOND) == 0 && range & MONTH != 0 {
             MONTH

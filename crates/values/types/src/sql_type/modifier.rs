@@ -95,14 +95,16 @@ fn precision(args: &[i32], name: &str, zone: &str) -> SqlResult<i32> {
 
 /// `[range]` or `[range, precision]`, the range as bits of [`interval_field`].
 fn interval(args: &[i32]) -> SqlResult<i32> {
+    let invalid = || Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier"));
     match args {
+        [range, ..] if interval_fields(*range).is_none() => invalid(),
         [range] => Ok((*range << 16) | INTERVAL_FULL_PRECISION),
         [_, n] if *n < 0 => Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("INTERVAL({n}) precision must not be negative"),
         )),
         [range, n] => Ok((*range << 16) | (*n).min(TIME_PRECISION_MAX)),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier")),
+        _ => invalid(),
     }
 }
 
@@ -153,24 +155,29 @@ pub fn typmod_out(oid: Oid, typmod: i32) -> String {
 }
 
 fn interval_out(typmod: i32) -> String {
-    use interval_field::*;
     let (range, precision) = interval_parts(typmod);
-    let fields = match range {
-        None => "",
-        Some(YEAR) => " year",
-        Some(MONTH) => " month",
-        Some(DAY) => " day",
-        Some(HOUR) => " hour",
-        Some(MINUTE) => " minute",
-        Some(SECOND) => " second",
-        Some(range) if range == YEAR | MONTH => " year to month",
-        Some(range) if range == DAY | HOUR => " day to hour",
-        Some(range) if range == DAY | HOUR | MINUTE => " day to minute",
-        Some(range) if range == DAY | HOUR | MINUTE | SECOND => " day to second",
-        Some(range) if range == HOUR | MINUTE => " hour to minute",
-        Some(range) if range == HOUR | MINUTE | SECOND => " hour to second",
-        Some(range) if range == MINUTE | SECOND => " minute to second",
-        Some(_) => "",
-    };
+    let fields = range.and_then(interval_fields).unwrap_or_default();
     precision.map_or(fields.to_owned(), |n| format!("{fields}({n})"))
+}
+
+/// The words that follow `interval` for a range; `None` if the range is invalid.
+fn interval_fields(range: i32) -> Option<&'static str> {
+    use interval_field::*;
+    Some(match range {
+        INTERVAL_FULL_RANGE => "",
+        YEAR => " year",
+        MONTH => " month",
+        DAY => " day",
+        HOUR => " hour",
+        MINUTE => " minute",
+        SECOND => " second",
+        _ if range == YEAR | MONTH => " year to month",
+        _ if range == DAY | HOUR => " day to hour",
+        _ if range == DAY | HOUR | MINUTE => " day to minute",
+        _ if range == DAY | HOUR | MINUTE | SECOND => " day to second",
+        _ if range == HOUR | MINUTE => " hour to minute",
+        _ if range == HOUR | MINUTE | SECOND => " hour to second",
+        _ if range == MINUTE | SECOND => " minute to second",
+        _ => return None,
+    })
 }
