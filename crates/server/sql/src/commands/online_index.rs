@@ -77,8 +77,7 @@ async fn build(cx: &StatementContext, index: Oid, last: IndexStep) -> SqlResult<
         Err(error) => Err(error),
     };
     let Err(error) = built else { return Ok(()) };
-    // The statement's own time may be over.
-    let cleanup = StatementContext::top_level(cx.session(), cx.placement());
+    let cleanup = cx.for_cleanup();
     if let Err(why) = commit_step(&cleanup, IndexStep::Abandon(index)).await {
         tracing::warn!(index = index.0, error = why.0.message, "could not drop an index whose build has failed");
         return Err(left_behind(error));
