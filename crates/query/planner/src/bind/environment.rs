@@ -23,6 +23,7 @@ pub struct Environment<'a> {
     pub(super) lifts_literals: bool,
     pub(super) is_cursor: bool,
     pub(super) row_security: bool,
+    pub(super) expands_target_views: bool,
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     pub(super) session: Option<EvalContext<'a>>,
@@ -53,6 +54,7 @@ impl<'a> Environment<'a> {
             lifts_literals: false,
             is_cursor: false,
             row_security: true,
+            expands_target_views: true,
             cancellation: &|| Ok(()),
             bindings: None,
             session: None,
@@ -104,6 +106,12 @@ impl<'a> Environment<'a> {
     /// The setting `row_security`. If it is off, a statement that policies would restrict fails.
     pub fn with_row_security(self, row_security: bool) -> Environment<'a> {
         Environment { row_security, ..self }
+    }
+
+    /// Binds a write to a view as if the view had an INSTEAD OF trigger. This is only for definitions: a dump creates its
+    /// routines before its triggers.
+    pub fn without_expanding_target_views(self) -> Environment<'a> {
+        Environment { expands_target_views: false, ..self }
     }
 
     /// Makes a query return the keys that WHERE CURRENT OF needs. [`super::Bound::cursor_keys`] lists them.

@@ -438,7 +438,8 @@ impl DdlHost for Host<'_> {
         routine: &RoutineDescriptor,
         text: &str,
     ) -> SqlResult<StandardBody> {
-        routines::standard_body(catalog, path, routine, text)
+        let is_checked = self.current_setting("check_function_bodies")? != "off";
+        routines::standard_body(catalog, path, routine, text, is_checked)
     }
 
     fn node(&self) -> NodeId {

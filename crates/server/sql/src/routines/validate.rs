@@ -47,12 +47,14 @@ fn report_shadowing(cx: &StatementContext, function: &Function, body: &str, stat
     Ok(())
 }
 
-/// Binds `RETURN expression` or `BEGIN ATOMIC … END`, and checks its result type.
+/// Binds `RETURN expression` or `BEGIN ATOMIC … END`, and checks its result type. Without `is_checked`, which is the setting
+/// `check_function_bodies`, a view that it writes to need not be writable yet.
 pub fn standard_body(
     catalog: &Catalog,
     path: &SearchPath,
     routine: &RoutineDescriptor,
     text: &str,
+    is_checked: bool,
 ) -> SqlResult<StandardBody> {
     if routine.inputs().any(|parameter| is_polymorphic(parameter.ty)) {
         let message = "SQL function with unquoted function body cannot have polymorphic arguments";
@@ -66,7 +68,9 @@ pub fn standard_body(
             let message = format!("{command} is not yet supported in unquoted SQL function body");
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let bound = bind::bind_view(Environment::new(catalog, path, &source).with_variables(&arguments));
+        let environment = Environment::new(catalog, path, &source).with_variables(&arguments);
+        let bound =
+            bind::bind_view(if is_checked { environment } else { environment.without_expanding_target_views() });
         let (bound, query) = bound.map_err(|error| in_body(&source, error))?;
         last = result_columns(&bound);
         statements.push(Arc::new(query));

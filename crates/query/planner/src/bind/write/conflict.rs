@@ -48,7 +48,7 @@ impl Binder<'_> {
                 if let Some(constraint) = arbiter.constraint {
                     self.record_constraint(target.table.oid, constraint, name.at);
                 }
-                at_least_one(Vec::from_iter((arbiter.state != IndexState::WriteOnly).then_some(arbiter.id)))?
+                Vec::from_iter((arbiter.state != IndexState::WriteOnly).then_some(arbiter.id))
             }
             Some(ConflictTarget::Columns { items, filter, at }) => {
                 let arbiters;
@@ -57,7 +57,13 @@ impl Binder<'_> {
                 arbiters
             }
         };
-        check_arbiters(&target.table, &arbiters, clause.update.is_some())?;
+        // The indexes matter only when the statement runs. A dump creates them after its routines.
+        if !self.is_definition {
+            if clause.target.is_some() {
+                require_arbiter(&arbiters)?;
+            }
+            check_arbiters(&target.table, &arbiters, clause.update.is_some())?;
+        }
         let action = match &clause.update {
             None => ConflictAction::DoNothing,
             Some(update) => self.conflict_update(update, target, scope, RowQuery { id, plan: Box::new(rows) })?,
@@ -176,7 +182,7 @@ impl Binder<'_> {
                 arbiters.push(index.id);
             }
         }
-        Ok((at_least_one(arbiters)?, if has_parameters { known } else { Vec::new() }))
+        Ok((arbiters, if has_parameters { known } else { Vec::new() }))
     }
 
     fn operator_class(&self, key: &ast::ConflictKey) -> SqlResult<Option<&'static OperatorClass>> {
@@ -203,16 +209,16 @@ impl OnConflict {
                 arbiters.push(index.id);
             }
         }
-        at_least_one(arbiters).map(Cow::Owned)
+        require_arbiter(&arbiters).map(|()| Cow::Owned(arbiters))
     }
 }
 
-fn at_least_one(arbiters: Vec<IndexId>) -> SqlResult<Vec<IndexId>> {
+fn require_arbiter(arbiters: &[IndexId]) -> SqlResult<()> {
     if arbiters.is_empty() {
         let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
         return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
     }
-    Ok(arbiters)
+    Ok(())
 }
 
 /// `classes` has the operator class that each of `keys` names.

@@ -123,7 +123,8 @@ impl Binder<'_> {
         loop {
             check_writable(&target.table)?;
             self.uses(&target.table, TableUse::Write);
-            if !matches!(target.table.kind, RelationKind::View { .. }) || has_instead_of_trigger(&target.table, event) {
+            let is_view = matches!(target.table.kind, RelationKind::View { .. });
+            if !is_view || !self.environment.expands_target_views || has_instead_of_trigger(&target.table, event) {
                 return Ok(target);
             }
             let (view, base) = self.updatable_view(&target.table, event, &target.views)?;
