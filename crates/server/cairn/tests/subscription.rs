@@ -131,6 +131,18 @@ fn an_error_disables_its_own_subscription_during_a_swap_of_names() {
 }
 
 #[test]
+fn a_row_is_found_by_a_key_that_the_subscriber_has_rounded() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url, &operator.node.url);
+    psql(from, "CREATE TABLE t (n numeric, at time, v text, PRIMARY KEY (n, at)); CREATE PUBLICATION p FOR TABLE t");
+    psql(to, "CREATE DOMAIN cents AS numeric(9, 2); CREATE TABLE t (n cents, at time(0), v text, PRIMARY KEY (n, at))");
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p WITH (copy_data = off)"));
+    psql(from, "INSERT INTO t VALUES (1.234, '10:00', 'old'), (2, '11:00:00.25', 'old')");
+    psql(from, "UPDATE t SET v = 'new' WHERE n < 2; DELETE FROM t WHERE n = 2");
+    wait_for(to, "TABLE t", "1.23|10:00:00|new\n");
+}
+
+#[test]
 fn a_partition_that_is_also_published_through_its_root_is_copied_once() {
     let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     let (from, to) = (&publisher.url, &operator.node.url);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use catalog::{Catalog, Deparser, Identity, ReplicaIdentity, SearchPath, TableDescriptor};
 use postgres_protocol::escape::escape_identifier;
 use sqlstate::SqlResult;
-use types::Oid;
+use types::{Oid, SqlType, TypeCategory};
 
 use super::connection::violation;
 use super::message::{Relation, Tuple, Value};
@@ -30,6 +30,8 @@ struct Column {
     name: String,
     ty: Oid,
     type_name: String,
+    /// Its type rounds a value to a precision or a scale, so a stored key may differ from the publisher's.
+    rounds: bool,
     /// For the type of an extension, the schema of its operators as SQL. The session's search path is empty.
     operator_schema: Option<String>,
     /// GENERATED ALWAYS AS IDENTITY, which UPDATE cannot assign.
@@ -63,6 +65,7 @@ impl Target {
             name: escape_identifier(&column.name),
             ty: column.ty.oid,
             type_name: Deparser::new(catalog, &path).type_name(column.ty),
+            rounds: rounds(column.ty),
             operator_schema: catalog
                 .type_identity(table.database, column.ty.oid)
                 .filter(|_| column.ty.oid.is_extension_type() && column.ty.element().is_none())
@@ -177,6 +180,7 @@ impl Target {
             Column { name, type_name, operator_schema: Some(schema), .. } if is_unique => {
                 format!("{name}::{type_name} OPERATOR({schema}.=) ${number}")
             }
+            Column { name, type_name, rounds: true, .. } if is_unique => format!("{name} = ${number}::{type_name}"),
             Column { name, .. } if is_unique => format!("{name} = ${number}"),
             Column { name, type_name, .. } => {
                 format!("format('%L', {name}) COLLATE \"C\" = format('%L', ${number}::{type_name})")
@@ -205,6 +209,12 @@ impl Target {
     fn column_list(&self) -> String {
         self.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// False for a limit on the length, where a cast would cut a value that an assignment refuses.
+fn rounds(ty: SqlType) -> bool {
+    let category = ty.element().unwrap_or(ty).category();
+    ty.typmod >= 0 && matches!(category, TypeCategory::Numeric | TypeCategory::DateTime | TypeCategory::Timespan)
 }
 
 /// The local replica identity or primary key, if the publisher sends its columns.
