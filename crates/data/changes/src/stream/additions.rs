@@ -37,11 +37,17 @@ impl<'a> Additions<'a> {
     pub fn reset(&self, row: &mut Row) {
         // Otherwise a column was filled first, and got its default afterwards.
         let is_explained = self.are_written(row);
+        if !is_explained {
+            self.positions.iter().for_each(|&position| row[position] = Datum::Null);
+        }
+        self.set_defaults(row);
+    }
+
+    /// Gives the columns with a constant default that value.
+    pub fn set_defaults(&self, row: &mut Row) {
         for &position in &self.positions {
-            match self.table.default_of(position) {
-                Some(default) => row[position].clone_from(default),
-                None if is_explained => {}
-                None => row[position] = Datum::Null,
+            if let Some(default) = self.table.default_of(position) {
+                row[position].clone_from(default);
             }
         }
     }

@@ -73,6 +73,7 @@ impl Rewrite<'_> {
         }
         let (columns, mut has_keys) = (self.common_columns(), true);
         let (primary, width) = (self.new.format()?.primary(), self.new.table.row_columns().count());
+        let additions = Additions::between(self.old, self.new);
         let convert = |entry: Entry| -> SqlResult<Option<Record>> {
             let (old, mut row) = (self.old.decode(&entry.key, &entry.value)?, vec![Datum::Null; width]);
             if self.new.table.query().is_some() {
@@ -88,6 +89,10 @@ impl Rewrite<'_> {
             has_keys &= !primary.has_distinct_null(&row);
             if !has_keys {
                 return Ok(None);
+            }
+            // Such a consumer finds the row by the added columns too.
+            if self.follows_keys && self.new.table.has_full_identity() {
+                additions.set_defaults(&mut row);
             }
             Ok(Some(Record { old: (!is_exact).then_some(entry), ..unmatched(self.new.encode(&row)?) }))
         };
