@@ -159,6 +159,17 @@ fn the_statements_try_the_destination_and_check_their_options() {
 }
 
 #[test]
+fn a_feed_does_not_leave_out_the_children_of_its_table() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(url, "CREATE TABLE city (name text); CREATE TABLE capital () INHERITS (city)");
+    for feed in ["FOR TABLE city INTO 'file:out'", "INTO 'file:out' AS SELECT name FROM city"] {
+        operator.fails_with(&format!("psql -Xc \"CREATE CHANGEFEED {feed}\""), "without its child");
+    }
+    psql(url, "CREATE CHANGEFEED FOR TABLE city, capital INTO 'file:out'");
+}
+
+#[test]
 fn a_key_with_another_spelling_is_deleted_and_created() {
     let operator = Operator::new();
     let url = &operator.node.url;

@@ -10,7 +10,7 @@ use functions::Expr;
 use planner::bind::{self, Definition, Environment};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, Target};
-use types::Volatility;
+use types::{Oid, Volatility};
 
 use super::feed_options::{self, StatementOptions};
 use crate::statement::{StatementContext, history, transaction};
@@ -41,6 +41,7 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
         }
         feed.tables.push(followed);
     }
+    require_children(&catalog, &feed)?;
     super::check_room(cx).await?;
     check(cx, &feed, &options).await?;
     cx.guard(feed.create(service, &role.name)).await
@@ -78,6 +79,19 @@ fn require_privileges(cx: &StatementContext, catalog: &Catalog, verb: &str, url:
             "must be superuser to {verb} a change feed with auth=implicit"
         ))
         .with_hint("Add the credentials to the URL as parameters."));
+    }
+    Ok(())
+}
+
+/// A feed does not send the rows of a child as those of its parent, because their keys may be equal.
+fn require_children(catalog: &Catalog, feed: &Feed) -> SqlResult<()> {
+    let followed: BTreeSet<Oid> = feed.tables.iter().map(|table| Oid(table.oid)).collect();
+    for parent in followed.iter().filter_map(|oid| catalog.table(*oid)).filter(|table| table.stores_rows()) {
+        let mut tables = catalog.with_descendants(parent).into_iter();
+        if let Some(child) = tables.find(|table| table.is_publishable() && !followed.contains(&table.oid)) {
+            let what = format!("a change feed for table \"{}\" without its child \"{}\"", parent.name, child.name);
+            return Err(SqlError::not_supported(what).with_hint("List the children after FOR TABLE too."));
+        }
     }
     Ok(())
 }
