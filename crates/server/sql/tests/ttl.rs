@@ -84,6 +84,24 @@ fn the_job_ignores_the_search_path_of_its_database() {
 }
 
 #[test]
+fn the_job_ignores_the_statement_timeout_of_the_owner() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE ROLE app NOLOGIN;
+            ALTER ROLE app SET statement_timeout = '1s';
+            CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires');
+            CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(2); RETURN OLD; END';
+            CREATE TRIGGER slow BEFORE DELETE ON tokens FOR EACH ROW EXECUTE FUNCTION slow();
+            INSERT INTO tokens VALUES ('2001-01-01');
+            ALTER TABLE tokens OWNER TO app";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM tokens").await, "0");
+    });
+}
+
+#[test]
 fn a_trigger_of_the_job_finds_unqualified_names() {
     support::block_on(async {
         let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;

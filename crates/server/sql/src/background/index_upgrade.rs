@@ -69,7 +69,6 @@ impl JobKind for IndexUpgrades {
         let found = outdated_indexes(&catalog).into_iter().find(|(_, index)| subject_of(index) == job.subject);
         if let Some((table, index)) = found {
             let mut session = JobSession::of_owner(&self.server, &catalog, table).await?;
-            session.run("SET statement_timeout = 0").await?;
             // Only the blocking form rewrites a table, and checks an exclusion constraint or a deferrable one.
             let must_block = table.primary() == Some(index) || !index.exclusion.is_empty() || index.deferrable;
             let command = if must_block { "REINDEX INDEX" } else { "REINDEX INDEX CONCURRENTLY" };

@@ -16,8 +16,7 @@ use crate::services::Server;
 use crate::services::proto::RewriteDetails;
 
 /// The defaults of the role and of the database are meant for clients.
-const SETTINGS: [(&str, &str); 3] =
-    [("statement_timeout", "0"), ("lock_timeout", "0"), ("default_transaction_read_only", "off")];
+const SETTINGS: [(&str, &str); 2] = [("lock_timeout", "0"), ("default_transaction_read_only", "off")];
 
 pub struct Rewrites(pub Arc<Server>);
 

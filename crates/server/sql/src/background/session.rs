@@ -16,10 +16,11 @@ use types::{EvalContext, Oid, Row};
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 
 /// They override the defaults of the role and the database, so that names and values mean the same everywhere.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 8] = [
     // The owner of the database can set a default role, from which its code could return to the job's.
     ("role", "none"),
     ("application_name", "cairn job"),
+    ("statement_timeout", "0"),
     ("transaction_timeout", "0"),
     ("datestyle", "ISO"),
     ("intervalstyle", "postgres"),

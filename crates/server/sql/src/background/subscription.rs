@@ -34,7 +34,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// The defaults of the owner and the database must not stop the worker, change its values, or let it find another user's functions.
 const SETTINGS: &str = "SET session_replication_role = replica; SET search_path = ''; SET row_security = off; \
-    SET client_encoding = 'UTF8'; SET default_transaction_read_only = off; SET statement_timeout = 0; SET lock_timeout = 0; \
+    SET client_encoding = 'UTF8'; SET default_transaction_read_only = off; SET lock_timeout = 0; \
     SET extra_float_digits = 1; SET array_nulls = on";
 
 struct SubscriptionJobs {

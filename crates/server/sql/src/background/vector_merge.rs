@@ -71,7 +71,7 @@ impl VectorJobs {
     /// Returns the number of merged entries.
     async fn merge(&self, job: &Job, catalog: &Catalog, table: &Table, index: Oid) -> SqlResult<u64> {
         let mut session = JobSession::of_owner(&self.server, catalog, table).await?;
-        session.run("SET statement_timeout = 0; SET lock_timeout = 0").await?;
+        session.run("SET lock_timeout = 0").await?;
         let mut progress = MergeProgress::default();
         loop {
             progress = session.inner().merge_vectors(index, progress).await?;

@@ -19,8 +19,7 @@ use crate::background::session::{JobSession, owner_and_database};
 use crate::services::Server;
 use crate::statement::owner_settings::view_settings;
 
-const SETTINGS: &str =
-    "SET statement_timeout = 0; SET transaction_timeout = 0; SET default_transaction_read_only = off; SET ROLE NONE";
+const SETTINGS: &str = "SET default_transaction_read_only = off; SET ROLE NONE";
 
 /// How long a round waits for a lock, unless a REFRESH has a timeout of its own.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
