@@ -56,10 +56,7 @@ impl RewriteStep<'_> {
 
 /// The tables that a job is rewriting, in the order of their OIDs.
 pub fn rewritten_tables(catalog: &Catalog, database: Oid, job: u64) -> Vec<Table> {
-    let mut tables: Vec<Table> =
-        catalog.relations(database).into_iter().filter(|it| it.is_rewritten_by(job)).cloned().collect();
-    tables.sort_by_key(|table| table.oid);
-    tables
+    catalog.rewritten_tables(database).filter(|it| it.is_rewritten_by(job)).cloned().collect()
 }
 
 /// Runs the statement in an editor of its own, which the caller must not flush.

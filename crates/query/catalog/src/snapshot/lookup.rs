@@ -144,6 +144,12 @@ impl Catalog {
         self.find_all::<TableDescriptor>().filter(|table| table.database == database).collect()
     }
 
+    /// The tables of a database that an online rewrite is copying, sorted by OID.
+    pub fn rewritten_tables(&self, database: Oid) -> impl Iterator<Item = &Table> {
+        let tables = self.all_objects().rewritten.iter().filter_map(|oid| self.table(*oid));
+        tables.filter(move |table| table.database == database)
+    }
+
     /// The partitioned table of a partition, and the partition's bound.
     pub fn partition_bound(&self, partition: &TableDescriptor) -> Option<(&Table, &PartitionBound)> {
         let parent = self.table(partition.partition_of?)?;

@@ -45,6 +45,8 @@ pub(super) struct Objects {
     pub dependencies: OrdSet<Dependency>,
     /// The constraints of tables by schema and name.
     pub constraint_names: OrdSet<(Oid, String, Oid)>,
+    /// The tables that an online rewrite is copying.
+    pub rewritten: OrdSet<Oid>,
     /// The sizes of the descriptors, and the sum of the permanent ones. Only the code that reads or writes them sets these.
     pub sizes: OrdMap<DescriptorId, Arc<Size>>,
     pub total_bytes: usize,
@@ -74,6 +76,7 @@ impl Objects {
         self.parts.extend(parts_of(descriptor).into_iter().map(|part| (part.oid(), part)));
         self.constraint_names.extend(constraint_names_of(descriptor));
         self.dependencies.extend(edges_of(descriptor));
+        self.rewritten.extend(rewritten_table(descriptor));
         self.descriptors.insert(descriptor.id(), entry);
     }
 
@@ -93,6 +96,9 @@ impl Objects {
         for edge in edges_of(&descriptor) {
             self.dependencies.remove(&edge);
         }
+        if let Some(table) = rewritten_table(&descriptor) {
+            self.rewritten.remove(&table);
+        }
     }
 
     fn remove_name(&mut self, entry: &NameEntry) {
@@ -111,6 +117,11 @@ impl Objects {
 fn constraint_names_of(descriptor: &Descriptor) -> Vec<(Oid, String, Oid)> {
     let Descriptor::Relation(table) = descriptor else { return Vec::new() };
     table.constraints().map(|(oid, name)| (table.schema, name.to_owned(), oid)).collect()
+}
+
+fn rewritten_table(descriptor: &Descriptor) -> Option<Oid> {
+    let Descriptor::Relation(table) = descriptor else { return None };
+    table.rewrite.is_some().then_some(table.oid)
 }
 
 fn parts_of(descriptor: &Descriptor) -> Vec<ObjectId> {

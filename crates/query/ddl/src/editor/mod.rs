@@ -461,6 +461,9 @@ impl<'a> Editor<'a> {
 
     /// Fails with 55006 if a change that is not flushed yet would invalidate the work of an online rewrite.
     pub fn check_running_rewrites(&self) -> SqlResult<()> {
+        if self.changed.is_empty() {
+            return Ok(());
+        }
         let (before, own) = (self.cx.catalog, self.online.as_ref().and_then(OnlineRewrite::job));
         for id in &self.changed {
             let mut affected = rewrites::invalidated_by(before, &self.catalog, *id).into_iter();
@@ -469,8 +472,7 @@ impl<'a> Editor<'a> {
                 return Err(rewrites::in_use(table, job));
             }
         }
-        let changed = self.changed.iter().copied();
-        let mut affected = rewrite_uses::redefined_by(before, &self.catalog, self.database(), changed).into_iter();
+        let mut affected = rewrite_uses::redefined_by(before, &self.catalog, self.database()).into_iter();
         affected.find(|(_, job)| Some(*job) != own).map_or(Ok(()), |(table, job)| Err(rewrites::in_use(table, job)))
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use catalog::quote::split_identifiers;
-use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, Table, TableRewrite};
+use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, Table, TableRewrite};
 use planner::optimise::incremental::UsedDefinitions;
 use types::Oid;
 
@@ -22,33 +22,14 @@ pub fn have_grown(catalog: &Catalog, rewrite: &TableRewrite) -> bool {
     indirect_uses(catalog, rewrite).iter().any(|object| !rewrite.uses.contains(object))
 }
 
-/// The tables, each with its job, whose rows would be converted differently after the descriptors in `changed` have changed.
-/// That includes a new function that a name in a function's body would mean.
-pub fn redefined_by<'c>(
-    before: &'c Catalog,
-    after: &Catalog,
-    database: Oid,
-    mut changed: impl Iterator<Item = DescriptorId>,
-) -> Vec<(&'c Table, u64)> {
-    let may_matter = |(kind, oid): DescriptorId| {
-        let found = after.get(kind, oid).or_else(|| before.get(kind, oid));
-        found.is_some_and(|(_, descriptor)| UsedDefinitions::may_include(&descriptor))
-            || before.table(oid).is_some_and(|old| has_lost_row_type(old, after))
-    };
-    if !changed.any(may_matter) {
-        return Vec::new();
-    }
-    let redefined = before.relations(database).into_iter().filter_map(|table| {
+/// The tables, each with its job, whose rows would be converted differently under `after`. That includes a new function or
+/// table that a name in a function's body would mean.
+pub fn redefined_by<'c>(before: &'c Catalog, after: &Catalog, database: Oid) -> Vec<(&'c Table, u64)> {
+    let redefined = before.rewritten_tables(database).filter_map(|table| {
         let rewrite = table.rewrite.as_deref()?;
         (definitions(before, rewrite) != definitions(after, rewrite)).then_some((table, rewrite.job))
     });
     redefined.collect()
-}
-
-/// True if a declaration that names the table, as with `%ROWTYPE`, has another meaning in `after`.
-fn has_lost_row_type(old: &Table, after: &Catalog) -> bool {
-    let is_kept = |new: &Table| new.schema == old.schema && new.name == old.name && new.has_same_fields(old);
-    !old.is_temporary() && !after.table(old.oid).is_some_and(is_kept)
 }
 
 fn direct_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {

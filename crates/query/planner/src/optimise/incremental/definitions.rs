@@ -8,7 +8,7 @@ use catalog::{Catalog, Descriptor, DescriptorId, ObjectId, RelationKind, StoredQ
 use functions::Expr;
 use types::{Datum, Oid};
 
-use super::string_bodies::{StringBodies, is_mere_definition};
+use super::string_bodies::StringBodies;
 
 #[derive(PartialEq)]
 pub struct UsedDefinitions(BTreeMap<DescriptorId, String>);
@@ -36,16 +36,6 @@ impl UsedDefinitions {
             pending.retain(|object| !seen.contains(&object.descriptor()));
         }
         UsedDefinitions(used)
-    }
-
-    /// False for a descriptor that defines no function's result, and for a table, whose rows can change at any time.
-    pub fn may_include(descriptor: &Descriptor) -> bool {
-        match descriptor {
-            Descriptor::Relation(relation) => is_mere_definition(&relation.kind),
-            // Its name decides which objects a function body means.
-            Descriptor::Schema(_) => true,
-            _ => definition_of(descriptor).is_some(),
-        }
     }
 
     pub fn ids(&self) -> impl Iterator<Item = DescriptorId> {

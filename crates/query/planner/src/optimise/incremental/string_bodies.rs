@@ -60,6 +60,6 @@ impl StringBodies {
 }
 
 /// True for a relation that has no rows of its own.
-pub(super) fn is_mere_definition(kind: &RelationKind) -> bool {
+fn is_mere_definition(kind: &RelationKind) -> bool {
     matches!(kind, RelationKind::Composite | RelationKind::View { .. })
 }
