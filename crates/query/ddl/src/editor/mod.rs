@@ -31,7 +31,7 @@ use keyspace::cluster_version::V8;
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::DropBehavior;
-use txn::{LockMode, LockSpec, LockWait};
+use txn::{CommandId, LockMode, LockSpec, LockWait};
 use types::{KeyFormat, Oid};
 
 use self::rewrites::OnlineRewrite;
@@ -86,6 +86,8 @@ pub struct Editor<'a> {
     reserved: BTreeSet<DescriptorId>,
     /// The session's catalog when the statement last looked at it.
     session_catalog: Arc<Catalog>,
+    /// The transaction's command when the statement began. Nested statements have later ones.
+    first_command: CommandId,
 }
 
 impl<'a> Editor<'a> {
@@ -94,6 +96,7 @@ impl<'a> Editor<'a> {
             catalog: Catalog::clone(cx.catalog),
             path: cx.path.clone(),
             session_catalog: cx.host.session_catalog(),
+            first_command: cx.txn.snapshot().command,
             cx,
             unfinished: Vec::new(),
             truncated: Vec::new(),
@@ -541,6 +544,7 @@ impl<'a> Editor<'a> {
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
         self.adopt_nested_changes()?;
+        Box::pin(self.check_nested_writes()).await?;
         self.check_dropped_columns()?;
         self.flush().await?;
         self.check_other_sessions().await?;

@@ -6,7 +6,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Descriptor, DescriptorId, DescriptorKind, ObjectId, TableDescriptor};
+use catalog::{
+    Catalog, ColumnId, Descriptor, DescriptorId, DescriptorKind, ObjectId, Table, TableDescriptor, TableUse,
+};
+use catalog_store::schema_diff;
+use executor::change_notes::visit_writes;
+use keyspace::{IndexId, index_span};
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, SqlType};
 
@@ -33,6 +38,23 @@ impl Editor<'_> {
                     format!("cannot {tag} \"{}\" because it is being used by active queries in this session", old.name);
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
             }
+        }
+        Ok(())
+    }
+
+    /// Fails with 55006 if a nested statement has written to a table whose rules, indexes or storage the statement changes. Those
+    /// rows were written under the old definition, and the statement's scans have not seen them.
+    pub(super) async fn check_nested_writes(&self) -> SqlResult<()> {
+        if self.cx.txn.snapshot().command == self.first_command {
+            return Ok(());
+        }
+        let tables = self.edited.iter().filter_map(|id| self.cx.catalog.table(id.1).zip(self.catalog.table(id.1)));
+        let changed: Vec<_> = tables.filter(|(old, new)| old.stores_rows() && invalidates_writes(old, new)).collect();
+        for (old, _) in changed {
+            let Some(storage) = old.storage() else { continue };
+            let message = format!("cannot write to table \"{}\" in a function that its schema change calls", old.name);
+            let refuse = |_: &[u8], _: Option<&[u8]>| Err(SqlError::new(sqlstate::OBJECT_IN_USE, message.clone()));
+            visit_writes(self.cx.txn, self.first_command, index_span(storage, IndexId::PRIMARY), refuse).await?;
         }
         Ok(())
     }
@@ -96,6 +118,12 @@ impl Editor<'_> {
             None => own.any(|own| self.referenced_by(&own).contains(&id)),
         }
     }
+}
+
+/// TRUNCATE discards the rows that its triggers write, and a new foreign key to the table is validated after the last function.
+fn invalidates_writes(old: &Table, new: &Table) -> bool {
+    let new = Arc::new(TableDescriptor { referenced_by: old.referenced_by.clone(), ..TableDescriptor::clone(new) });
+    old.truncations == new.truncations && !schema_diff::is_unchanged(old, &new, TableUse::Write)
 }
 
 /// The relations that have changed in `other` in a way that does not fit a descriptor of `source`.
