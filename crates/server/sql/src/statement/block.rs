@@ -69,6 +69,8 @@ pub struct LatestSchema {
     pub latest: Option<Arc<Catalog>>,
     /// Describes an outdated definition that a statement has used.
     pub missed: Option<String>,
+    /// A write has run under outdated rules, indexes or partitions, which may refuse a valid row.
+    pub has_outdated_write: bool,
 }
 
 /// A transaction that has begun. Running statements and portals share it.
@@ -191,7 +193,7 @@ impl Block {
         assert!(self.open.is_none(), "a block has one transaction");
         self.has_begun = true;
         let ends = self.ends_seen;
-        self.schema = LatestSchema { ends_at_begin: ends, ends_checked: Some(ends), latest: None, missed: None };
+        self.schema = LatestSchema { ends_at_begin: ends, ends_checked: Some(ends), ..LatestSchema::default() };
         self.open = Some(open);
     }
 

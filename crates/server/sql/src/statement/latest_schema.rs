@@ -8,6 +8,7 @@
 //! * A name that has passed to another sequence means that one.
 //! * A SERIALIZABLE write moves its transaction past a change of indexes or partitions.
 //! * A transaction that has written under any other outdated definition fails its commit with 40001.
+//! * An error that an outdated definition may have caused becomes a 40001, so that the client retries.
 
 use std::sync::Arc;
 
@@ -72,9 +73,41 @@ pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest:
 
 /// Notes it if a plan that is about to run under `catalog` writes by an outdated definition.
 pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &Catalog, latest: &Catalog) {
-    if tables.iter().any(|(_, how)| *how == TableUse::Write) {
-        note(cx, tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how)));
+    if tables.iter().any(|(_, how)| *how == TableUse::Write)
+        && let Some(missed) = tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how))
+    {
+        note(cx, Some(missed));
+        note_outdated_write(cx);
     }
+}
+
+pub(super) fn note_outdated_write(cx: &StatementContext) {
+    cx.session.block(|block| block.schema.has_outdated_write = true);
+}
+
+/// Replaces the refusal of a row with 40001 if the transaction has written under an outdated definition. The current schema may
+/// accept the row, for example because it has a new partition or lacks a constraint.
+pub(super) fn conflict_if_outdated(cx: &StatementContext, error: SqlError) -> SqlError {
+    // Data exceptions, constraint violations, check options and the exceptions of triggers.
+    let refuses_row = ["22", "23", "44", "P0"].iter().any(|class| error.state().starts_with(class));
+    if !refuses_row
+        || !matches!(error.0.retry, Retry::No)
+        || cx.is_nested()
+        || !cx.session.block_is(|block| block.schema.has_outdated_write)
+    {
+        return error;
+    }
+    TxnError::SchemaChanged { what: format!("Under the schema of the transaction's snapshot: {}.", error.0.message) }
+        .into()
+}
+
+/// True if a transaction that may write keeps `catalog` although a schema change has been committed since.
+pub(super) async fn is_outdated(cx: &StatementContext, catalog: &Catalog) -> SqlResult<bool> {
+    if cx.session.block_is(|block| block.may_advance() || block.never_writes()) {
+        return Ok(false);
+    }
+    refresh(cx, false).await?;
+    Ok(known(cx).is_some_and(|latest| latest.base() != catalog.base()))
 }
 
 /// Notes it if one of the routines, which are about to run, is outdated.

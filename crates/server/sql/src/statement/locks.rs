@@ -73,13 +73,13 @@ pub async fn lock_for_plan(
         latest_schema::refresh(cx, false).await?;
     }
     if let Some(latest) = latest_schema::known(cx) {
-        if !cx.is_nested()
-            && !open.txn.keeps_snapshot()
-            && latest_schema::misses_online_change(planned, &snapshot.catalog, &latest)
-        {
-            open.used.take_back(recorded);
-            Box::pin(catch_up(cx, snapshot, false)).await?;
-            return Ok(false);
+        if latest_schema::misses_online_change(planned, &snapshot.catalog, &latest) {
+            if !cx.is_nested() && !open.txn.keeps_snapshot() {
+                open.used.take_back(recorded);
+                Box::pin(catch_up(cx, snapshot, false)).await?;
+                return Ok(false);
+            }
+            latest_schema::note_outdated_write(cx);
         }
         latest_schema::check_write(cx, &planned.tables, &snapshot.catalog, &latest);
         latest_schema::check_routines(cx, &planned.routines);

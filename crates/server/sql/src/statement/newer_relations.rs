@@ -2,7 +2,7 @@
 //!
 //! PostgreSQL resolves names in the current catalog at every isolation level, and reads rows at the snapshot: a table that
 //! was created since is found, and is empty. Here the catalog is part of the snapshot, and is extended on demand
-//! ([`Catalog::extended_by`]): when a statement fails to find something, and before the commands that name tables without
+//! ([`Catalog::extended_by`]): when a statement does not fit its definitions, and before the commands that name tables without
 //! being planned. Rows are still read at the snapshot, so the transaction stays serializable there. A relation that cannot
 //! be shown at the snapshot, because it was rewritten or the transaction has used its older definition, is a 40001.
 
@@ -17,7 +17,7 @@ use txn::{ScanSpec, TxnOptions, TxnResult};
 use super::block::{Block, Open};
 use super::planning::Invocation;
 use super::snapshot::{self, StatementSnapshot};
-use super::{Prepared, Request, StatementContext, transaction};
+use super::{Prepared, Request, StatementContext, latest_schema, transaction};
 use crate::services::Server;
 
 const UNDEFINED: [&str; 5] = [
@@ -35,15 +35,29 @@ pub async fn plan(
     snapshot: &mut StatementSnapshot,
 ) -> SqlResult<Invocation> {
     match request.plan(cx, &snapshot.catalog) {
-        Err(error) if UNDEFINED.contains(&error.state()) && !snapshot.open.txn.is_historic() => {
-            Box::pin(plan_with_newer(cx, request, snapshot)).await
-        }
+        Err(error) if !snapshot.open.txn.is_historic() => Box::pin(recover(cx, request, snapshot, error)).await,
         Ok(invocation) if invocation.planned.statistics.must_load() => {
             Box::pin(cx.server().load_statistics(&invocation.planned.statistics)).await;
             request.plan(cx, &snapshot.catalog)
         }
         planned => planned,
     }
+}
+
+/// Plans the statement again if a newer definition may avoid `error`.
+async fn recover(
+    cx: &StatementContext,
+    request: Request<'_>,
+    snapshot: &mut StatementSnapshot,
+    error: SqlError,
+) -> SqlResult<Invocation> {
+    let state = error.state();
+    // The statement or one of its constants does not fit a definition. Privileges are current already.
+    let is_mismatch = (state.starts_with("42") || state.starts_with("22")) && state != sqlstate::INSUFFICIENT_PRIVILEGE;
+    if UNDEFINED.contains(&state) || is_mismatch && latest_schema::is_outdated(cx, &snapshot.catalog).await? {
+        return plan_with_newer(cx, request, snapshot).await;
+    }
+    Err(error)
 }
 
 async fn plan_with_newer(

@@ -93,6 +93,7 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
         } else {
             error
         };
+        let error = latest_schema::conflict_if_outdated(cx, error);
         let open = cx.session.open().filter(|_| cx.session.transaction().retries.restarts < RETRIES_MAX);
         recovered = match (error.0.retry, open) {
             (Retry::No, _) => return Err(error),
