@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::{Catalog, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{Ddl, ObjectName};
+use syntax::ast::{AlterTableAction, Ddl, ObjectName};
 use types::Oid;
 
 use crate::statement::{Execution, StatementContext, commit, snapshot, transaction};
@@ -129,6 +129,16 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
             named.iter().chain(locked.iter().map(|(table, _)| table)).find(|table| cx.is_in_use(table.oid))
         {
             return busy(table, "it is being used by active queries in this session");
+        }
+    }
+    // The partitions that stay are not affected, and the events of one that joins remain valid.
+    if let Ddl::AlterTable(alter) = statement {
+        match &alter.actions[..] {
+            [AlterTableAction::AttachPartition { .. }] => named.clear(),
+            [AlterTableAction::DetachPartition { partition, .. }] => {
+                named = Vec::from_iter(cx.find_table(catalog, partition).ok());
+            }
+            _ => {}
         }
     }
     match named.iter().find(|table| cx.session().block_is(|block| block.deferred.concern(table.oid))) {
