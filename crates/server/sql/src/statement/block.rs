@@ -69,7 +69,7 @@ pub struct LatestSchema {
     pub latest: Option<Arc<Catalog>>,
     /// Describes an outdated definition that a statement has used.
     pub missed: Option<String>,
-    /// A write has run under outdated rules, indexes or partitions, which may refuse a valid row.
+    /// The current statement has written under outdated rules, indexes or partitions, which may refuse a valid row.
     pub has_outdated_write: bool,
 }
 

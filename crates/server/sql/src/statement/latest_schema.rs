@@ -85,7 +85,7 @@ pub(super) fn note_outdated_write(cx: &StatementContext) {
     cx.session.block(|block| block.schema.has_outdated_write = true);
 }
 
-/// Replaces the refusal of a row with 40001 if the transaction has written under an outdated definition. The current schema may
+/// Replaces the refusal of a row with 40001 if the statement has written under an outdated definition. The current schema may
 /// accept the row, for example because it has a new partition or lacks a constraint.
 pub(super) fn conflict_if_outdated(cx: &StatementContext, error: SqlError) -> SqlError {
     // Data exceptions, constraint violations, check options and the exceptions of triggers.

@@ -70,6 +70,9 @@ impl Aborts {
 
 pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut A) -> SqlResult<A::Output> {
     let origin = Origin::of(cx, unit);
+    if unit == Unit::Statement {
+        cx.session.block(|block| block.schema.has_outdated_write = false);
+    }
     let (mut aborts, mut duplicate, mut recovered) = (Aborts::default(), None, Ok(()));
     loop {
         let result = match recovered {
