@@ -200,7 +200,11 @@ impl Binder<'_> {
     }
 
     fn function_value(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Expr> {
-        if call.found.function.returns_set() { self.set_in_expression(call, at) } else { Ok(self.scalar(call)) }
+        if call.found.function.returns_set() {
+            return self.set_in_expression(call, at);
+        }
+        let value = self.scalar(call);
+        self.with_text_cast(value, at)
     }
 
     /// `typename(x)` as a cast. It takes the argument out of `args`.

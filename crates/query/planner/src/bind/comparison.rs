@@ -1,12 +1,12 @@
-//! Comparisons whose operands may be row constructors: operators, IS NULL, IS DISTINCT FROM, BETWEEN and IN.
+//! Comparisons whose operands may be row constructors: operators, IS NULL, IS DISTINCT FROM, NULLIF, BETWEEN and IN.
 //!
 //! Two row constructors are compared field by field, so a NULL field can make the result NULL. Any other row is one
 //! value of type record, in which NULL fields are equal.
 
 use functions::Expr;
-use functions::resolve::Resolver;
-use types::SqlType;
+use functions::resolve::{OperatorMatch, Resolver};
 use types::casts::CastContext;
+use types::{Datum, FunctionId, SqlType};
 
 use super::ctid::unchecked;
 use super::lookup::QualifiedName;
@@ -15,6 +15,9 @@ use super::{Binder, lift};
 use crate::plan::expression::{is_row_free, is_volatile};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
+
+/// `record_eq(record, record)` in `pg_proc`.
+const RECORD_EQ: FunctionId = FunctionId(2981);
 
 #[derive(Clone)]
 pub(super) enum Operand {
@@ -30,6 +33,16 @@ impl Operand {
             Operand::Value(value) => value,
         }
     }
+}
+
+/// Tests a typed value for NULL, without looking into a row and without looking up an operator.
+pub(super) fn test_for_null(value: Expr, negated: bool) -> Expr {
+    let (ty, value) = (value.ty(), Box::new(value));
+    if !ty.is_row() {
+        return Expr::IsNull { arg: value, negated };
+    }
+    let null = Box::new(Expr::Const { value: Datum::Null, ty });
+    Expr::IsDistinct { left: value, right: null, equals: RECORD_EQ, negated: !negated }
 }
 
 impl Binder<'_> {
@@ -156,12 +169,20 @@ impl Binder<'_> {
     /// `a < b OR a = b AND rest`, with the operator `strict`.
     fn ordered_by_field(&mut self, strict: &str, a: Expr, b: Expr, rest: Expr, at: ast::At) -> SqlResult<Expr> {
         let (left, right, equals) = self.equality(a, b, "a row comparison", at)?;
-        let (left, right) = (unchecked(left), unchecked(right));
-        let build = |binder: &mut Self, a: Expr, b: Expr| -> SqlResult<Expr> {
+        self.both_evaluated_once(unchecked(left), unchecked(right), |binder, a, b| {
             let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
             let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
             Ok(Expr::Or(vec![decides, Expr::And(vec![equal, rest])]))
-        };
+        })
+    }
+
+    /// Like [`Binder::evaluated_once`] for two values. They form one row, because all `Let` expressions share a slot.
+    fn both_evaluated_once(
+        &mut self,
+        left: Expr,
+        right: Expr,
+        build: impl FnOnce(&mut Self, Expr, Expr) -> SqlResult<Expr>,
+    ) -> SqlResult<Expr> {
         if !is_volatile(&left) && !is_volatile(&right) {
             return build(self, left, right);
         }
@@ -225,8 +246,34 @@ impl Binder<'_> {
     }
 
     pub(super) fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, equals) = self.equality(left, right, "IS DISTINCT FROM", at)?;
-        Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals, negated })
+        let (left, right, found) = self.equality_operands(left, right, "IS DISTINCT FROM", at)?;
+        if let Some(equals) = functions::by_id(found.operator.function) {
+            return Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals: equals.id, negated });
+        }
+        let same =
+            self.both_evaluated_once(left, right, |binder, left, right| binder.is_same(found, left, right, at))?;
+        Ok(if negated { same } else { Expr::Not(Box::new(same)) })
+    }
+
+    pub(super) fn null_if(&mut self, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
+        let (left, right, found) = self.equality_operands(left, right, "NULLIF", at)?;
+        let ty = left.ty();
+        if let Some(equals) = functions::by_id(found.operator.function) {
+            return Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals: equals.id, ty });
+        }
+        self.both_evaluated_once(left, right, |binder, left, right| {
+            let whens = vec![(binder.is_same(found, left.clone(), right, at)?, Expr::Const { value: Datum::Null, ty })];
+            Ok(Expr::Case { whens, otherwise: Some(Box::new(left)), ty })
+        })
+    }
+
+    /// `left IS NOT DISTINCT FROM right` for an operator with a user-defined function, which is not called for NULL.
+    /// The operands are copied.
+    fn is_same(&mut self, found: OperatorMatch, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
+        let nulls = vec![test_for_null(left.clone(), false), test_for_null(right.clone(), false)];
+        let equal = self.apply_operator(found, vec![left, right], at)?;
+        let whens = vec![(Expr::Or(nulls.clone()), Expr::And(nulls))];
+        Ok(Expr::Case { whens, otherwise: Some(Box::new(equal)), ty: SqlType::BOOL })
     }
 
     /// As in PostgreSQL, the operand is evaluated for each of the two comparisons.

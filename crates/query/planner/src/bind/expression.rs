@@ -104,9 +104,7 @@ impl Binder<'_> {
             }
             ExprKind::NullIf(pair) => {
                 let (left, right) = (self.expr(&pair.0)?, self.expr(&pair.1)?);
-                let (left, right, equals) = self.equality(left, right, "NULLIF", at)?;
-                let ty = left.ty();
-                Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals, ty })
+                self.null_if(left, right, at)
             }
             ExprKind::Greatest(args) => self.extreme(args, true, at),
             ExprKind::Least(args) => self.extreme(args, false, at),

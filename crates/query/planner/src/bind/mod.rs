@@ -78,6 +78,7 @@ mod subscript;
 mod target;
 #[cfg(test)]
 mod tests;
+mod text_casts;
 mod upfront;
 mod user_aggregate;
 mod variables;

@@ -62,10 +62,10 @@ impl Binder<'_> {
         Ok((self.checked_ctid(left, name.name), self.checked_ctid(right, name.name), found))
     }
 
-    fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
+    pub(super) fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
         match self.function_by_id(found.operator.function)? {
             Function::BuiltIn(entry) if !entry.returns_set => {
-                Ok(Expr::Call { function: entry.id, args, ty: found.result.into() })
+                self.with_text_cast(Expr::Call { function: entry.id, args, ty: found.result.into() }, at)
             }
             function => self.call_function(function, args, at),
         }
@@ -84,7 +84,7 @@ impl Binder<'_> {
         })
     }
 
-    /// The operands converted for `=`, and the function of that operator.
+    /// The operands converted for `=`, and the function of that operator, which must be built in.
     pub(super) fn equality(
         &mut self,
         left: Expr,
@@ -92,12 +92,24 @@ impl Binder<'_> {
         construct: &str,
         at: ast::At,
     ) -> SqlResult<(Expr, Expr, FunctionId)> {
+        let (left, right, found) = self.equality_operands(left, right, construct, at)?;
+        Ok((left, right, self.builtin_operator(&found, construct, at)?))
+    }
+
+    /// Chooses the operator `=` for a construct that implies it, and converts its operands.
+    pub(super) fn equality_operands(
+        &mut self,
+        left: Expr,
+        right: Expr,
+        construct: &str,
+        at: ast::At,
+    ) -> SqlResult<(Expr, Expr, OperatorMatch)> {
         let (left, right, found) = self.operands("=".into(), left, right, at)?;
         if found.result != SqlType::BOOL.oid {
             let message = format!("{construct} requires = operator to yield boolean");
             return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
         }
-        Ok((left, right, self.builtin_operator(&found, construct, at)?))
+        Ok((left, right, found))
     }
 
     /// `left op ANY|ALL (array)`.
