@@ -208,6 +208,15 @@ async fn a_snapshot_is_throttled_and_resumes_after_an_interruption() {
     assert!(applied(&cluster, 2) > 0, "only the last sixth was missing");
 }
 
+/// Each write of a chunk, and the flush after the last, takes longer than the sender waits for a silent receiver.
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_waits_for_the_slow_disk_of_its_receiver() {
+    let (cluster, _client) = begin_slowly(13).await;
+    cluster.slow_down(2, Duration::from_secs(15));
+    sleep(Duration::from_secs(600)).await;
+    assert!(applied(&cluster, 2) > 0, "the transfer starts over each time");
+}
+
 /// Sends a snapshot of 500 chunks over a network that reorders them. Returns the simulated time of the transfer.
 async fn send_many_chunks(seed: u64, loss_permille: u64) -> Duration {
     let cluster = Cluster::new(seed, 2, |knobs| knobs.snapshot_part_bytes = 100);

@@ -12,7 +12,8 @@
 //! ```
 //!
 //! * The old state stays valid until all chunks have arrived. An interrupted transfer resumes at the missing chunk. It
-//!   starts over after ten seconds without a response, a restart or an election.
+//!   starts over after ten seconds without a response, a restart or an election. A receiver that waits for its disk responds
+//!   with `Received 0`, and then has two minutes.
 //! * Received chunks are deleted when the snapshot is declined or abandoned, or at the next start.
 //! * Installation takes several steps. A durable marker makes a restart redo them, until a flush covers the last (rule 28).
 //! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data. Concurrent
@@ -32,7 +33,7 @@ use tokio::sync::oneshot;
 use super::log_size::LogSize;
 use super::peer::{Halt, Incoming, Peer};
 use super::replicas::Replicas;
-use super::snapshot_sender::{ALL, TRIES_MAX};
+use super::snapshot_sender::{ALL, BUSY, TRIES_MAX};
 use super::stepper::Stepper;
 use super::sync_pipeline::Unsynced;
 use crate::consensus::{RaftMessage, SnapshotAt};
@@ -90,13 +91,17 @@ impl Receiver<'_> {
             return self.replicas.enqueue(range, from, &PeerMessage::Declined { id });
         };
         incoming.heard_at = heard_at;
-        if number >= incoming.next && incoming.ahead.insert(number) {
+        let is_new = number >= incoming.next && incoming.ahead.insert(number);
+        if is_new {
             state::put_chunk(&mut batch, range, number, data);
         }
         while incoming.ahead.remove(&incoming.next) {
             incoming.next += 1;
         }
         let next = incoming.next;
+        if !is_new && self.replicas.writer.holds(range) {
+            self.replicas.enqueue(range, from, &PeerMessage::Received { id, next: BUSY });
+        }
         // The flush that precedes the marker makes the chunks durable.
         let respond = move |replicas: &mut Replicas| replicas.enqueue(range, from, &PeerMessage::Received { id, next });
         self.replicas.writer.write(vec![range], batch, Durability::Unlogged, respond);
@@ -130,7 +135,8 @@ impl Receiver<'_> {
             return self.offer_snapshot(range, from, id, accept);
         }
         if incoming.head.replace(head).is_some() {
-            return; // sent again while the flush is under way
+            // The message was repeated while the flush is under way.
+            return self.replicas.enqueue(range, from, &PeerMessage::Received { id, next: BUSY });
         }
         (incoming.outlived, incoming.span_version) = (outlived, span_version);
         let (waiter, flushed) = oneshot::channel();

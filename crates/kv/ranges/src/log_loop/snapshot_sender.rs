@@ -30,8 +30,13 @@ const STREAMS_MAX: usize = 16;
 /// The most unacknowledged chunks of a snapshot. With one, the round trip would limit the rate between regions.
 const WINDOW: usize = 8;
 
-/// How often a chunk is sent before the transfer fails.
+/// How often a message is sent without a response before the transfer fails.
 pub const TRIES_MAX: u32 = 5;
+/// How often a message is sent to a receiver that is [`BUSY`] before the transfer fails.
+const BUSY_TRIES_MAX: u32 = 60;
+
+/// The response to a repeated message whose acknowledgement waits for the disk. It covers no message.
+pub const BUSY: u64 = 0;
 
 /// The acknowledgement of the whole snapshot.
 pub const ALL: u64 = u64::MAX;
@@ -248,11 +253,16 @@ impl Transfer {
     /// Waits until at most `allowed` messages are unacknowledged, and resends them all after a timeout. Returns false if the
     /// transfer has failed.
     async fn until_in_flight(&mut self, allowed: usize) -> bool {
-        let (env, mut tries) = (self.shared.env.clone(), 1);
+        let (env, mut tries, mut tries_max) = (self.shared.env.clone(), 1, TRIES_MAX);
         while self.in_flight.len() > allowed {
-            match env.timeout(env.knobs().rpc_timeout, self.progress()).await {
-                Some(true) => tries = 1,
-                None if tries < TRIES_MAX => {
+            let mut is_busy = false;
+            let progress = env.timeout(env.knobs().rpc_timeout, self.progress(&mut is_busy)).await;
+            if is_busy {
+                tries_max = (tries + TRIES_MAX).min(BUSY_TRIES_MAX);
+            }
+            match progress {
+                Some(true) => (tries, tries_max) = (1, TRIES_MAX),
+                None if tries < tries_max => {
                     probe!("snapshot_chunk_resent");
                     tries += 1;
                     let envelopes = self.in_flight.iter().map(|(_, envelope)| envelope.clone());
@@ -269,8 +279,9 @@ impl Transfer {
     }
 
     /// Waits for a further message to be acknowledged. Returns false if the snapshot is declined.
-    async fn progress(&mut self) -> bool {
+    async fn progress(&mut self, is_busy: &mut bool) -> bool {
         while let Some(Some(next)) = self.acknowledged.recv().await {
+            *is_busy |= next == BUSY;
             let covered = self.in_flight.partition_point(|(acknowledgement, _)| *acknowledgement <= next);
             if covered > 0 {
                 self.in_flight.drain(..covered);
