@@ -27,18 +27,25 @@ pub async fn run(
     }
     let mut snapshot = snapshot::begin_statement(cx).await?;
     for (name, only) in names {
-        // After a wait the name may denote another table, which is then locked too.
+        // Under a later catalog the name may denote other tables, which are then locked too.
         let mut locked = BTreeSet::new();
-        while let Some(table) =
-            tables_named(cx, name, *only, mode, &snapshot.catalog)?.into_iter().find(|it| locked.insert(it.oid))
-        {
-            if snapshot.open.txn.is_historic() {
-                continue;
+        loop {
+            let mut tables = tables_named(cx, name, *only, mode, &snapshot.catalog)?;
+            tables.retain(|table| !locked.contains(&table.oid));
+            if tables.is_empty() || snapshot.open.txn.is_historic() {
+                break;
             }
-            let has_waited = locks::lock_table(cx, &snapshot.open, &table, mode, nowait).await?;
-            // Even without a wait, a writer may have committed between the snapshot and the lock.
-            if has_waited || !cx.is_nested() && !cx.session().block_is(|block| block.has_queried) {
-                locks::after_wait(cx, &mut snapshot).await?;
+            for table in tables {
+                cx.state().cancel.check()?;
+                locked.insert(table.oid);
+                let has_waited = locks::lock_table(cx, &snapshot.open, &table, mode, nowait).await?;
+                // Even without a wait, a writer may have committed between the snapshot and the lock.
+                if has_waited || !cx.is_nested() && !cx.session().block_is(|block| block.has_queried) {
+                    locks::after_wait(cx, &mut snapshot).await?;
+                }
+                if has_waited {
+                    break;
+                }
             }
         }
     }
@@ -62,7 +69,9 @@ fn tables_named(
         RelationKind::Table { .. } => Ok(catalog.with_descendants(&relation).into_iter().cloned().collect()),
         RelationKind::View { .. } | RelationKind::Partitioned(_) => {
             let statement = Statement::Query(Box::new(copy::select(name, &[], false)));
-            let path = cx.search_path(catalog);
+            // No policy applies without a role. The tables that a policy reads need neither a lock nor a privilege.
+            let mut path = cx.search_path(catalog);
+            path.role = None;
             let cancellation = || cx.state().cancel.check();
             let environment = bind::Environment::new(catalog, &path, "").with_cancellation(&cancellation);
             let bound = bind::bind(&statement, environment)?;
