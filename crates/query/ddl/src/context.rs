@@ -102,7 +102,8 @@ pub trait DdlHost: Send + Sync {
     /// True if an enclosing statement uses the table only to check a foreign key.
     fn is_being_checked(&self, table: Oid) -> bool;
 
-    /// Fails once the statement is cancelled.
+    /// Fails once the statement is cancelled or has timed out. A loop that saves descriptors must call it, because the
+    /// statement is otherwise interrupted only while it waits.
     fn check_cancellation(&self) -> SqlResult<()>;
 
     /// Applies the settings under which an incremental view is computed, until the result is dropped.

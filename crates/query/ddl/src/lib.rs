@@ -87,6 +87,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
         relation::incremental::check_relations(&editor).await?;
         object::extension_member::record(&mut editor, statement)?;
         limits::check(&editor, statement).await?;
+        editor.cx.host.check_cancellation()?;
         editor.check_enclosing_statements(&command_tag(statement))?;
         let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
         editor.finish(tag).await

@@ -56,11 +56,11 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResul
             return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
         }
         trigger.oid = replaced.oid;
-        drop_copies(editor, &old, replaced.oid);
+        drop_copies(editor, &old, replaced.oid)?;
         table.triggers.retain(|other| other.oid != replaced.oid);
     }
     if create.or_replace && create.for_each_row {
-        drop_namesakes_of_partitions(editor, &old, &trigger.name);
+        drop_namesakes_of_partitions(editor, &old, &trigger.name)?;
     }
     insert(&mut table, trigger)?;
     editor.save_table(table);
@@ -243,19 +243,20 @@ fn with_copies(editor: &Editor<'_>, table: &Table, trigger: Oid) -> Vec<(Oid, Oi
     found
 }
 
-fn drop_copies(editor: &mut Editor<'_>, table: &Table, trigger: Oid) {
+fn drop_copies(editor: &mut Editor<'_>, table: &Table, trigger: Oid) -> SqlResult<()> {
     let copies = with_copies(editor, table, trigger).into_iter().skip(1);
-    remove::all(editor, &copies.map(|(table, trigger)| ObjectId::Trigger { table, trigger }).collect::<Vec<_>>());
+    remove::all(editor, &copies.map(|(table, trigger)| ObjectId::Trigger { table, trigger }).collect::<Vec<_>>())
 }
 
 /// OR REPLACE also replaces the triggers of that name that were created on the partitions themselves.
-fn drop_namesakes_of_partitions(editor: &mut Editor<'_>, table: &Table, name: &str) {
+fn drop_namesakes_of_partitions(editor: &mut Editor<'_>, table: &Table, name: &str) -> SqlResult<()> {
     for partition in partitions::tree(editor, table).into_iter().filter(|it| it.oid != table.oid) {
         if let Some(own) = partition.trigger_named(name).filter(|it| it.parent.is_none() && it.constraint.is_none()) {
-            drop_copies(editor, &partition, own.oid);
-            remove::all(editor, &[ObjectId::Trigger { table: partition.oid, trigger: own.oid }]);
+            drop_copies(editor, &partition, own.oid)?;
+            remove::all(editor, &[ObjectId::Trigger { table: partition.oid, trigger: own.oid }])?;
         }
     }
+    Ok(())
 }
 
 pub fn rename(editor: &mut Editor<'_>, table: Oid, trigger: Oid, to: &str) -> SqlResult<()> {

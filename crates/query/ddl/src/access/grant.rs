@@ -117,6 +117,7 @@ pub async fn run(
         editor.require_version(V5, "REVOKE").await?;
     }
     for object in &objects {
+        editor.cx.host.check_cancellation()?;
         let privileges = change_object(editor, &change, object)?;
         if let Securable::Relation(oid) = *object {
             change_columns(editor, &change, oid, privileges)?;

@@ -31,8 +31,7 @@ pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehav
         }
     }
     row_type::follow_dropped_fields(editor, &closure.order)?;
-    remove::all(editor, &closure.order);
-    Ok(())
+    remove::all(editor, &closure.order)
 }
 
 /// Fails as [`drop_all`] would without CASCADE, and drops nothing.
@@ -44,8 +43,7 @@ pub fn check_droppable(editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<()>
 pub fn drop_silently(editor: &mut Editor<'_>, roots: &[ObjectId]) -> SqlResult<()> {
     let closure = closure_to_drop(editor, roots, false)?;
     row_type::follow_dropped_fields(editor, &closure.order)?;
-    remove::all(editor, &closure.order);
-    Ok(())
+    remove::all(editor, &closure.order)
 }
 
 /// Everything that goes with the roots. A trigger, check or index that reads a whole row stays, and the row loses the columns.
@@ -62,6 +60,7 @@ fn closure_to_drop(editor: &mut Editor<'_>, roots: &[ObjectId], spares_foreign_k
         return Ok(closure);
     }
     for (table, ids) in columns {
+        editor.cx.host.check_cancellation()?;
         let (old, mut narrowed) = (editor.table(table), editor.edit_table(table));
         whole_row::remove_columns(&editor.catalog, &mut narrowed, &ids);
         editor.save_table(narrowed);

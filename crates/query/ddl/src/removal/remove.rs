@@ -9,6 +9,7 @@ use catalog::{
     ObjectId, PublicationDescriptor, Securable, Table, TableDescriptor, TypeDefinition, TypeDescriptor, builtin,
 };
 use keyspace::IndexId;
+use sqlstate::SqlResult;
 use types::Oid;
 
 use crate::Editor;
@@ -16,7 +17,7 @@ use crate::editor::comments;
 use crate::relation::{columns, foreign_keys, inheritance, partitions};
 
 /// Removes a set of objects that includes all of their dependents.
-pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
+pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) -> SqlResult<()> {
     let mut parts: BTreeMap<DescriptorId, BTreeSet<ObjectId>> = BTreeMap::new();
     let mut whole = Vec::new();
     for &object in objects {
@@ -33,6 +34,7 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
         parts.remove(id);
     }
     for (id, parts) in parts {
+        editor.cx.host.check_cancellation()?;
         match editor.descriptor(id) {
             Some(Descriptor::Relation(table)) => table_parts(editor, &table, &parts),
             Some(Descriptor::Type(ty)) => domain_constraints(editor, &ty, &parts),
@@ -50,6 +52,7 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
         }
     }
     for id in whole {
+        editor.cx.host.check_cancellation()?;
         match editor.descriptor(id) {
             Some(Descriptor::Relation(table)) => {
                 unlink(editor, &table, |other| !dropped.contains(&(DescriptorKind::Relation, other)))
@@ -59,6 +62,7 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
         }
         descriptor(editor, id);
     }
+    Ok(())
 }
 
 /// Removes the changed privileges of an extension's built-in members, which the database stores.

@@ -51,7 +51,7 @@ pub async fn follow_detach(editor: &mut Editor<'_>, parent: &TableDescriptor, de
         let obsolete: Vec<&ForeignKeyDescriptor> = table.foreign_keys.iter().filter(is_obsolete).collect();
         let ids: Vec<ObjectId> =
             obsolete.iter().map(|key| ObjectId::Constraint { table: table.oid, constraint: key.oid }).collect();
-        remove::all(editor, &ids);
+        remove::all(editor, &ids)?;
         rewrite::abort_stale_writers(editor, table.oid);
         for key in obsolete.into_iter().filter(|key| key.target == detached.oid && table.stores_rows()) {
             let checked = rewrite::validate_foreign_key(editor, &editor.table(*oid), table.declared_key(key)).await;

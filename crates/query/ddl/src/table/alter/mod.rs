@@ -125,6 +125,7 @@ async fn alter_descendants(
         return Ok(());
     }
     for child in inheritance::tree(editor, &table).iter().skip(1) {
+        editor.cx.host.check_cancellation()?;
         check_not_dropped(editor, child)?;
         inheritance::require_owner(editor, child)?;
         alter_one(editor, child.oid, actions, Scope::Child, &mut added).await?;
@@ -166,6 +167,7 @@ async fn run_steps(
     // The positions of ADD COLUMN IF NOT EXISTS subcommands whose column exists. Their constraints are skipped too.
     let mut skipped = BTreeSet::new();
     for (position, step) in order::steps(actions) {
+        editor.cx.host.check_cancellation()?;
         if scope != Scope::Child {
             authorize_subcommand(editor, &editor.table(table), &actions[position])?;
         }
