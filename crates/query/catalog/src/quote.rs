@@ -21,6 +21,7 @@ pub fn split_identifiers(text: &str, separator: char) -> SqlResult<Vec<String>> 
     let mut parts = Vec::new();
     let mut rest = text.trim();
     loop {
+        interrupt::checkpoint();
         let part;
         if let Some(quoted) = rest.strip_prefix('"') {
             let mut name = String::new();

@@ -53,6 +53,7 @@ fn what_grows_without_bound_gets_an_error() {
         ),
         ("53200", "SELECT length(repeat('x', 200000000))".to_owned()),
         ("53200", "SELECT cardinality(string_to_array(repeat('x', 8000000), NULL))".to_owned()),
+        ("53200", "SELECT (repeat('a.', 4000000) || 'a')::regclass".to_owned()),
         ("53200", "SELECT g FROM generate_series(1, 32) g ORDER BY repeat('x', 10000000 + g)".to_owned()),
         ("53200", "SELECT length(string_agg(repeat('x', 1000000), '')) FROM generate_series(1, 200)".to_owned()),
         ("53200", "SELECT length(\"bit\"(1, 200000000))".to_owned()),
@@ -109,6 +110,14 @@ fn definitions_that_double_at_each_level_do_not_end_the_session() {
     check(wire, "57014", "DO 'DECLARE a int := f40(); BEGIN END'");
     check(wire, "57014", "DO 'DECLARE a small; BEGIN END'");
     check(wire, "57014", "BEGIN; LOCK v40");
+}
+
+#[test]
+fn a_schema_change_that_never_waits_times_out() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", "CREATE TEMPORARY TABLE t (a int); SET statement_timeout = '200ms'");
+    check(wire, "57014", &format!("GRANT ALL ON t{} TO public{}", ", t".repeat(10_000), ", public".repeat(10_000)));
 }
 
 #[test]

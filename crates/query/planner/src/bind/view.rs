@@ -117,9 +117,13 @@ impl<'a> Binder<'a> {
         view: &TableDescriptor,
         bind: impl FnOnce(&mut Self, &ast::Query) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        if self.expansion.views.contains(&view.oid) || self.expansion.views.len() > VIEW_DEPTH_MAX {
+        if self.expansion.views.contains(&view.oid) {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        }
+        if self.expansion.views.len() > VIEW_DEPTH_MAX {
+            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+                .with_hint(format!("A view may have at most {VIEW_DEPTH_MAX} levels of views below it.")));
         }
         let no_query = || SqlError::new(sqlstate::INTERNAL_ERROR, format!("\"{}\" has no query", view.name));
         let stored = view.query().ok_or_else(no_query)?;

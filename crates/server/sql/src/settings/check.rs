@@ -7,6 +7,9 @@ use types::encoding::Encoding;
 use super::definition::{Context, Definition};
 use super::value::Value;
 
+/// The limit for the text of a built-in setting. A list takes thirty times its length in memory, which is charged to no budget.
+const TEXT_BYTES_MAX: usize = 1 << 20;
+
 /// Fails if the setting cannot be changed at this point of a session.
 pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> {
     let name = definition.name;
@@ -26,6 +29,10 @@ pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> 
 /// The canonical value; `current` is the one it replaces (`SET datestyle = dmy` keeps the style).
 pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) -> SqlResult<Value> {
     let Value::Text(text) = &value else { return Ok(value) };
+    if text.len() > TEXT_BYTES_MAX {
+        let message = format!("value for parameter \"{}\" is longer than {TEXT_BYTES_MAX} bytes", definition.name);
+        return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+    }
     let text = match definition.name {
         "client_encoding" => client_encoding(text)?,
         "DateStyle" => date_style(text, current)?,

@@ -256,7 +256,8 @@ pub(super) fn parse_vector(text: &str, ty: SqlType) -> SqlResult<Datum> {
         SqlType::OID => super::number::parse_oid(text, SqlType::OID).map(Datum::Oid),
         _ => super::parse_i16(text).map(Datum::Int2),
     };
-    let elements = text.split_ascii_whitespace().map(number).collect::<SqlResult<Vec<_>>>()?;
+    let numbers = text.split_ascii_whitespace().inspect(|_| interrupt::checkpoint());
+    let elements = numbers.map(number).collect::<SqlResult<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue { element, dimensions: vec![(elements.len() as i32, 0)], elements })))
 }
 

@@ -63,7 +63,7 @@ fn hex_byte(digits: &[u8]) -> Option<u8> {
 /// Groups of one, two, three or six bytes, with the separators that each grouping allows.
 fn parse_short(text: &str) -> Option<Vec<u8>> {
     let separator = text.chars().find(|c| !c.is_ascii_hexdigit()).unwrap_or(':');
-    let groups: Vec<&str> = text.split(separator).collect();
+    let groups: Vec<&str> = text.splitn(7, separator).collect();
     let lengths = match (groups.len(), separator) {
         (6, ':' | '-') => 1..=2,
         (3, '.' | '-') => 4..=4,

@@ -36,7 +36,8 @@ impl Snapshot {
 fn parse(text: &str, ty: SqlType) -> Option<Snapshot> {
     let (xmin, rest) = text.split_once(':')?;
     let (xmax, list) = rest.split_once(':')?;
-    let in_progress = list.split_terminator(',').map(|xid| xid.parse().ok()).collect::<Option<_>>()?;
+    let xids = list.split_terminator(',').inspect(|_| interrupt::checkpoint());
+    let in_progress = xids.map(|xid| xid.parse().ok()).collect::<Option<_>>()?;
     Snapshot::checked(ty, xmin.parse().ok()?, xmax.parse().ok()?, in_progress)
 }
 

@@ -22,6 +22,7 @@ impl Wanted {
     fn parse(list: &str, class: AclClass) -> SqlResult<Wanted> {
         let mut wanted = Wanted::default();
         for item in list.split(',') {
+            interrupt::checkpoint();
             let (name, with_option) = split_option(item, &[GRANT_OPTION]);
             // RULE is an obsolete privilege that no role has.
             let obsolete = (name == "RULE" && class == AclClass::Table).then_some(Privileges::NONE);
