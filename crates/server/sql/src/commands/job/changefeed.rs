@@ -8,7 +8,7 @@ use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
 use planner::bind::{self, Definition, Environment};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, Target};
 use types::{Oid, Volatility};
 
@@ -41,7 +41,7 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
         }
         feed.tables.push(followed);
     }
-    require_children(&catalog, &feed)?;
+    warn_of_missing_children(cx, &catalog, &feed);
     super::check_room(cx).await?;
     check(cx, &feed, &options).await?;
     cx.guard(feed.create(service, &role.name)).await
@@ -84,16 +84,16 @@ fn require_privileges(cx: &StatementContext, catalog: &Catalog, verb: &str, url:
 }
 
 /// A feed does not send the rows of a child as those of its parent, because their keys may be equal.
-fn require_children(catalog: &Catalog, feed: &Feed) -> SqlResult<()> {
+fn warn_of_missing_children(cx: &StatementContext, catalog: &Catalog, feed: &Feed) {
     let followed: BTreeSet<Oid> = feed.tables.iter().map(|table| Oid(table.oid)).collect();
     for parent in followed.iter().filter_map(|oid| catalog.table(*oid)).filter(|table| table.stores_rows()) {
         let mut tables = catalog.with_descendants(parent).into_iter();
         if let Some(child) = tables.find(|table| table.is_publishable() && !followed.contains(&table.oid)) {
-            let what = format!("a change feed for table \"{}\" without its child \"{}\"", parent.name, child.name);
-            return Err(SqlError::not_supported(what).with_hint("List the children after FOR TABLE too."));
+            let message = format!("the change feed has table \"{}\" without its child \"{}\"", parent.name, child.name);
+            let error = SqlError::new(sqlstate::WARNING, message).with_hint("List the children after FOR TABLE too.");
+            cx.notice(Notice { severity: "WARNING", error });
         }
     }
-    Ok(())
 }
 
 /// Fails unless every node understands the definition, and its destination works.
