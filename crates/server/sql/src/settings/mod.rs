@@ -82,6 +82,14 @@ pub(crate) struct Layers {
     local: Arc<Layer>,
 }
 
+impl Layers {
+    /// An estimate of the memory of the maps that have been copied since `earlier`. A copy shares the values.
+    pub fn bytes_copied_since(&self, earlier: &Layers) -> usize {
+        let pairs = [(&self.session, &earlier.session), (&self.local, &earlier.local)];
+        pairs.into_iter().filter(|&(now, then)| !Arc::ptr_eq(now, then)).map(|(now, _)| now.copy_bytes()).sum()
+    }
+}
+
 #[derive(Clone, Default, PartialEq)]
 struct Layer {
     known: BTreeMap<SettingId, Value>,
@@ -92,6 +100,13 @@ struct Layer {
 impl Layer {
     fn is_empty(&self) -> bool {
         self.known.is_empty() && self.custom.is_empty()
+    }
+
+    fn copy_bytes(&self) -> usize {
+        let entries =
+            self.known.len() * size_of::<(SettingId, Value)>() + self.custom.len() * size_of::<(String, Arc<str>)>();
+        // The nodes of a B-tree are about half full.
+        2 * entries + self.custom.keys().map(String::len).sum::<usize>()
     }
 
     fn replay(&mut self, before: &Layer, after: &Layer) {

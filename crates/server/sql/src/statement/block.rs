@@ -328,7 +328,10 @@ impl Block {
             (tables, self.mark())
         });
         let bytes = size_of::<SavepointState>() + copied_bytes + session.advisory.bytes();
-        let _charge = name.map(|_| memory.charge(bytes, "savepoint")).transpose()?;
+        let earlier = self.savepoints.last().map_or(&self.settings, |last| &last.session.settings);
+        let _charge = name
+            .map(|_| memory.charge(bytes + session.settings.bytes_copied_since(earlier), "savepoint"))
+            .transpose()?;
         self.savepoints.push(SavepointState {
             name: name.map(str::to_owned),
             savepoint: self.open.as_ref().map(|open| open.txn.savepoint()),
