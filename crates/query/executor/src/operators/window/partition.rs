@@ -78,6 +78,10 @@ impl Partition {
             self.unread += 1;
         }
         self.is_complete = self.batch.is_empty() || self.unread < self.batch.len();
+        if self.needs_input() {
+            // No budget covers the emptied batch, and a statement has one for each window function.
+            (self.batch, self.unread) = (Batch::default(), 0);
+        }
         Ok(())
     }
 
