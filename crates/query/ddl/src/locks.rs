@@ -53,8 +53,11 @@ impl Locking {
 
 /// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
 pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
-    let mut named = Vec::new();
+    let mut named: Vec<(Table, LockMode)> = Vec::new();
     tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
+    // A statement may name a table any number of times.
+    let mut known = BTreeSet::new();
+    named.retain(|(table, mode)| known.insert((table.oid, *mode)));
     let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, ACCESS_EXCLUSIVE));
     let constrained =
         constrained_by_domain(statement, catalog, path).into_iter().map(|table| (table, LockMode::TableShare));

@@ -57,6 +57,7 @@ fn targets(editor: &Editor<'_>, truncate: &Truncate) -> SqlResult<Vec<Table>> {
     let mut tables: Vec<Table> = Vec::new();
     let mut known = BTreeSet::new();
     for (name, only) in truncate.tables.iter().zip(&truncate.only) {
+        editor.cx.host.check_cancellation()?;
         let table = kinds::relation(editor, ObjectKind::Table, name)?;
         if table.partition_scheme().is_some() && *only {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table")
