@@ -136,7 +136,14 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
         match &alter.actions[..] {
             [AlterTableAction::AttachPartition { .. }] => named.clear(),
             [AlterTableAction::DetachPartition { partition, .. }] => {
+                // Events from before it joined belong to its own constraints, which it keeps.
+                let parent = cx.find_table(catalog, &alter.name).ok();
                 named = Vec::from_iter(cx.find_table(catalog, partition).ok());
+                named.retain(|table| {
+                    parent.as_ref().is_some_and(|parent| {
+                        cx.session().block_is(|block| block.deferred.concern_partition(parent.oid, table.oid))
+                    })
+                });
             }
             _ => {}
         }
