@@ -113,7 +113,8 @@ pub fn is_key(table: &TableDescriptor, column: ColumnId) -> bool {
         || table.indexes.iter().any(|index| is_unique(index) && index.predicate.is_none() && on_column(index))
 }
 
-/// Whether a column comes unchanged from a table that has an index on it, and conditions on it reach that table.
+/// Whether a column comes unchanged from a table that has an index on it, and conditions on it reach that table. Any column of
+/// a table with partitions or children counts, because these have bounds and indexes of their own and are not known yet.
 pub fn is_indexed(plan: &Plan, id: usize) -> bool {
     let own = plan.own_position(id);
     let is_among = |keys: &[Expr]| keys.iter().any(|key| plain_column(key) == Some(id));
@@ -121,6 +122,7 @@ pub fn is_indexed(plan: &Plan, id: usize) -> bool {
         Node::Scan(scan) => own.is_some_and(|position| {
             let column = scan.columns[position];
             column == SystemColumn::Ctid.id()
+                || scan.table.may_have_children()
                 || scan.table.indexes.iter().filter(|index| index.state == IndexState::Public).any(|index| {
                     index.columns.iter().any(|part| part.column == column)
                         || index.expressions.iter().flat_map(StoredExpr::columns).any(|read| read == column)

@@ -12,10 +12,11 @@ use super::memo::GroupId;
 use super::ordering::Sorting;
 use super::parameters::may_see_more_rows;
 use super::path::{Path, Paths, Step};
-use crate::optimise::analysis::sargs::{is_scan_constant, plain_column};
+use crate::optimise::analysis::sargs::is_scan_constant;
 use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
 use crate::optimise::logical::Definitions;
 use crate::optimise::rewrites::restrict_partitions;
+use crate::plan::failure::can_fail;
 use crate::plan::{KeyRanges, Node, Plan, SetKind};
 
 /// For a consumer that may stop, there is a path with each input's best for each of these fractions.
@@ -26,9 +27,10 @@ impl<'m> Search<'m> {
     pub fn append_paths(&mut self, id: GroupId, goal: &Goal) -> Paths<'m> {
         let (Plan { node, ids, .. }, mut paths) = (&self.memo.nodes[id], self.no_paths(goal));
         // A merge evaluates its keys for rows that a node above may discard, so they must not be able to fail.
-        let is_safe = |key: &Expr| plain_column(key).is_some() || goal.may_stop && is_uniform_distance(key);
+        let is_safe = |key: &Expr| !can_fail(key) || goal.may_stop && is_uniform_distance(key);
         let order = translate_order(&goal.order, |key| is_safe(key).then(|| key.clone()));
-        if goal.is_ordered() && order.is_empty() {
+        // Leading keys that are all constant would make one run of all rows.
+        if goal.is_ordered() && order.iter().all(|key| is_scan_constant(&key.expr)) {
             return paths;
         }
         let own = Goal { order, conditions: goal.conditions.clone(), ..*goal };
