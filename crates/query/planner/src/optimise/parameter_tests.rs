@@ -244,8 +244,11 @@ impl Finder<'_, '_> {
         }
         if let Some(first) = self.optional_value(expr).cloned() {
             let is_null = Expr::IsNull { arg: Box::new(first.clone()), negated: false };
-            if self.record(Test::Condition(is_null)) == Outcome::Value(Some(false)) {
+            let outcome = self.record(Test::Condition(is_null));
+            if outcome == Outcome::Value(Some(false)) {
                 *expr = first;
+            } else if let (Outcome::Value(Some(true)), Expr::Coalesce { args, .. }) = (outcome, expr) {
+                args[0] = constant(Datum::Null, first.ty());
             }
         } else if !matches!(expr, Expr::Let { .. }) && !self.match_keys(expr) {
             let is_in_branch = is_in_branch || matches!(expr, Expr::Or(_) | Expr::Case { .. });
@@ -279,8 +282,12 @@ impl Finder<'_, '_> {
         (has_same_type && self.is_known(first) && !is_row_free(expr)).then_some(first)
     }
 
+    /// Whether the parameters alone decide the value of an expression. A test that fails stays in the plan.
     fn is_known(&self, expr: &Expr) -> bool {
-        is_row_free(expr) && self.varies_by_parameters(expr)
+        is_row_free(expr)
+            && self.has_fixed_parameters(expr)
+            && expr.volatility() == Volatility::Immutable
+            && !expr.any(&mut |part| matches!(part, Expr::Routine { .. } | Expr::CheckDomain { .. }))
     }
 
     /// Whether an expression has parameters, depends on nothing else but columns, and cannot fail.

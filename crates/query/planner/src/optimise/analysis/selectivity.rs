@@ -164,6 +164,8 @@ impl<'e> Estimator<'e> {
                     intervals.len() - 1
                 });
                 intervals[at].1.add(is_lower, below);
+            } else if let Some(not_null) = self_equality_as_null_test(condition) {
+                others *= self.of_term(&not_null);
             } else if let Some(key) = self.key(condition) {
                 keys.push(key);
             } else {
@@ -385,4 +387,12 @@ fn by_shape(condition: &Expr) -> f64 {
         Expr::AnyAll { .. } => EQUALITY * 10.0,
         _ => 0.5,
     }
+}
+
+/// `a = a` as `a IS NOT NULL`. That is what remains of `a = coalesce($1, a)` for a NULL.
+fn self_equality_as_null_test(condition: &Expr) -> Option<Expr> {
+    let Expr::Call { function, args, .. } = condition else { return None };
+    let [left, right] = &args[..] else { return None };
+    (left.same_as(right) && symbol(*function)? == "=")
+        .then(|| Expr::IsNull { arg: Box::new(left.clone()), negated: true })
 }
