@@ -10,18 +10,16 @@ use crate::optimise::analysis::sargs::without_widening;
 use crate::optimise::logical::{PassContext, column, refers_to};
 use crate::optimise::rewrites::push_filters;
 use crate::plan::expression::constant;
-use crate::plan::{Apply, ApplyKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan, deeper};
 
 /// `SELECT max(a) FROM t` as `SELECT (SELECT a FROM t WHERE a IS NOT NULL ORDER BY a DESC LIMIT 1)`.
 pub fn extremes_as_first_rows(plan: &Plan, cx: &mut PassContext<'_>) -> SqlResult<Option<Plan>> {
     let Node::Aggregate { input, keys, grouping_sets: None, aggregates, .. } = &plan.node else { return Ok(None) };
-    let is_plain =
-        |node: &Node| matches!(node, Node::Scan(_) | Node::Project { .. } | Node::Filter { .. } | Node::Append(_));
     let orders: Option<Vec<SortKey>> = aggregates.iter().map(extreme_order).collect();
     let Some(orders) = orders.filter(|orders| {
         keys.is_empty()
             && !orders.is_empty()
-            && input.nodes().all(is_plain)
+            && is_filtered_table(input)
             && plan.is_repeatable()
             && orders.iter().all(|key| refers_to(&key.expr, |id| is_indexed(input, id)))
     }) else {
@@ -32,7 +30,7 @@ pub fn extremes_as_first_rows(plan: &Plan, cx: &mut PassContext<'_>) -> SqlResul
         let not_null = Expr::IsNull { arg: Box::new(key.expr.clone()), negated: true };
         let mut rows = (**input).clone().filtered((!is_never_null(&key.expr, input)).then_some(not_null));
         // A filter that is still outside its scan may have stopped at a security barrier, which is gone by now.
-        if !input.nodes().any(|node| matches!(node, Node::Filter { .. })) {
+        if input.nodes().all(|node| matches!(node, Node::Scan(_) | Node::Project { .. } | Node::Append(_))) {
             push_filters(&mut rows, cx)?;
         }
         let sorted = Plan::passing(Node::Sort { input: Box::new(rows), keys: vec![key], limit: None, presorted: 0 });
@@ -44,6 +42,24 @@ pub fn extremes_as_first_rows(plan: &Plan, cx: &mut PassContext<'_>) -> SqlResul
         result = Plan::defining(Node::Apply(apply), [output]);
     }
     Ok(Some(result))
+}
+
+/// Whether the plan returns the rows of tables that pass conditions, such as the subqueries of a policy.
+fn is_filtered_table(plan: &Plan) -> bool {
+    // Each level of nested aggregates would multiply the copies.
+    let may_be_copied = |subquery: &Plan| !subquery.nodes().any(|node| matches!(node, Node::Aggregate { .. }));
+    deeper(|| match &plan.node {
+        Node::Scan(_) => true,
+        Node::Project { input, .. } | Node::Filter { input, .. } | Node::Barrier { input } => is_filtered_table(input),
+        Node::Append(append) => append.inputs.iter().all(is_filtered_table),
+        Node::Join(join) if matches!(join.kind, JoinKind::Semi | JoinKind::Anti) => {
+            is_filtered_table(&join.left) && may_be_copied(&join.right)
+        }
+        Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => {
+            is_filtered_table(&apply.outer) && may_be_copied(&apply.inner)
+        }
+        _ => false,
+    })
 }
 
 /// The order whose first value is that of the aggregate.
