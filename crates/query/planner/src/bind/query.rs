@@ -16,6 +16,16 @@ use crate::plan::{Append, Field, Node, Plan, SetKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, QueryBody};
 
+/// What the enclosing query does with the rows of a query.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RowUse {
+    Read,
+    /// A locking clause applies to them.
+    Lock,
+    /// EXISTS tests whether there are any.
+    Existence,
+}
+
 impl Binder<'_> {
     /// Binds a query. Output columns of unknown type become text.
     pub(super) fn query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
@@ -24,30 +34,37 @@ impl Binder<'_> {
 
     /// Like [`Binder::query`]. `is_locked`: a locking clause of the enclosing query applies to it.
     pub(super) fn query_in_from(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
-        let plan = self.with_and_body(query, is_locked)?;
+        self.query_for(query, if is_locked { RowUse::Lock } else { RowUse::Read })
+    }
+
+    /// Like [`Binder::query`], for any use of the rows.
+    pub(super) fn query_for(&mut self, query: &ast::Query, row_use: RowUse) -> SqlResult<Plan> {
+        let plan = self.with_and_body(query, row_use)?;
         let types: Vec<SqlType> = plan.result_fields().iter().map(|field| settled_type(field.ty)).collect();
         self.convert(plan, &types, query.at)
     }
 
     /// Binds a query and leaves literals in its output of unknown type, for the caller to resolve.
     pub(super) fn open_query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
-        self.with_and_body(query, false)
+        self.with_and_body(query, RowUse::Read)
     }
 
-    fn with_and_body(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
+    fn with_and_body(&mut self, query: &ast::Query, row_use: RowUse) -> SqlResult<Plan> {
         (self.environment.cancellation)()?;
-        stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |it| it.body(query, is_locked)))
+        stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |it| it.body(query, row_use)))
     }
 
-    fn body(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
+    fn body(&mut self, query: &ast::Query, row_use: RowUse) -> SqlResult<Plan> {
         let plan = match &query.body {
-            QueryBody::Select(select) => return self.select(select, &Around::of(query), is_locked),
+            QueryBody::Select(select) => return self.select(select, &Around::of(query), row_use),
             QueryBody::Values(rows) => self.values(rows, query.at)?,
             QueryBody::SetOperation { kind, all, left, right, at } => {
                 let operands = (self.open_query(left)?, self.open_query(right)?);
                 self.set_operation(*kind, *all, operands, right, *at)?
             }
-            QueryBody::Nested(inner) => self.with_and_body(inner, is_locked)?,
+            // The clauses around the parentheses read the columns.
+            QueryBody::Nested(inner) if row_use == RowUse::Existence => self.open_query(inner)?,
+            QueryBody::Nested(inner) => self.with_and_body(inner, row_use)?,
         };
         self.sorted_and_limited(plan, query)
     }

@@ -14,6 +14,7 @@ use super::cursor::TableKey;
 use super::grouping::Grouping;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::placeholder::Placeholder;
+use super::query::RowUse;
 use super::scope::{Clause, Level};
 use super::sets::{needs_sets, project_sets};
 use super::stage::{Applied, apply_filter_subqueries, apply_subqueries, has_subquery, substitute};
@@ -43,6 +44,12 @@ impl Around<'_> {
             with_ties: query.with_ties,
             locking: &query.locking,
         }
+    }
+
+    /// Whether the clauses lock nothing, and leave a row if there is any.
+    fn keeps_existence(&self) -> bool {
+        let is_positive = |limit: &ast::Expr| matches!(&limit.kind, ast::ExprKind::Number(digits) if digits.parse::<i64>().is_ok_and(|count| count > 0));
+        self.locking.is_empty() && self.offset.is_none() && self.limit.is_none_or(is_positive)
     }
 }
 
@@ -77,16 +84,16 @@ impl Upper {
 }
 
 impl Binder<'_> {
-    /// `is_locked`: a locking clause of the enclosing query applies to it.
-    pub(super) fn select(&mut self, select: &ast::Select, around: &Around<'_>, is_locked: bool) -> SqlResult<Plan> {
+    pub(super) fn select(&mut self, select: &ast::Select, around: &Around<'_>, row_use: RowUse) -> SqlResult<Plan> {
         if let Some(into) = &select.into {
             return Err(self.error_at(into.at(), sqlstate::SYNTAX_ERROR, "SELECT ... INTO is not allowed here"));
         }
         if let Some(written) = &select.system_time {
             self.check_system_time(written)?;
         }
-        self.scopes.levels.push(Level { locked: Locked::new(around.locking, is_locked), ..Level::default() });
-        let plan = self.select_in_level(select, around);
+        let locked = Locked::new(around.locking, row_use == RowUse::Lock);
+        self.scopes.levels.push(Level { locked, ..Level::default() });
+        let plan = self.select_in_level(select, around, row_use);
         self.scopes.levels.pop();
         plan
     }
@@ -101,7 +108,7 @@ impl Binder<'_> {
         Err(self.error_at(written.expr.at, sqlstate::SYNTAX_ERROR, message))
     }
 
-    fn select_in_level(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Plan> {
+    fn select_in_level(&mut self, select: &ast::Select, around: &Around<'_>, row_use: RowUse) -> SqlResult<Plan> {
         let mut plan = self.from(None, &select.from)?;
         let mut locks = Vec::new();
         for locking in around.locking {
@@ -119,6 +126,19 @@ impl Binder<'_> {
         let grouped = !select.group_by.is_empty() || has_aggregates || upper.having.is_some();
         locking::check(select, around.locking, grouped, &pending)?;
         let is_plain = !grouped && pending.windows.is_empty() && pending.sets.is_empty();
+        // As in PostgreSQL's `simplify_EXISTS_query`, the later stages are then checked but not evaluated.
+        let is_decided = row_use == RowUse::Existence
+            && around.keeps_existence()
+            && !pending.is_more_than_subqueries()
+            && upper.having.is_none()
+            && grouping.sets.is_none();
+        if is_decided {
+            // A parameter that occurs only in the select list still needs a type.
+            for target in &mut upper.targets {
+                target.expr = self.settle(target.expr.clone(), target.at)?;
+            }
+        }
+        let deciding_rows = is_decided.then(|| self.ids.project(plan.clone(), Vec::new()));
         let cursor_keys = match (self.is_cursor_query(), &select.distinct) {
             (true, _) if !locks.is_empty() => locks.iter().map(TableKey::of_lock).collect(),
             (true, Distinctness::All) if is_plain => Vec::from_iter(self.key_of_only_table(&select.from)),
@@ -145,7 +165,8 @@ impl Binder<'_> {
             plan = effects_before_subqueries(plan, &mut upper.targets, &pending.subqueries, &mut applied);
         }
         plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
-        self.output(plan, select, around, upper, locks, cursor_keys)
+        let whole = self.output(plan, select, around, upper, locks, cursor_keys)?;
+        Ok(deciding_rows.unwrap_or(whole))
     }
 
     /// Adds a WHERE clause to the plan. Its subqueries are evaluated below the filter.

@@ -13,6 +13,7 @@ use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
+use super::query::RowUse;
 use super::row::holds_records;
 use super::stage::has_subquery;
 use super::{Binder, literal};
@@ -78,13 +79,13 @@ impl PendingSubquery {
 
 impl Binder<'_> {
     /// Binds a subquery, and returns its plan and the columns of the current level that it refers to.
-    fn inner_query(&mut self, query: &ast::Query) -> SqlResult<(Plan, Vec<(usize, Expr)>)> {
+    fn inner_query(&mut self, query: &ast::Query, row_use: RowUse) -> SqlResult<(Plan, Vec<(usize, Expr)>)> {
         if let Some(place) = self.level().clause.without_subqueries() {
             let message = format!("cannot use subquery in {place}");
             return Err(self.error_at(query.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let outside = std::mem::take(&mut self.level().bindings);
-        let inner = self.query(query)?;
+        let inner = self.query_for(query, row_use)?;
         let bindings = std::mem::replace(&mut self.level().bindings, outside);
         Ok((inner, bindings))
     }
@@ -123,14 +124,14 @@ impl Binder<'_> {
     }
 
     pub(super) fn scalar_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
-        let (inner, bindings) = self.inner_query(query)?;
+        let (inner, bindings) = self.inner_query(query, RowUse::Read)?;
         let ty = self.single_column(&inner, at)?;
         Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Scalar, ty))
     }
 
     /// The columns of a query's only row. They are NULL if it has none.
     pub(super) fn row_query(&mut self, query: &ast::Subquery) -> SqlResult<Vec<Expr>> {
-        let (inner, bindings) = self.inner_query(query)?;
+        let (inner, bindings) = self.inner_query(query, RowUse::Read)?;
         let columns = inner.row_exprs();
         let types: Vec<SqlType> = columns.iter().map(Expr::ty).collect();
         let inner = self.ids.project(inner, vec![Expr::Row { fields: columns, ty: SqlType::RECORD }]);
@@ -140,12 +141,12 @@ impl Binder<'_> {
     }
 
     pub(super) fn exists(&mut self, query: &ast::Subquery) -> SqlResult<Expr> {
-        let (inner, bindings) = self.inner_query(query)?;
+        let (inner, bindings) = self.inner_query(query, RowUse::Existence)?;
         Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Exists, SqlType::BOOL))
     }
 
     pub(super) fn array_query(&mut self, query: &ast::Subquery, for_json: bool, at: ast::At) -> SqlResult<Expr> {
-        let (mut inner, bindings) = self.inner_query(query)?;
+        let (mut inner, bindings) = self.inner_query(query, RowUse::Read)?;
         let mut element = self.single_column(&inner, at)?;
         if element.nested_element().is_some()
             && let Some(domain) =
@@ -214,7 +215,7 @@ impl Binder<'_> {
             Operand::Row(fields, _) => fields,
             Operand::Value(value) => vec![value],
         };
-        let (inner, bindings) = self.inner_query(query)?;
+        let (inner, bindings) = self.inner_query(query, RowUse::Read)?;
         self.check_subquery_width(left.len(), inner.result_fields().len(), at)?;
         let mut matches = Vec::with_capacity(left.len());
         for (operand, field) in left.iter().zip(inner.result_fields()) {
