@@ -11,6 +11,10 @@ PREPARE sorted (text) AS SELECT * FROM task ORDER BY CASE WHEN $1 = 'id' THEN id
 PREPARE in_state (text) AS SELECT * FROM task WHERE state = $1;
 PREPARE completions (text) AS SELECT * FROM task WHERE name LIKE $1 ORDER BY name DESC LIMIT 5;
 PREPARE of_owners (int[]) AS SELECT * FROM unnest($1) wanted JOIN task ON owner = wanted;
+PREPARE listed (int[], text) AS SELECT * FROM task
+    WHERE (array_length($1, 1) IS NULL OR owner = ANY ($1)) AND ($2::int IS NULL OR id = $2::int);
+PREPARE page (int) AS SELECT * FROM task WHERE owner = coalesce($1, owner) ORDER BY name LIMIT 30;
+CREATE VIEW owned WITH (security_barrier) AS SELECT * FROM task t WHERE EXISTS (SELECT FROM task u WHERE u.id = t.owner);
 -- measured
 EXECUTE of_owners ('{3, 5, 8}');
 SELECT * FROM task WHERE (owner = 5) = true;
@@ -30,3 +34,9 @@ SELECT u.name FROM task t, unnest(t.links) link, task u WHERE t.id < 10 AND u.id
 SELECT id FROM task UNION SELECT owner FROM task ORDER BY 1 LIMIT 10;
 SELECT id, unnest(links) FROM task ORDER BY name LIMIT 10;
 SELECT * FROM (SELECT id, row_number() OVER (PARTITION BY state ORDER BY id DESC) n FROM task WHERE state = 'done') t WHERE n <= 3;
+EXECUTE listed ('{3, 5}', NULL);
+EXECUTE listed ('{}', '7');
+EXECUTE page (NULL);
+SELECT max(id) FROM owned;
+SELECT max(id) FROM task WHERE owner NOT IN (SELECT links[1] FROM task WHERE id < 5);
+SELECT * FROM task t FULL JOIN task u USING (id) FULL JOIN task v USING (id) WHERE id = 7;

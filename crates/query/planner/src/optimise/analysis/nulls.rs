@@ -72,7 +72,9 @@ fn is_null_with(expr: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
         Expr::AnyAll { array, .. } | Expr::Subscript { array, .. } | Expr::Slice { array, .. } => {
             is_null_with(array, column)
         }
-        Expr::And(list) | Expr::Or(list) => !list.is_empty() && list.iter().all(|part| is_null_with(part, column)),
+        Expr::And(list) | Expr::Or(list) | Expr::Coalesce { args: list, .. } => {
+            !list.is_empty() && list.iter().all(|part| is_null_with(part, column))
+        }
         _ => false,
     }
 }

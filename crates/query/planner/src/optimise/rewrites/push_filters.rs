@@ -10,15 +10,17 @@ use types::Datum;
 
 use super::outer_joins::reduced_kind;
 use super::substitution::{has_room, inline};
-use crate::optimise::analysis::nulls::{is_not_null, rejects_nulls};
+use crate::optimise::analysis::nulls::{is_not_null, propagates_nulls, rejects_nulls};
 use crate::optimise::analysis::partition_keys::wanted_keys;
 use crate::optimise::analysis::sargs::conditions_of;
-use crate::optimise::analysis::sides::{Side, side_of};
+use crate::optimise::analysis::sides::{Side, join_key, side_of};
 use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
-use crate::optimise::logical::{Column, Definitions, PassContext, forwards, refers_to};
+use crate::optimise::logical::{Column, ColumnSet, Definitions, PassContext, forwards, refers_to};
 use crate::plan::expression::{boolean, conjunction, conjuncts, constant, is_row_free, is_volatile};
-use crate::plan::failure::{can_fail, is_leakproof};
-use crate::plan::{Append, Apply, ApplyKind, Join, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetKind};
+use crate::plan::failure::{can_fail, can_fail_by_row, is_leakproof};
+use crate::plan::{
+    Append, Apply, ApplyKind, Join, JoinKey, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetKind,
+};
 
 pub fn push_filters(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     push(plan, Vec::new(), cx)
@@ -185,6 +187,10 @@ fn push_into_join(join: &mut Join, conditions: Vec<Expr>, cx: &mut PassContext<'
             _ if is_volatile(&condition) => above.push(condition),
             (JoinKind::Inner, Side::Both) => on.push(condition),
             (JoinKind::Inner, Side::Right) => to_right.push(condition),
+            (JoinKind::Full, _) if let Some([of_left, of_right]) = for_each_side(&condition, &on, &right) => {
+                to_left.push(of_left);
+                to_right.push(of_right);
+            }
             (JoinKind::Right | JoinKind::Full, _) | (_, Side::Right | Side::Both) => above.push(condition),
             (_, Side::Left | Side::Neither) => to_left.push(condition),
         }
@@ -198,6 +204,32 @@ fn push_into_join(join: &mut Join, conditions: Vec<Expr>, cx: &mut PassContext<'
     join.condition = conjunction(on.into_iter().filter(|condition| !is_true(condition)));
     push(&mut join.left, to_left, cx)?;
     push(&mut join.right, to_right, cx).map(|()| above)
+}
+
+/// Restates a condition that reads only the merged keys of a full join, `coalesce(left, right)`, for its left and its right
+/// input. Two rows that match pass or fail together, so the join then needs no filter above it.
+fn for_each_side(condition: &Expr, on: &[Expr], right: &ColumnSet) -> Option<[Expr; 2]> {
+    let is_merged = |key: &JoinKey, expr: &Expr| {
+        let Expr::Coalesce { args, ty } = expr else { return false };
+        let is_alike = |arg: &Expr| (arg.ty().oid, arg.ty().collation) == (ty.oid, ty.collation);
+        // Computed keys can be equal without being identical, and their columns do not show that.
+        let is_traceable = |arg: &Expr| matches!(arg, Expr::Column { .. }) || types::keys::restores(*ty);
+        args.len() == 2
+            && [&key.left, &key.right].into_iter().all(|side| args.iter().any(|arg| arg.same_as(side)))
+            && args.iter().all(|arg| is_alike(arg) && is_traceable(arg) && propagates_nulls(arg, &|_| true))
+    };
+    let keys: Vec<JoinKey> = on.iter().filter_map(|term| join_key(term, right)).collect();
+    let restated = |side: Side| {
+        let mut own = condition.clone();
+        own.walk_mut(&mut |part| {
+            if let Some(key) = keys.iter().find(|key| is_merged(key, part)) {
+                *part = if side == Side::Left { key.left.clone() } else { key.right.clone() };
+            }
+        });
+        let is_own = [side, Side::Neither].contains(&side_of(&own, right));
+        (is_own && !may_tell_equals_apart(&own) && !can_fail_by_row(&own)).then_some(own)
+    };
+    Some([restated(Side::Left)?, restated(Side::Right)?])
 }
 
 /// Whether a part without columns can fail, as `$1::int` does unless `$1 ~ '^[0-9]+$'`.
