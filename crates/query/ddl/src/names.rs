@@ -2,15 +2,12 @@
 
 use catalog::{Catalog, ColumnId, TableDescriptor};
 use functions::{Expr, ExprDefinitions};
-use types::Oid;
-
-/// The maximum length of an identifier in bytes.
-const NAME_MAX: usize = 63;
+use types::{NAME_BYTES_MAX, Oid};
 
 /// `first_second_label`. If that is too long, the longer of the first two parts is shortened; the label never is.
 pub fn make(first: &str, second: Option<&str>, label: &str) -> String {
     let label_len = if label.is_empty() { 0 } else { label.len() + 1 };
-    let available = NAME_MAX - label_len - usize::from(second.is_some());
+    let available = NAME_BYTES_MAX - label_len - usize::from(second.is_some());
     let (mut a, mut b) = (first.len(), second.map_or(0, str::len));
     while a + b > available {
         if a > b { a -= 1 } else { b -= 1 }
@@ -55,11 +52,11 @@ pub fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
             joined.push('_');
         }
         joined.push_str(column);
-        if joined.len() >= NAME_MAX {
+        if joined.len() >= NAME_BYTES_MAX {
             break;
         }
     }
-    clip(&joined, NAME_MAX).to_owned()
+    clip(&joined, NAME_BYTES_MAX).to_owned()
 }
 
 /// [`join_columns`] for the key and INCLUDE columns of an index, where a repeated column gets a number.

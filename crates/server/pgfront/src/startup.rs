@@ -12,15 +12,13 @@ use sql::session::replication::{Command, Replication};
 use sql::session::{Session, Startup};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
+use types::NAME_BYTES_MAX;
 
 use crate::authentication::{Client, authenticate};
 use crate::front::{Counted, Front};
 use crate::negotiation::{Negotiated, negotiate, refuse};
 use crate::wire::Wire;
 use crate::{backend, connection};
-
-/// Longer names of users and databases are truncated, as in PostgreSQL.
-const NAME_BYTES_MAX: usize = 63;
 
 /// Closing a TLS connection writes to it, which must not wait indefinitely for a client that does not read.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -4,6 +4,9 @@ use std::sync::LazyLock;
 
 use crate::table::Rows;
 
+/// The maximum length of an identifier, and of any other `name`.
+pub const NAME_BYTES_MAX: usize = 63;
+
 /// The rows of `pg_get_keywords()`, sorted by word.
 pub const KEYWORDS: &str = include_str!("../data/keywords.tsv");
 

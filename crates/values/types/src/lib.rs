@@ -78,7 +78,7 @@ pub use datetime::{
 pub use datum::{ArrayValue, Datum, EnumValue, Interval, RecordValue, Row};
 pub use definitions::{BuiltIn, Definitions};
 pub use error::invalid_syntax;
-pub use identifier::{KEYWORDS, quote_identifier};
+pub use identifier::{KEYWORDS, NAME_BYTES_MAX, quote_identifier};
 pub use json::Jsonb;
 pub use key_format::{KeyFidelity, KeyFormat, KeyRule};
 pub use keys::KeyForm;

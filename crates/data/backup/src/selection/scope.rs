@@ -3,6 +3,7 @@
 use std::fmt;
 
 use sqlstate::{SqlError, SqlResult};
+use types::NAME_BYTES_MAX;
 
 /// With neither a database nor a table, the whole cluster.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -41,9 +42,6 @@ pub(super) struct TableName {
     #[prost(string, tag = "3")]
     pub name: String,
 }
-
-/// PostgreSQL's limit on the bytes of an identifier.
-pub(super) const NAME_BYTES_MAX: usize = 63;
 
 impl Scope {
     pub fn cluster() -> Scope {

@@ -8,11 +8,11 @@ use catalog::{
     builtin,
 };
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
+use types::{NAME_BYTES_MAX, Oid};
 
 use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
-use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
+use super::scope::{TableName, TableScope};
 use super::stored_oids::StoredOids;
 use super::{Restored, computations, dependencies, namesakes, omissions};
 

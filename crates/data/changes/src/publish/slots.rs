@@ -9,7 +9,7 @@ use keyspace::Timestamp;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
-use types::Oid;
+use types::{NAME_BYTES_MAX, Oid};
 
 use super::decoder::{Decoder, DecoderOptions};
 use super::hold::{SlotHold, expiry};
@@ -17,8 +17,6 @@ use super::plugin_registry;
 use super::slot::{self, Holder, Slot};
 use crate::Lsn;
 use crate::service::Service;
-
-const NAME_BYTES_MAX: usize = 63;
 
 /// The pause between two looks at an active slot.
 const WAIT_POLL: Duration = Duration::from_millis(100);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use functions::{Domain, DomainCheck, Expr, ExprDefinitions, Function, FunctionKind, Operator, UserFunction};
 use types::casts::{CastContext, CastEntry};
 use types::{
-    Attribute, BuiltIn, CastMethod, Collation, Definitions, FunctionId, Oid, SqlType, TypeShape, UserType, UserTypeId,
-    UserTypeKind, operators,
+    Attribute, BuiltIn, CastMethod, Collation, Definitions, FunctionId, NAME_BYTES_MAX, Oid, SqlType, TypeShape,
+    UserType, UserTypeId, UserTypeKind, operators,
 };
 
 use super::{Catalog, SearchPath};
@@ -110,8 +110,7 @@ impl Catalog {
 
 /// `_name`, cut to the length of an identifier.
 fn array_name(element: &str) -> String {
-    const NAME_MAX: usize = 63;
-    format!("_{}", &element[..element.floor_char_boundary(NAME_MAX - 1)])
+    format!("_{}", &element[..element.floor_char_boundary(NAME_BYTES_MAX - 1)])
 }
 
 impl CatalogDefinitions<'_> {

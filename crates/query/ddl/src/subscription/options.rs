@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use catalog::Lsn;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
+use types::NAME_BYTES_MAX;
 
 use crate::options::{boolean, invalid};
 
@@ -26,8 +27,6 @@ pub const OF_SET: &[&str] = OF_CREATE.split_at(5).1;
 pub const OF_PUBLICATIONS: &[&str] = &["refresh", "copy_data"];
 pub const OF_REFRESH: &[&str] = &["copy_data"];
 pub const OF_SKIP: &[&str] = &["lsn"];
-
-const NAME_BYTES_MAX: usize = 63;
 
 /// The outer `None` of each field means that it was not given.
 #[derive(Default)]

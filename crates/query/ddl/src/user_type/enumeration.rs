@@ -6,12 +6,10 @@ use std::sync::Arc;
 use catalog::{EnumLabel, TypeDefinition, TypeDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterEnum, EnumChange, ObjectName};
-use types::{Oid, SqlType, UserTypeKind, enum_keys};
+use types::{NAME_BYTES_MAX, Oid, SqlType, UserTypeKind, enum_keys};
 
 use crate::Editor;
 use crate::editor::kinds;
-
-const LABEL_BYTES_MAX: usize = 63;
 
 pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, written: &[String]) -> SqlResult<()> {
     let mut labels = Vec::with_capacity(written.len());
@@ -103,9 +101,9 @@ fn check_free(labels: &[EnumLabel], name: &str) -> SqlResult<()> {
 }
 
 fn check_length(label: &str) -> SqlResult<()> {
-    if label.len() > LABEL_BYTES_MAX {
+    if label.len() > NAME_BYTES_MAX {
         return Err(SqlError::new(sqlstate::INVALID_NAME, format!("invalid enum label \"{label}\""))
-            .with_detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")));
+            .with_detail(format!("Labels must be {NAME_BYTES_MAX} bytes or less.")));
     }
     Ok(())
 }

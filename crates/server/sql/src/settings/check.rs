@@ -1,8 +1,8 @@
 //! Settings whose values have a grammar of their own: checked, and written in one canonical form.
 
 use sqlstate::{SqlError, SqlResult};
-use types::TimeZone;
 use types::encoding::Encoding;
+use types::{NAME_BYTES_MAX, TimeZone};
 
 use super::definition::{Context, Definition};
 use super::value::Value;
@@ -10,8 +10,6 @@ use crate::monitor::truncated;
 
 /// The limit for the text of a built-in setting. A list takes thirty times its length in memory, which is charged to no budget.
 const TEXT_BYTES_MAX: usize = 1 << 20;
-/// A name is cut to this length. It is reported to the client, and libpq disconnects at a long report.
-const NAME_BYTES_MAX: usize = 63;
 
 /// Fails if the setting cannot be changed at this point of a session.
 pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> {
@@ -49,6 +47,7 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
             return Ok(value);
         }
         "application_name" | "cluster_name" => {
+            // The value is reported to the client, and libpq disconnects at a long report.
             let bytes = truncated(text, NAME_BYTES_MAX).bytes();
             bytes.map(|byte| if matches!(byte, b' '..=b'~') { char::from(byte) } else { '?' }).collect()
         }

@@ -3,11 +3,8 @@
 use std::borrow::Cow;
 
 use crate::sql_type::modifier::character_length;
-use crate::{Datum, SqlType};
+use crate::{Datum, NAME_BYTES_MAX, SqlType};
 use sqlstate::{SqlError, SqlResult};
-
-/// The maximum length of a `name`, in bytes.
-const NAME_BYTES_MAX: usize = 63;
 
 #[inline]
 pub fn char_count(text: &str) -> usize {
