@@ -142,6 +142,17 @@ impl StoredQuery {
         StoredQuery::second_position(at)
     }
 
+    /// The position of a [`Referent::Column`] without a name for the whole row `schema.table.*` at `at`.
+    pub fn whole_row_position(at: At) -> At {
+        StoredQuery::second_position(at)
+    }
+
+    /// The relation of the whole row at `at`, if a schema qualifies it and its release has recorded it.
+    pub fn whole_row_relation(&self, at: At) -> Option<Oid> {
+        let Referent::Column(row) = self.referent(StoredQuery::whole_row_position(at))? else { return None };
+        row.relation
+    }
+
     /// Stands for the join at `at`, which has no name. It is longer than any identifier.
     pub fn join_qualifier(at: At) -> String {
         format!("{at:0JOIN_QUALIFIER_BYTES$}")

@@ -1,6 +1,6 @@
 //! Rows as values: row constructors, whole rows of relations, and their fields.
 
-use catalog::{ColumnUse, WrittenRow};
+use catalog::{ColumnUse, Referent, StoredQuery, WrittenRow};
 use functions::Expr;
 use types::{Definitions, FunctionId, SqlType, operators};
 
@@ -68,6 +68,12 @@ impl Binder<'_> {
         let (depth, relation) = self.named_relation(names, at)?;
         if relation.is_scalar {
             return Ok(self.reach(depth, relation.columns[0].expr(), at));
+        }
+        // The name of a schema can come to mean another one.
+        if names.len() > 1 {
+            let row =
+                || ColumnUse { qualifier: Some(relation.name.clone()), name: String::new(), relation: relation.table };
+            self.record(StoredQuery::whole_row_position(at), None, || Referent::Column(row()));
         }
         // A relation's row type has all its current columns, whatever their aliases and whenever they were added.
         let table = relation.table.and_then(|oid| self.catalog().table(oid));

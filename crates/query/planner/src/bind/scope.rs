@@ -272,11 +272,11 @@ impl Binder<'_> {
         let scope = &self.scopes.levels[depth].scope;
         let mut found = scope.relation(schema.map(ast::Name::as_str), name.as_str());
         // The schema in the text of a stored query may have been renamed since.
-        if let Some(schema) = schema.filter(|_| self.expansion.stored.is_some()) {
+        if let Some((schema, stored)) = schema.zip(self.expansion.stored.as_ref()) {
             let bound = match self.referent(at) {
                 Some(Referent::Column(column)) => column.relation,
                 Some(Referent::Star(columns)) => columns.first().and_then(|column| column.relation),
-                _ => None,
+                _ => stored.whole_row_relation(at),
             };
             let has_name = |level: &Level| !level.scope.relation(Some(schema.as_str()), name.as_str()).is_empty();
             if bound.is_some() || !self.scopes.levels.iter().any(has_name) {

@@ -253,7 +253,7 @@ impl QueryWriter<'_> {
             }
             ExprKind::Star(_) if let Some(row) = self.former_whole_row(expr.at) => self.push(row),
             ExprKind::Star(names) => {
-                let range = self.range_name(names);
+                let range = self.range_name(names, expr.at);
                 self.push(if range.is_empty() { "*".to_owned() } else { range + ".*" });
             }
             ExprKind::Field(arg, name) if let Some(function) = self.called_as_field(name) => {
@@ -348,11 +348,11 @@ impl QueryWriter<'_> {
             (_, [name]) if let Some(number) = self.hidden_argument(name) => self.push(format!("${number}")),
             // A whole row, or an argument of a function.
             (_, [_]) => {
-                let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(names));
+                let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(names, expr.at));
                 self.push(row);
             }
             (_, [row @ .., name]) if let Some(function) = self.called_as_field(name) => {
-                let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(row));
+                let row = self.former_whole_row(expr.at).unwrap_or_else(|| self.whole_row(row, expr.at));
                 self.push(format!("{function}({row})"));
             }
             // A field of a function's argument.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use syntax::ast::{
-    Alias, ColumnDefinition, ExprKind, FunctionRef, FunctionsRef, JoinConstraint, JoinRef, JoinType, Name, ObjectName,
-    TableRef,
+    Alias, At, ColumnDefinition, ExprKind, FunctionRef, FunctionsRef, JoinConstraint, JoinRef, JoinType, Name,
+    ObjectName, TableRef,
 };
 
 use super::column_lists::ColumnList;
@@ -55,18 +55,21 @@ impl<'a> QueryWriter<'a> {
         self.ranges.extend(name.map(|name| (name.text.clone(), relation)));
     }
 
-    /// The printed name of the FROM item that `t` or `s.t` means, or else of a function's argument.
-    pub(super) fn range_name(&mut self, names: &[Name]) -> String {
+    /// The printed name of the FROM item that `t` or `s.t` means at `at`, or else of a function's argument.
+    pub(super) fn range_name(&mut self, names: &[Name], at: At) -> String {
         let Some((name, qualifiers)) = names.split_last() else { return String::new() };
         self.naming.unqualified.insert(name.text.clone());
-        let catalog = self.deparser.catalog;
-        let is_in_schema = |range: &&Range| {
+        let (catalog, bound) = (self.deparser.catalog, self.stored.whole_row_relation(at));
+        let is_meant = |range: &&Range| {
+            if bound.is_some() {
+                return range.1 == bound;
+            }
             let table = range.1.and_then(|oid| catalog.table(oid));
             table.zip(qualifiers.last()).is_some_and(|(table, schema)| catalog.schema_name(table.schema) == schema.text)
         };
         let mut namesakes = self.ranges.iter().rev().filter(|range| range.0 == name.text);
         let innermost = namesakes.clone().next();
-        let found = namesakes.find(is_in_schema).or(innermost);
+        let found = namesakes.find(is_meant).or(innermost);
         self.naming.ambiguous.extend(found.filter(|_| found != innermost).cloned());
         quote_ident(&self.naming.range(&name.text, found.and_then(|range| range.1)))
     }

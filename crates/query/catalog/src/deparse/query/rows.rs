@@ -46,8 +46,8 @@ impl Deparser<'_> {
 
 impl QueryWriter<'_> {
     /// The whole row of a FROM item or target, or else an argument of a function.
-    pub(super) fn whole_row(&mut self, names: &[Name]) -> String {
-        let printed = self.range_name(names);
+    pub(super) fn whole_row(&mut self, names: &[Name], at: At) -> String {
+        let printed = self.range_name(names, at);
         let range = names.last().and_then(|name| self.range_in_scope(&name.text));
         let Some((_, relation)) = range.filter(|range| self.naming.may_hide_row(range)) else { return printed };
         // No column can hide `t.*`, but a list would expand it unless it is part of an expression.

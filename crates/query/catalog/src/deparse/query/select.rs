@@ -354,7 +354,7 @@ impl QueryWriter<'_> {
             self.clause(0, &format!(" {}", locking.strength.sql()));
             self.push_if(!locking.of.is_empty(), " OF ");
             self.separated(&locking.of, ", ", |writer, range| {
-                let name = writer.range_name(std::slice::from_ref(&range.name));
+                let name = writer.range_name(std::slice::from_ref(&range.name), range.name.at);
                 writer.push(name)
             });
             self.push_if(locking.wait == LockWait::NoWait, " NOWAIT");
