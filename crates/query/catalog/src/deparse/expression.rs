@@ -131,7 +131,13 @@ impl<'a> ExprWriter<'a> {
             Expr::IsNull { arg, negated } => self.test(arg, *negated, "NULL"),
             Expr::IsBool { arg, value, negated } => self.test(arg, *negated, truth_value(*value)),
             Expr::IsDistinct { left, right, negated, .. } => self.distinct(left, right, *negated),
-            Expr::Case { whens, otherwise, ty } => self.case(whens, otherwise.as_deref(), *ty),
+            Expr::Case { whens, otherwise, ty } => self.case(None, whens, otherwise.as_deref(), *ty),
+            Expr::Let { slot, value, body }
+                if let Expr::Case { whens, otherwise, ty } = &**body
+                    && whens.iter().all(|(when, _)| compared_with_slot(when, *slot).is_some()) =>
+            {
+                self.case(Some((*slot, &**value)), whens, otherwise.as_deref(), *ty)
+            }
             Expr::Let { slot, value, body } => {
                 self.slots.push((*slot, value));
                 self.expr(body, show_implicit);
@@ -401,12 +407,23 @@ impl<'a> ExprWriter<'a> {
         self.push(format!("\n{}{keyword}", " ".repeat(self.indent)));
     }
 
-    fn case(&mut self, whens: &'a [(Expr, Expr)], otherwise: Option<&'a Expr>, ty: SqlType) {
+    /// `operand` is the slot and the value that each of `whens` compares. It is volatile, so it must be printed only once.
+    fn case(
+        &mut self,
+        operand: Option<(usize, &'a Expr)>,
+        whens: &'a [(Expr, Expr)],
+        otherwise: Option<&'a Expr>,
+        ty: SqlType,
+    ) {
         self.line("CASE");
+        if let Some((_, value)) = operand {
+            self.push(" ");
+            self.expr(value, true);
+        }
         self.indent += 4;
         for (when, then) in whens {
             self.line("WHEN ");
-            self.expr(when, false);
+            self.expr(operand.and_then(|(slot, _)| compared_with_slot(when, slot)).unwrap_or(when), false);
             self.push(" THEN ");
             self.expr(then, true);
         }
@@ -493,6 +510,17 @@ fn value_function(expr: &Expr) -> Option<String> {
         _ => return None,
     };
     Some(if ty.typmod < 0 { keyword.to_owned() } else { format!("{keyword}({})", ty.typmod) })
+}
+
+/// The right operand, if `test` compares the value of a slot with it, as the branches of `CASE value WHEN …` do.
+fn compared_with_slot(test: &Expr, slot: usize) -> Option<&Expr> {
+    let (Expr::Call { args, .. } | Expr::Routine { args, .. }) = test else { return None };
+    let [left, right] = &args[..] else { return None };
+    let mut left = left;
+    while let Expr::Cast { arg, explicit: false, .. } | Expr::CheckDomain { arg, .. } = left {
+        left = arg;
+    }
+    matches!(left, Expr::Param { index, .. } if *index == slot).then_some(right)
 }
 
 /// True for an explicit cast that calls a conversion function. PostgreSQL prints such a cast without parentheses around it.
