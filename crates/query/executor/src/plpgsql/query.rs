@@ -48,7 +48,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     }
 
     /// The statements of a query. The text of EXECUTE may hold any number of them.
-    async fn statements_of(&mut self, query: &Query) -> SqlResult<Vec<ReadyStatement<R>>> {
+    pub(super) async fn statements_of(&mut self, query: &Query) -> SqlResult<Vec<ReadyStatement<R>>> {
         let (text, arguments) = match query {
             Query::Static(id) => return Ok(vec![self.static_statement(*id)?]),
             Query::Dynamic { text, arguments } => (*text, arguments),

@@ -10,6 +10,7 @@ use super::call_stack::Position;
 use super::convert::declared_columns;
 use super::flow::Flow;
 use super::interpreter::Interpreter;
+use super::query::ReadyStatement;
 use super::result_spec::ResultKind;
 use super::value::Value;
 use super::{Rows, Runtime};
@@ -129,11 +130,24 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     pub(super) async fn return_query(&mut self, query: &Query) -> SqlResult<()> {
-        let statement = self.single_statement(query).await?;
+        let statements = self.statements_of(query).await?;
+        if statements.is_empty() {
+            return Err(returns_no_tuples());
+        }
+        let mut count = 0;
+        for statement in statements {
+            count += self.return_rows_of(statement).await?;
+        }
+        self.row_count = count;
+        self.set_found(count > 0);
+        Ok(())
+    }
+
+    /// Adds the rows of a statement to the result, and returns their number.
+    async fn return_rows_of(&mut self, statement: ReadyStatement<R>) -> SqlResult<u64> {
         let origin = statement.origin.clone();
         let mut query = self.start(statement).await?;
-        let no_rows = || SqlError::new(sqlstate::SYNTAX_ERROR, "the query of RETURN QUERY does not return tuples");
-        let columns = query.rows.columns().ok_or_else(no_rows)?;
+        let columns = query.rows.columns().ok_or_else(returns_no_tuples)?;
         let checked = self.check_structure(&columns, "structure of query does not match function result type");
         checked.map_err(|error| origin.attribute(self.source(), error))?;
         let (returns_rows, mut count) = (self.returns_rows()?, 0);
@@ -157,9 +171,7 @@ impl<R: Runtime> Interpreter<'_, R> {
                 self.add_result_row(row)?;
             }
         }
-        self.row_count = count;
-        self.set_found(self.row_count > 0);
-        Ok(())
+        Ok(count)
     }
 
     /// The position and declared type of each result column whose modifier or domain the query does not guarantee. The caller
@@ -200,4 +212,8 @@ fn not_composite() -> SqlError {
         sqlstate::DATATYPE_MISMATCH,
         "cannot return non-composite value from function returning composite type",
     )
+}
+
+fn returns_no_tuples() -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, "the query of RETURN QUERY does not return tuples")
 }
