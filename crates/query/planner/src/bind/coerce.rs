@@ -34,17 +34,14 @@ impl Binder<'_> {
     }
 
     fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> sqlstate::SqlError {
-        let of_elements = from
-            .element()
-            .zip(to.element())
-            .and_then(|(from, to)| Resolver::new(&self.casts()).coercion(from.oid, to.oid, CastContext::Explicit));
-        if matches!(of_elements, Some(Coercion::Call(_))) {
-            let message = "applying the function of a user-defined cast to the elements of an array is not supported";
-            let error = self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
-            return error.with_hint("Create a cast between the array types, or cast the results of unnest.");
-        }
         let message = format!("cannot cast type {} to {}", self.type_text(from), self.type_text(to));
         self.error_at(at, sqlstate::CANNOT_COERCE, message)
+    }
+
+    /// True if both types are arrays, and only a user's function converts their elements in this context.
+    fn needs_element_function(&self, from: SqlType, to: SqlType, context: CastContext) -> bool {
+        let Some((from, to)) = from.element().zip(to.element()) else { return false };
+        matches!(Resolver::new(&self.casts()).coercion(from.oid, to.oid, context), Some(Coercion::Call(_)))
     }
 
     pub(super) fn implicit(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
@@ -127,6 +124,12 @@ impl Binder<'_> {
             // PostgreSQL creates this cast with each range type.
             None if context == CastContext::Explicit && is_multirange_of(to, from) => {
                 Ok(Expr::Call { function: MULTIRANGE_OF_RANGE, args: vec![expr], ty: to })
+            }
+            None if self.needs_element_function(from, to, context) => {
+                let message =
+                    "applying the function of a user-defined cast to the elements of an array is not supported";
+                let error = self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
+                return Err(error.with_hint("Create a cast between the array types, or cast the results of unnest."));
             }
             None => Err(expr),
         })
