@@ -197,6 +197,21 @@ fn transaction_modes_apply_to_the_rest_of_a_pipeline() {
 }
 
 #[test]
+fn a_portal_ends_with_its_transaction_even_if_no_statement_has_begun_one() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("set client_min_messages = error");
+    let bind_named = || [parse("select 1", &[]), message(b'B', b"named\0\0\0\0\0\0\0\0")].concat();
+    let execute_named = || message(b'E', b"named\0\0\0\0\0");
+    for tag in ["COMMIT", "ROLLBACK"] {
+        let pipeline = [bind_named(), portal(tag), execute(), execute_named(), sync()];
+        assert_eq!(wire.exchange(&pipeline), format!("1 2 1 2 C:{tag} E:34000 Z:I"));
+    }
+    assert_eq!(wire.exchange(&[bind_named(), query("")]), "1 2 I Z:I");
+    assert_eq!(wire.exchange(&[execute_named(), sync()]), "E:34000 Z:I");
+}
+
+#[test]
 fn a_malformed_message_fails_its_transaction_and_not_the_session() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

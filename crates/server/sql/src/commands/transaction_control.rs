@@ -102,6 +102,8 @@ async fn end(cx: &StatementContext, commits: bool, chain: bool) -> SqlResult<&'s
     } else {
         transaction::abort(session).await;
     }
+    // Bind opens no block, so its portals may belong to none.
+    session.portals.close_in_block();
     if chain {
         transaction::begin(session, true, explicit.map(|(modes, _)| modes));
     }

@@ -49,6 +49,9 @@ impl Session {
 
     async fn run_script(&mut self, mut statements: &[Arc<Prepared>], out: &mut dyn Output) -> SqlResult<()> {
         if statements.is_empty() {
+            if !self.context.has_block() {
+                self.context.portals.close_in_block();
+            }
             return out.empty_query();
         }
         while !statements.is_empty() {
