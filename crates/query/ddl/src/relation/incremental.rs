@@ -21,6 +21,10 @@ pub async fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
         };
         if view.is_incremental() && !editor.cx.catalog.table(view.oid).is_some_and(|old| old.is_incremental()) {
             editor.require_version(V8, "an incremental materialized view").await?;
+            // A dump adds the keys on which the query may rely only later. The view's first REFRESH checks it then.
+            if !view.is_maintained() && editor.cx.host.current_setting("check_function_bodies")? == "off" {
+                continue;
+            }
             // A restore defines a view before its sources are populated and its owner has privileges.
             let bound = planner::bind::bind_stored_definition(query, editor.environment())?;
             let cancellation = || editor.cx.host.check_cancellation();
