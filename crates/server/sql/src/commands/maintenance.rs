@@ -6,8 +6,9 @@ use catalog::builtin::roles;
 use catalog::{Catalog, RelationKind, Table, TableUse};
 use executor::verify;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{Name, ObjectName, Utility};
+use syntax::ast::{AlterTable, AlterTableAction, Ddl, Name, ObjectKind, ObjectName, Utility};
 
+use super::schema_change::{self, Change};
 use super::{cluster, vector_merge};
 use crate::statement::{StatementContext, snapshot, transaction};
 
@@ -28,9 +29,9 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
             analyze::run(cx, targets, analyze::Options { is_vacuum: false, analyzes: true, verbose: *verbose }).await?;
             Ok("ANALYZE")
         }
-        Utility::Cluster { table, .. } => {
+        Utility::Cluster { table, index } => {
             if let Some(name) = table {
-                check_cluster_target(cx, name).await?;
+                cluster_table(cx, name, index.as_ref()).await?;
             }
             Ok("CLUSTER")
         }
@@ -93,10 +94,32 @@ async fn check_tables(cx: &StatementContext, names: &[ObjectName]) -> SqlResult<
     Ok(())
 }
 
-async fn check_cluster_target(cx: &StatementContext, name: &ObjectName) -> SqlResult<()> {
+/// CLUSTER. Rows are always stored in primary key order, so it only marks the index, as ALTER TABLE … CLUSTER ON does.
+async fn cluster_table(cx: &StatementContext, name: &ObjectName, index: Option<&Name>) -> SqlResult<()> {
     let catalog = snapshot::begin_statement(cx).await?.catalog;
     let table = cx.find_table(&catalog, name)?;
-    if cx.principal(&catalog).may_maintain(&table) { Ok(()) } else { require_owner(cx, &catalog, &table) }
+    if !cx.principal(&catalog).may_maintain(&table) {
+        require_owner(cx, &catalog, &table)?;
+    }
+    require_rows(&table, "cluster")?;
+    let Some(index) = index else { return Ok(()) };
+    // As in PostgreSQL, the index of a partitioned table gets no mark.
+    let is_done = table.named_indexes().any(|it| it.name == index.text && (it.clustered || !table.stores_rows()));
+    if is_done {
+        return Ok(());
+    }
+    let schema = Some(Name::new(catalog.schema_name(table.schema), name.name.at));
+    let mark = Ddl::AlterTable(AlterTable {
+        kind: ObjectKind::Table,
+        name: ObjectName { schema, ..name.clone() },
+        if_exists: false,
+        only: true,
+        concurrently: false,
+        actions: vec![AlterTableAction::ClusterOn(index.clone())],
+    });
+    // MAINTAIN is enough for CLUSTER, but not for ALTER TABLE.
+    let _as_owner = require_owner(cx, &catalog, &table).is_err().then(|| cx.act_as(table.owner));
+    Box::pin(schema_change::run(cx, Change::Statement(&mark), None, None)).await.map(drop)
 }
 
 fn require_owner(cx: &StatementContext, catalog: &Catalog, table: &Table) -> SqlResult<()> {

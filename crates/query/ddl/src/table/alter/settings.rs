@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Persistence, RelationKind, TableDescriptor};
+use catalog::{IndexDescriptor, IndexMethod, Persistence, RelationKind, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ObjectKind};
 
@@ -30,7 +30,7 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
         AlterTableAction::SetTablespace(name) => options::check_tablespace(Some(name))?,
         AlterTableAction::SetAccessMethod(name) => options::check_table_access_method(name.as_ref())?,
         AlterTableAction::ClusterOn(name) => {
-            let chosen = define::named(&table, name)?.oid;
+            let chosen = clusterable(define::named(&table, name)?)?.oid;
             table.indexes.iter_mut().for_each(|index| index.clustered = index.oid == chosen);
         }
         AlterTableAction::SetWithout => table.indexes.iter_mut().for_each(|index| index.clustered = false),
@@ -76,4 +76,17 @@ fn set_logged(editor: &mut Editor<'_>, table: &mut TableDescriptor, is_logged: b
         editor.save_table(TableDescriptor { persistence, ..Arc::unwrap_or_clone(sequence) });
     }
     Ok(())
+}
+
+/// Refuses an index that does not order all rows, because PostgreSQL could not load a dump that marks it.
+fn clusterable(index: &IndexDescriptor) -> SqlResult<&IndexDescriptor> {
+    let name = &index.name;
+    let message = if !matches!(index.method, IndexMethod::BTree | IndexMethod::Gist) {
+        format!("cannot cluster on index \"{name}\" because access method does not support clustering")
+    } else if index.predicate.is_some() {
+        format!("cannot cluster on partial index \"{name}\"")
+    } else {
+        return Ok(index);
+    };
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }
