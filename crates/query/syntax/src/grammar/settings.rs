@@ -9,7 +9,7 @@ use crate::{SyntaxError, SyntaxResult};
 impl Parser<'_> {
     pub(crate) fn set_statement(&mut self) -> SyntaxResult<Utility> {
         self.expect_kw(Kw::Set)?;
-        if self.take_kw(Kw::Constraints) {
+        if self.take_unless_prefix(Kw::Constraints) {
             let names = if self.take_kw(Kw::All) { Vec::new() } else { self.list(Self::object_name)? };
             let deferred = self.take_kw(Kw::Deferred);
             if !deferred {
@@ -20,10 +20,6 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::Transaction, Kw::Snapshot]) {
             return Ok(Utility::SetTransactionSnapshot(self.string()?));
         }
-        if self.take_kw(Kw::Transaction) {
-            let (modes, system_time) = self.transaction_modes(true)?;
-            return Ok(Utility::SetTransaction { modes, system_time });
-        }
         if self.take_kws(&[Kw::Session, Kw::Characteristics, Kw::As, Kw::Transaction]) {
             let (modes, system_time) = self.transaction_modes(true)?;
             if system_time.is_some() {
@@ -32,19 +28,22 @@ impl Parser<'_> {
             }
             return Ok(Utility::SetSessionCharacteristics { modes });
         }
-        let mut local = self.take_kw(Kw::Local);
-        if local && self.take_kw(Kw::Transaction) {
+        let local = self.take_unless_prefix(Kw::Local);
+        if !local && !self.is_at(1, Kw::Authorization) {
+            self.take_unless_prefix(Kw::Session);
+        }
+        if self.take_unless_prefix(Kw::Transaction) {
             let (modes, system_time) = self.transaction_modes(true)?;
             return Ok(Utility::SetTransaction { modes, system_time });
-        }
-        let session_authorization = self.is(Kw::Session) && self.is_at(1, Kw::Authorization);
-        if !local && self.is(Kw::Session) && !session_authorization {
-            self.advance();
-            local = false;
         }
         let mut variable = self.set_variable()?;
         variable.local = local;
         Ok(Utility::Set(variable))
+    }
+
+    /// Takes a keyword, unless it begins the name of a custom setting such as `session.user_id`.
+    fn take_unless_prefix(&mut self, keyword: Kw) -> bool {
+        self.peek_at(1) != TokenKind::Dot && self.take_kw(keyword)
     }
 
     /// `SET name …` or `RESET name`, as ALTER … takes them.
@@ -83,7 +82,7 @@ impl Parser<'_> {
             TokenKind::Keyword(Kw::Names) => "client_encoding",
             TokenKind::Keyword(Kw::Schema) => "search_path",
             TokenKind::Keyword(Kw::Role) => "role",
-            TokenKind::Keyword(Kw::Catalog) => {
+            TokenKind::Keyword(Kw::Catalog) if self.peek_at(1) != TokenKind::Dot => {
                 return Err(SyntaxError::new(sqlstate::FEATURE_NOT_SUPPORTED, "current database cannot be changed"));
             }
             _ => "",
