@@ -20,6 +20,7 @@ use crate::relation::index::define;
 use crate::relation::{partitions, rewrite};
 
 pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()> {
+    crate::options::check_tablespace(reindex.tablespace.as_ref())?;
     let name = &reindex.name;
     let tables: Vec<Table> = match reindex.kind {
         ReindexKind::Index => {

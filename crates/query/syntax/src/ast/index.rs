@@ -43,6 +43,7 @@ pub struct Reindex {
     /// Empty for the current database.
     pub name: ObjectName,
     pub concurrently: bool,
+    pub tablespace: Option<Name>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! Options and configuration parameters, with their values.
 
 use super::Name;
+use crate::{SyntaxError, SyntaxResult};
 
 /// `name [= value]` in `WITH (…)` and in option lists.
 #[derive(Clone, Debug, PartialEq)]
@@ -12,10 +13,11 @@ pub struct Setting {
 
 impl Setting {
     /// The value of a Boolean option. An option without a value is on.
-    pub fn is_on(&self) -> bool {
-        match &self.value {
-            None => true,
-            Some(value) => !matches!(value.to_text().to_ascii_lowercase().as_str(), "false" | "off" | "0" | "no"),
+    pub(crate) fn is_on(&self) -> SyntaxResult<bool> {
+        match self.value.as_ref().map(|value| value.to_text().to_ascii_lowercase()).as_deref() {
+            None | Some("true" | "on" | "1" | "yes") => Ok(true),
+            Some("false" | "off" | "0" | "no") => Ok(false),
+            Some(_) => Err(SyntaxError::new(sqlstate::SYNTAX_ERROR, format!("{} requires a Boolean value", self.name))),
         }
     }
 }

@@ -30,7 +30,7 @@ impl Parser<'_> {
         };
         if self.peek() == TokenKind::LeftParen && self.could_be_explain_option() {
             for option in self.parenthesized(Self::explain_option)? {
-                explain.set(option);
+                explain.set(option)?;
             }
         } else {
             explain.analyze = self.take_kw(Kw::Analyze) || self.take_kw(Kw::Analyse);
@@ -64,27 +64,27 @@ impl Parser<'_> {
 }
 
 impl Explain {
-    fn set(&mut self, option: Setting) {
+    fn set(&mut self, option: Setting) -> SyntaxResult<()> {
         let on = option.is_on();
         match option.name.as_str() {
-            "analyze" | "analyse" => self.analyze = on,
-            "verbose" => self.verbose = on,
-            "costs" => self.costs = on,
-            "buffers" => self.buffers = on,
-            "timing" => self.timing = on,
-            "summary" => self.summary = Some(on),
-            "settings" => self.settings = on,
-            "wal" => self.wal = on,
-            "generic_plan" => self.generic_plan = on,
-            "memory" => self.memory = on,
+            "analyze" | "analyse" => self.analyze = on?,
+            "verbose" => self.verbose = on?,
+            "costs" => self.costs = on?,
+            "buffers" => self.buffers = on?,
+            "timing" => self.timing = on?,
+            "summary" => self.summary = Some(on?),
+            "settings" => self.settings = on?,
+            "wal" => self.wal = on?,
+            "generic_plan" => self.generic_plan = on?,
+            "memory" => self.memory = on?,
             "serialize" => match option.value.as_ref().map(|value| value.to_text().to_ascii_lowercase()).as_deref() {
                 None | Some("text") => self.serialize = Some(CopyFormat::Text),
                 Some("binary") => self.serialize = Some(CopyFormat::Binary),
                 Some("none" | "off") => self.serialize = None,
                 Some(_) => self.unknown = Some(option),
             },
-            "distributed" => self.distributed = on,
-            "fast_paths" => self.fast_paths = on,
+            "distributed" => self.distributed = on?,
+            "fast_paths" => self.fast_paths = on?,
             "format" => {
                 let format = option.value.as_ref().map(|value| value.to_text().to_ascii_lowercase());
                 match format.as_deref() {
@@ -97,5 +97,6 @@ impl Explain {
             }
             _ => self.unknown = Some(option),
         }
+        Ok(())
     }
 }

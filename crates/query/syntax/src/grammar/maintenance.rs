@@ -6,6 +6,20 @@ use crate::keyword::Kw;
 use crate::lexer::TokenKind;
 use crate::{SyntaxError, SyntaxResult};
 
+const VACUUM_OPTIONS_WITHOUT_EFFECT: &[&str] = &[
+    "buffer_usage_limit",
+    "disable_page_skipping",
+    "freeze",
+    "index_cleanup",
+    "only_database_stats",
+    "parallel",
+    "process_main",
+    "process_toast",
+    "skip_database_stats",
+    "skip_locked",
+    "truncate",
+];
+
 impl Parser<'_> {
     pub(crate) fn maintenance(&mut self, keyword: Kw) -> SyntaxResult<Utility> {
         match keyword {
@@ -56,12 +70,12 @@ impl Parser<'_> {
         let (mut full, mut analyze, mut verbose) = (false, false, false);
         if self.peek() == TokenKind::LeftParen {
             for option in self.parenthesized(Self::explain_option)? {
-                let on = option.is_on();
                 match option.name.as_str() {
-                    "full" => full = on,
-                    "analyze" => analyze = on,
-                    "verbose" => verbose = on,
-                    _ => {}
+                    "full" => full = option.is_on()?,
+                    "analyze" | "analyse" => analyze = option.is_on()?,
+                    "verbose" => verbose = option.is_on()?,
+                    name if VACUUM_OPTIONS_WITHOUT_EFFECT.contains(&name) => {}
+                    _ => return Err(self.unrecognized_option("VACUUM", &option)),
                 }
             }
         } else {
@@ -75,13 +89,18 @@ impl Parser<'_> {
 
     fn analyze(&mut self) -> SyntaxResult<Utility> {
         self.advance();
-        let verbose = if self.peek() == TokenKind::LeftParen {
-            self.parenthesized(Self::explain_option)?
-                .iter()
-                .any(|option| option.name.as_str() == "verbose" && option.is_on())
+        let mut verbose = false;
+        if self.peek() == TokenKind::LeftParen {
+            for option in self.parenthesized(Self::explain_option)? {
+                match option.name.as_str() {
+                    "verbose" => verbose = option.is_on()?,
+                    "buffer_usage_limit" | "skip_locked" => {}
+                    _ => return Err(self.unrecognized_option("ANALYZE", &option)),
+                }
+            }
         } else {
-            self.take_kw(Kw::Verbose)
-        };
+            verbose = self.take_kw(Kw::Verbose);
+        }
         Ok(Utility::Analyze { verbose, targets: self.maintenance_targets()? })
     }
 
@@ -99,7 +118,10 @@ impl Parser<'_> {
     fn cluster(&mut self) -> SyntaxResult<Utility> {
         self.expect_kw(Kw::Cluster)?;
         if self.peek() == TokenKind::LeftParen {
-            self.parenthesized(Self::explain_option)?;
+            let options = self.parenthesized(Self::explain_option)?;
+            if let Some(option) = options.iter().find(|option| option.name.as_str() != "verbose") {
+                return Err(self.unrecognized_option("CLUSTER", option));
+            }
         }
         self.take_kw(Kw::Verbose);
         if !self.could_be_name() {

@@ -1,10 +1,10 @@
 //! Grammar of option lists.
 
-use crate::SyntaxResult;
 use crate::ast::*;
 use crate::grammar::Parser;
 use crate::keyword::Kw;
 use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
     /// `WITH (name = value, …)`, or nothing.
@@ -42,6 +42,11 @@ impl Parser<'_> {
             return self.number_text().map(SettingValue::Number);
         }
         self.label().map(|name| SettingValue::Word(name.text))
+    }
+
+    /// The error for an option that `command` does not have.
+    pub(crate) fn unrecognized_option(&self, command: &str, option: &Setting) -> SyntaxError {
+        self.error_at(format!("unrecognized {command} option \"{}\"", option.name), option.name.at)
     }
 
     pub(crate) fn explain_option(&mut self) -> SyntaxResult<Setting> {

@@ -68,10 +68,19 @@ impl Parser<'_> {
 
     pub(crate) fn reindex(&mut self) -> SyntaxResult<Reindex> {
         self.expect_kw(Kw::Reindex)?;
-        let mut concurrently = false;
+        let (mut concurrently, mut tablespace) = (false, None);
         if self.peek() == TokenKind::LeftParen {
-            let options = self.parenthesized(Self::explain_option)?;
-            concurrently = options.iter().any(|option| option.name.as_str() == "concurrently" && option.is_on());
+            for option in self.parenthesized(Self::explain_option)? {
+                match (option.name.as_str(), &option.value) {
+                    ("concurrently", _) => concurrently = option.is_on()?,
+                    ("tablespace", Some(value)) => tablespace = Some(Name::new(value.to_text(), option.name.at)),
+                    ("tablespace", None) => {
+                        return Err(self.error_at("tablespace requires a parameter", option.name.at));
+                    }
+                    ("verbose", _) => {}
+                    _ => return Err(self.unrecognized_option("REINDEX", &option)),
+                }
+            }
         }
         let kind = match self.advance().kind {
             TokenKind::Keyword(Kw::Index) => ReindexKind::Index,
@@ -89,8 +98,9 @@ impl Parser<'_> {
             ReindexKind::Database | ReindexKind::System if !self.could_be_name() => {
                 ObjectName::unqualified(Name::new(String::new(), self.at()))
             }
-            _ => self.object_name()?,
+            ReindexKind::Index | ReindexKind::Table => self.object_name()?,
+            _ => ObjectName::unqualified(self.name()?),
         };
-        Ok(Reindex { kind, name, concurrently })
+        Ok(Reindex { kind, name, concurrently, tablespace })
     }
 }
