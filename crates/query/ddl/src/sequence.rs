@@ -1,17 +1,16 @@
 //! CREATE and ALTER SEQUENCE.
 
-use bytes::Bytes;
 use catalog::cluster_version::V3;
 use catalog::{ColumnId, RelationKind, SequenceDescriptor, Table, TableDescriptor};
-use catalog_store::rows;
 use catalog_store::sequence::{current_state, options, value_key};
-use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSequence, ObjectKind, ObjectName, ObjectReference, SequenceOption};
-use txn::{Isolation, SequenceState, Transaction, TxnError, TxnOptions};
+use txn::{SequenceState, TxnError};
 use types::{Oid, SqlType};
 
-use crate::relation::sequences::{Owner, SequenceSpec, persistence, save};
+use crate::relation::sequences::{
+    Owner, SequenceSpec, allocate, begin, check_in_range, persistence, save, write_ahead,
+};
 use crate::{Editor, address};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
@@ -22,12 +21,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResu
     }
     let mut sequence = spec(editor, SequenceSpec::new(SqlType::INT8), &create.options)?;
     let owner = sequence.take_owner();
-    let restart = sequence.restart.flatten();
-    let mut descriptor = sequence.into_descriptor(editor.storage().await?);
-    if let Some(at) = restart {
-        check_in_range(&descriptor, at, "RESTART")?;
-        write_ahead(editor, descriptor.storage, SequenceState { last_value: at, is_called: false }).await?;
-    }
+    let mut descriptor = allocate(editor, sequence).await?;
     if let Some(owner) = owner {
         descriptor.owned_by = find_owner(editor, &owner, schema, editor.cx.user)?;
     }
@@ -123,20 +117,6 @@ async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor
     Ok(())
 }
 
-/// Stores the state of a sequence under a new storage id before the statement's transaction commits.
-///
-/// `nextval` runs outside that transaction, so it would not see a buffered state, and the commit would overwrite its
-/// allocations. A marker lets garbage collection clear the state if the transaction aborts ([`txn::AheadRows`]).
-async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, state: SequenceState) -> SqlResult<()> {
-    let ahead = rows::ahead_rows(storage, None);
-    let txn = begin(editor).await?;
-    txn.put(ahead.note.0, Some(ahead.note.1), false)?;
-    txn.put(value_key(storage), Some(state.encode()), false)?;
-    txn.commit().await?;
-    editor.write_row(ahead.claim, Bytes::new());
-    Ok(())
-}
-
 /// Without RESTART a sequence continues from its current value, which must be within the new bounds. An unused
 /// sequence is at its old start value, which is stored before the descriptor gets a new one.
 async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
@@ -152,12 +132,6 @@ async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &Sequ
         Ok(_) | Err(TxnError::KeyExists { .. }) => Ok(()),
         Err(error) => Err(error.into()),
     }
-}
-
-/// A transaction that is independent of the statement's.
-async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
-    let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
-    Ok(editor.cx.used.cache().client().begin(options).await?)
 }
 
 /// `schema` and `role` are the sequence's.
@@ -185,16 +159,4 @@ fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid, role: Oid) -> Sql
         return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
     };
     Ok(Some((table.oid, column.id)))
-}
-
-fn check_in_range(descriptor: &SequenceDescriptor, value: i64, what: &str) -> SqlResult<()> {
-    if value < descriptor.min {
-        let message = format!("{what} value ({value}) cannot be less than MINVALUE ({})", descriptor.min);
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-    }
-    if value > descriptor.max {
-        let message = format!("{what} value ({value}) cannot be greater than MAXVALUE ({})", descriptor.max);
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-    }
-    Ok(())
 }

@@ -323,7 +323,8 @@ pub async fn own_sequence(
     let chosen =
         || names::choose_relation(&editor.catalog, table.schema, &table.name, Some(&column.name), "seq", |_| false);
     let name = written.map_or_else(chosen, |name| name.name.text.clone());
-    let mut descriptor = SequenceSpec::new(ty).with(editor, options)?.into_descriptor(editor.storage().await?);
+    let spec = SequenceSpec::new(ty).with(editor, options)?;
+    let mut descriptor = sequences::allocate(editor, spec).await?;
     descriptor.owned_by = Some((table.oid, id));
     let persistence = match table.is_temporary() {
         true => Persistence::Temporary(OnCommit::PreserveRows),

@@ -1,9 +1,13 @@
 //! The definition of a sequence, for CREATE SEQUENCE and for serial and identity columns.
 
+use bytes::Bytes;
 use catalog::{Persistence, SequenceDescriptor, Table, TableDescriptor};
+use catalog_store::rows;
+use catalog_store::sequence::value_key;
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, SequenceOption};
+use txn::{Isolation, SequenceState, Transaction, TxnOptions};
 use types::SqlType;
 
 use crate::Editor;
@@ -16,6 +20,49 @@ pub fn save(editor: &mut Editor<'_>, mut relation: TableDescriptor) -> Table {
         }
     }
     editor.save_table(relation)
+}
+
+/// Gives a new sequence its storage and, if it has a RESTART option, its first value.
+pub async fn allocate(editor: &mut Editor<'_>, spec: SequenceSpec) -> SqlResult<SequenceDescriptor> {
+    let restart = spec.restart.flatten();
+    let descriptor = spec.into_descriptor(editor.storage().await?);
+    if let Some(at) = restart {
+        check_in_range(&descriptor, at, "RESTART")?;
+        Box::pin(write_ahead(editor, descriptor.storage, SequenceState { last_value: at, is_called: false })).await?;
+    }
+    Ok(descriptor)
+}
+
+/// Stores the state of a sequence under a new storage id before the statement's transaction commits.
+///
+/// `nextval` runs outside that transaction, so it would not see a buffered state, and the commit would overwrite its
+/// allocations. A marker lets garbage collection clear the state if the transaction aborts ([`txn::AheadRows`]).
+pub async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, state: SequenceState) -> SqlResult<()> {
+    let ahead = rows::ahead_rows(storage, None);
+    let txn = begin(editor).await?;
+    txn.put(ahead.note.0, Some(ahead.note.1), false)?;
+    txn.put(value_key(storage), Some(state.encode()), false)?;
+    txn.commit().await?;
+    editor.write_row(ahead.claim, Bytes::new());
+    Ok(())
+}
+
+/// A transaction that is independent of the statement's.
+pub async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
+    let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+    Ok(editor.cx.used.cache().client().begin(options).await?)
+}
+
+pub fn check_in_range(descriptor: &SequenceDescriptor, value: i64, what: &str) -> SqlResult<()> {
+    if value < descriptor.min {
+        let message = format!("{what} value ({value}) cannot be less than MINVALUE ({})", descriptor.min);
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    if value > descriptor.max {
+        let message = format!("{what} value ({value}) cannot be greater than MAXVALUE ({})", descriptor.max);
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    Ok(())
 }
 
 /// The effect of LOGGED or UNLOGGED among the options.
