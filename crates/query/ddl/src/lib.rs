@@ -209,10 +209,10 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::SetSchema { object, if_exists, schema } => {
             object::set_schema::set_schema(editor, object, *if_exists, schema)
         }
-        Ddl::OwnerTo { object, owner } if object.kind == ObjectKind::LargeObject => {
+        Ddl::OwnerTo { object, owner, .. } if object.kind == ObjectKind::LargeObject => {
             access::large_object::set_owner(editor, &object.name, owner).await
         }
-        Ddl::OwnerTo { object, owner } => object::owner::set_owner(editor, object, owner),
+        Ddl::OwnerTo { object, if_exists, owner } => object::owner::set_owner(editor, object, *if_exists, owner),
         Ddl::Drop(objects) => object::drop::drop_objects(editor, objects),
         Ddl::DropRoutines(drop) => object::drop::drop_references(editor, &drop.objects, drop.if_exists, drop.behavior),
         Ddl::Truncate(truncate) => table::truncate::truncate(editor, truncate).await,

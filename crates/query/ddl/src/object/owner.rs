@@ -9,12 +9,17 @@ use crate::editor::roles;
 use crate::table::alter::index;
 use crate::{Editor, address, database};
 
-pub fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner: &RoleName) -> SqlResult<()> {
+pub fn set_owner(
+    editor: &mut Editor<'_>,
+    object: &ObjectReference,
+    if_exists: bool,
+    owner: &RoleName,
+) -> SqlResult<()> {
     if object.kind == ObjectKind::Database {
         let database = database::named(editor, object.name.name.as_str())?;
         return transfer(editor, Descriptor::Database(database), roles::find(editor, owner)?.oid);
     }
-    let Some(id) = address::resolve_for_alter(editor, object, false)? else { return Ok(()) };
+    let Some(id) = address::resolve_for_alter(editor, object, if_exists)? else { return Ok(()) };
     let owner = roles::find(editor, owner)?.oid;
     if let ObjectId::Index { .. } = id {
         index::warn_of_owner(editor, &object.name.name);

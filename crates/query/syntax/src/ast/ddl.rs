@@ -48,7 +48,7 @@ pub enum Ddl {
     RefreshCollationVersion(ObjectName),
     Rename(Rename),
     SetSchema { object: ObjectReference, if_exists: bool, schema: Name },
-    OwnerTo { object: ObjectReference, owner: RoleName },
+    OwnerTo { object: ObjectReference, if_exists: bool, owner: RoleName },
     Drop(DropObjects),
     DropRoutines(DropRoutines),
     Truncate(Truncate),

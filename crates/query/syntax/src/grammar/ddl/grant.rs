@@ -153,7 +153,7 @@ impl Parser<'_> {
                 let at = parser.at();
                 return Ok(ObjectName::unqualified(Name::new(parser.number_text()?, at)));
             }
-            parser.object_name()
+            parser.name_of(kind)
         })?;
         Ok(GrantObjects::Named(kind, names))
     }

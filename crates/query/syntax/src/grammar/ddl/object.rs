@@ -43,14 +43,33 @@ impl Parser<'_> {
             self.expect_kw(Kw::On)?;
             drop.names = vec![self.object_name()?];
         } else {
-            drop.names = self.list(Self::object_name)?;
+            drop.names = self.list(|parser| parser.name_of(kind))?;
         }
-        if self.is(Kw::With) || self.peek() == TokenKind::LeftParen {
-            self.take_kw(Kw::With);
-            drop.force = self.parenthesized(Self::label)?.iter().any(|option| option.text == "force");
+        if kind == ObjectKind::Database && (self.take_kw(Kw::With) || self.peek() == TokenKind::LeftParen) {
+            self.parenthesized(|parser| parser.expect_kw(Kw::Force))?;
+            drop.force = true;
         }
         drop.behavior = self.drop_behavior();
         Ok(ddl(Ddl::Drop(drop)))
+    }
+
+    /// The name of an object. It can be qualified only if objects of that kind belong to a schema.
+    pub(crate) fn name_of(&mut self, kind: ObjectKind) -> SyntaxResult<ObjectName> {
+        match kind {
+            ObjectKind::AccessMethod
+            | ObjectKind::Database
+            | ObjectKind::EventTrigger
+            | ObjectKind::Extension
+            | ObjectKind::ForeignDataWrapper
+            | ObjectKind::Language
+            | ObjectKind::Publication
+            | ObjectKind::Role
+            | ObjectKind::Schema
+            | ObjectKind::Server
+            | ObjectKind::Subscription
+            | ObjectKind::Tablespace => self.name().map(ObjectName::unqualified),
+            _ => self.object_name(),
+        }
     }
 
     pub(crate) fn drop_behavior(&mut self) -> DropBehavior {
@@ -199,7 +218,7 @@ impl Parser<'_> {
                 let at = self.at();
                 ObjectName::unqualified(Name::new(self.number_text()?, at))
             }
-            _ => self.object_name()?,
+            _ => self.name_of(kind)?,
         };
         Ok(ObjectReference { kind, name, member, only: false, signature: None })
     }
@@ -223,10 +242,10 @@ impl Parser<'_> {
         }
         if self.take_kw(Kw::Owner) {
             self.expect_kw(Kw::To)?;
-            return Ok(ddl(Ddl::OwnerTo { object, owner: self.role()? }));
+            return Ok(ddl(Ddl::OwnerTo { object, if_exists, owner: self.role()? }));
         }
         self.expect_kw(Kw::Set)?;
-        if self.is(Kw::Logged) || self.is(Kw::Unlogged) {
+        if object.kind == ObjectKind::Sequence && self.is_one_of(&[Kw::Logged, Kw::Unlogged]) {
             let options = self.sequence_options()?;
             return Ok(ddl(Ddl::AlterSequence { name: object.name, if_exists, options }));
         }
@@ -236,7 +255,7 @@ impl Parser<'_> {
 
     pub(crate) fn alter_named(&mut self, kind: ObjectKind) -> SyntaxResult<Statement> {
         self.advance();
-        let name = self.object_name()?;
+        let name = self.name_of(kind)?;
         self.alter_object(ObjectReference::new(kind, name), false)
     }
 
