@@ -51,8 +51,9 @@ pub enum AlterTableAction {
     /// `None` is DEFAULT.
     SetAccessMethod(Option<Name>),
     ClusterOn(Name),
-    /// `SET WITHOUT CLUSTER` and `SET WITHOUT OIDS`, which hold for every table.
-    SetWithout,
+    SetWithoutCluster,
+    /// Changes nothing, because no table has OIDs.
+    SetWithoutOids,
     ReplicaIdentity(ReplicaIdentityClause),
     /// `{ENABLE | DISABLE} ROW LEVEL SECURITY`
     SetRowSecurity(bool),

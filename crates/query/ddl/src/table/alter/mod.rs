@@ -256,7 +256,10 @@ fn check_applies(table: &TableDescriptor, action: &AlterTableAction) -> SqlResul
         Action::SetOptions(_) => ("SET", &[View, MaterializedView]),
         Action::ResetOptions(_) => ("RESET", &[View, MaterializedView]),
         Action::SetLogged(_) => ("SET LOGGED", &[Sequence]),
-        Action::SetTablespace(_) | Action::SetAccessMethod(_) | Action::SetWithout => ("SET", &[MaterializedView]),
+        Action::SetTablespace(_) | Action::SetAccessMethod(_) | Action::SetWithoutCluster => {
+            ("SET", &[MaterializedView])
+        }
+        Action::SetWithoutOids => ("SET WITHOUT OIDS", &[]),
         Action::ClusterOn(_) => ("CLUSTER ON", &[MaterializedView]),
         Action::ReplicaIdentity(_) => ("REPLICA IDENTITY", &[MaterializedView]),
         Action::SetRowSecurity(_) => ("ENABLE ROW SECURITY", &[]),

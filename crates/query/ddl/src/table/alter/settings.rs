@@ -33,7 +33,8 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
             let chosen = clusterable(define::named(&table, name)?)?.oid;
             table.indexes.iter_mut().for_each(|index| index.clustered = index.oid == chosen);
         }
-        AlterTableAction::SetWithout => table.indexes.iter_mut().for_each(|index| index.clustered = false),
+        AlterTableAction::SetWithoutCluster => table.indexes.iter_mut().for_each(|index| index.clustered = false),
+        AlterTableAction::SetWithoutOids => {}
         AlterTableAction::SetLogged(_) if table.is_temporary() => {
             let message = format!("cannot change logged status of table \"{}\" because it is temporary", table.name);
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));

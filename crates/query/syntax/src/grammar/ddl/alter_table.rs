@@ -303,9 +303,7 @@ impl Parser<'_> {
             return Ok(AlterTableAction::SetAccessMethod(method));
         }
         self.expect_kw(Kw::Without)?;
-        if !self.take_kw(Kw::Cluster) {
-            self.expect_kw(Kw::Oids)?;
-        }
-        Ok(AlterTableAction::SetWithout)
+        let is_cluster = self.either(Kw::Cluster, Kw::Oids)?;
+        Ok(if is_cluster { AlterTableAction::SetWithoutCluster } else { AlterTableAction::SetWithoutOids })
     }
 }

@@ -14,9 +14,12 @@ impl Parser<'_> {
 
     /// `ColQualList`: the collation and constraints of a column or domain.
     pub(crate) fn column_qualifiers(&mut self) -> SyntaxResult<(Option<Vec<Name>>, Vec<ColumnConstraint>)> {
-        let (mut collation, mut constraints) = (None, Vec::new());
+        let (mut collation, mut constraints) = (None::<Vec<Name>>, Vec::new());
         loop {
             if self.is(Kw::Collate) {
+                if collation.is_some() {
+                    return Err(self.error_at("multiple COLLATE clauses not allowed", self.at()));
+                }
                 collation = self.collate_clause()?;
             } else if let Some(constraint) = self.column_constraint()? {
                 constraints.push(constraint);
