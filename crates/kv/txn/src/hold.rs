@@ -177,6 +177,7 @@ impl LockHandle {
 
 impl Core {
     async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<ReadReply> {
+        let may_wait = matches!(wait, LockWait::Block { .. });
         let (at, wait) = {
             let mut state = self.state.lock();
             if state.phase != Phase::Open {
@@ -184,6 +185,9 @@ impl Core {
             }
             // Recorded before the request is sent, so that the lock is released even if the response is lost.
             state.locks.ask(Span::point(key.clone()));
+            if may_wait {
+                state.locks.awaited.insert(key.clone());
+            }
             self.may_lock(&mut state);
             let wait = match wait {
                 LockWait::Block { timeout: None } => LockWait::Block { timeout: state.lock_timeout },
@@ -203,6 +207,9 @@ impl Core {
                 Sent::Rerouted => continue,
             };
             self.note_waits(reply.waits);
+            if may_wait {
+                self.state.lock().locks.awaited.remove(key);
+            }
             if keep == Keep::Validated {
                 let mut state = self.state.lock();
                 let since = state.command;

@@ -11,7 +11,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keyspace::{Block, Key, PackedMap, Span, Timestamp};
 use rpc::range::{LockMode, LockTableId, LockedKey};
@@ -66,6 +66,9 @@ pub(crate) struct LockSet {
     asked: Vec<Span>,
     /// The spans of lock requests that failed or are outstanding. They may have granted locks that are not in `keys`.
     unanswered: SmallVec<[Span; 1]>,
+    /// The keys for which [`crate::Transaction::hold`] waits, or has stopped waiting. Their leaders may still have
+    /// the requests queued.
+    pub awaited: BTreeSet<Key>,
     /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
     pub reads_latest: bool,
     /// Where keys can be inserted without a lock and without a request.

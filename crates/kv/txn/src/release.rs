@@ -10,7 +10,7 @@ use crate::lock_set::Undone;
 use crate::route::Shardable;
 use crate::shared::Client;
 use crate::state::Core;
-use crate::{TxnError, TxnResult};
+use crate::{Transaction, TxnError, TxnResult};
 
 /// The most keys in one request of a rollback.
 const PAGE_KEYS_MAX: usize = 4096;
@@ -70,6 +70,40 @@ pub(crate) async fn others(
         response.map_err(TxnError::from)?;
     }
     Ok(())
+}
+
+/// Withdraws the waits that [`Transaction::hold`] has abandoned. A leader on another node does not notice a cancellation.
+pub(crate) async fn abandoned_waits(core: &Core) -> TxnResult<()> {
+    let (keys, round) = {
+        let mut state = core.state.lock();
+        if state.locks.awaited.is_empty() {
+            return Ok(());
+        }
+        (Vec::from_iter(state.locks.awaited.iter().cloned()), state.next_command().0)
+    };
+    let within = keys.iter().cloned().map(Span::point).collect();
+    // Another session may be locking these keys on the transaction's behalf, so whatever is held stays as it is.
+    let kept = keys.into_iter().map(|key| (key, LockMode::AccessExclusive)).collect();
+    others(&core.client, core.id, round, within, kept).await?;
+    core.state.lock().locks.awaited.clear();
+    Ok(())
+}
+
+impl Transaction {
+    /// Withdraws the requests for row locks that have failed or were cancelled, and releases what they were granted. A rollback
+    /// to a savepoint does that too.
+    pub fn release_unanswered(&self) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            let core = self.core();
+            let Some((within, known)) = core.state.lock().locks.take_unanswered() else { return Ok(()) };
+            let released = others(&core.client, core.id, self.next_command().0, within.clone(), known).await;
+            if released.is_err() {
+                let mut state = core.state.lock();
+                within.into_iter().for_each(|span| state.locks.ask_for_rows(span));
+            }
+            released
+        })
+    }
 }
 
 impl Shardable for (Key, LockMode) {

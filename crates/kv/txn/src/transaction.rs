@@ -486,6 +486,7 @@ impl Transaction {
             if let Some((within, known)) = unanswered {
                 release::others(&self.core.client, self.core.id, round, within, known).await?;
             }
+            release::abandoned_waits(&self.core).await?;
             if !inserts.is_empty() {
                 release::keys(&self.core.client, self.core.id, inserts).await?;
             }

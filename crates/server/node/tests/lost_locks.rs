@@ -342,3 +342,29 @@ async fn an_advisory_lock_that_has_outlived_its_queue_closes_no_cycle_after_its_
     let waiting = two.batch_execute("SELECT pg_advisory_lock(1); SELECT pg_advisory_unlock_all()");
     tokio::try_join!(releasing, waiting).unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_wait_at_another_node_is_not_granted_later() {
+    const EXCLUSIVE: &str = "SELECT pg_advisory_xact_lock(1)";
+    const SHARED: &str = "SELECT pg_advisory_xact_lock_shared(1)";
+    let (cluster, waiter) = led_by_first_node().await;
+    let holder = connect(cluster.node(0)).await;
+    for (held, earlier, awaited) in [
+        (EXCLUSIVE, "SELECT pg_advisory_xact_lock(2)", EXCLUSIVE),
+        (SHARED, SHARED, EXCLUSIVE),
+        ("TABLE t", "SELECT 1", "LOCK t"),
+        ("LOCK t", "SELECT 1", "TABLE t"),
+    ] {
+        let begin = format!("BEGIN; SET LOCAL lock_timeout = '1s'; {held}");
+        holder.batch_execute(&begin).await.unwrap();
+        let savepoint = format!("BEGIN; {earlier}; SAVEPOINT s; SET LOCAL statement_timeout = '1s'");
+        waiter.batch_execute(&savepoint).await.unwrap();
+        assert_eq!(run(&waiter, awaited).await, "57014", "{awaited}");
+        waiter.batch_execute("ROLLBACK TO s").await.unwrap();
+        holder.batch_execute("ROLLBACK").await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        holder.batch_execute(&begin).await.expect(awaited);
+        holder.batch_execute("ROLLBACK").await.unwrap();
+        waiter.batch_execute("ROLLBACK").await.unwrap();
+    }
+}

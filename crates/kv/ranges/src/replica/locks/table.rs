@@ -223,7 +223,7 @@ impl LockTable {
         self.overtaken(&key)
     }
 
-    /// Releases `keys`, or all keys, and cancels the waits for them.
+    /// Releases `keys`. Without them it releases all keys, and cancels the transaction's waits.
     pub fn release(&mut self, txn: TxnId, keys: Option<&[Key]>) -> Changes {
         let mut changes = Changes::default();
         match keys {

@@ -268,7 +268,8 @@ impl Held {
         Ok(true)
     }
 
-    /// Releases the locks whose count is zero. Boxed, because it is rare but part of every statement's future.
+    /// Releases the locks whose count is zero, and withdraws abandoned waits. Boxed, because it is rare but part of
+    /// every statement's future.
     fn sweep<'a>(&'a mut self, server: &'a Arc<Server>) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let idle: Vec<LockName> =
@@ -276,7 +277,11 @@ impl Held {
             for name in idle {
                 self.release(server, name).await?;
             }
-            Ok(())
+            // The owner outlives a cancelled wait if it has other locks, and a leader on another node would still grant that one.
+            match &self.owner {
+                Some(owner) => Ok(owner.release_unanswered().await?),
+                None => Ok(()),
+            }
         })
     }
 
