@@ -368,3 +368,15 @@ async fn a_cancelled_wait_at_another_node_is_not_granted_later() {
         waiter.batch_execute("ROLLBACK").await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_advisory_lock_that_ends_during_an_outage_is_released_afterwards() {
+    let (cluster, successor) = led_by_first_node().await;
+    let holder = connect(cluster.node(1)).await;
+    holder.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(1)").await.unwrap();
+    cluster.network().set_judge(|_| Fate::Drop);
+    holder.batch_execute("ROLLBACK").await.unwrap();
+    cluster.network().heal();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(run(&successor, "SET lock_timeout = '20s'; SELECT 'locked' FROM pg_advisory_lock(1)").await, "locked");
+}

@@ -92,7 +92,7 @@ pub(super) async fn end_statement(
         context.state.take_notifies();
     }
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
-    context.state.advisory.end_statement(&context.server, false).await?;
+    context.state.advisory.end_statement(&context.server, false).await;
     result.map(drop)
 }
 

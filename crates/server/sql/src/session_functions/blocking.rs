@@ -151,14 +151,17 @@ async fn advisory(session: &Functions, source: &str, args: &[Datum]) -> SqlResul
     let unlocks = source.starts_with("pg_advisory_unlock");
     state.note_effect(if unlocks { Effect::Irreversible } else { Effect::AdvisoryLock });
     let (is_pair, number) = match args {
-        [] => return state.advisory.unlock_all(server).await.map(|()| void()),
+        [] => {
+            state.advisory.unlock_all(server).await;
+            return Ok(void());
+        }
         [high, low] => (true, u64::from(integer(high) as u32) << 32 | u64::from(integer(low) as u32)),
         _ => (false, integer(&args[0]) as u64),
     };
     let name = LockName { database: state.database.oid, is_pair, number };
     let is_shared = source.contains("_shared_");
     if unlocks {
-        let was_held = state.advisory.unlock(server, name, is_shared).await?;
+        let was_held = state.advisory.unlock(server, name, is_shared).await;
         if !was_held {
             let mode = if is_shared { "ShareLock" } else { "ExclusiveLock" };
             state.notice(Notice::warning(sqlstate::WARNING, format!("you don't own a lock of type {mode}")));

@@ -68,11 +68,8 @@ pub async fn abort(session: &SessionContext) {
     release_advisory_locks(session).await;
 }
 
-/// The outcome of the transaction is already decided. A release that fails is repeated at the end of the next statement.
 pub(super) async fn release_advisory_locks(session: &SessionContext) {
-    if let Err(error) = session.state.advisory.end_transaction(&session.server).await {
-        tracing::warn!(%error, "could not release the advisory locks of a transaction");
-    }
+    session.state.advisory.end_transaction(&session.server).await;
 }
 
 /// Handles a failed top-level statement.
@@ -174,7 +171,7 @@ pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
 pub(super) async fn keep_side_effects(cx: &StatementContext) -> SqlResult<()> {
     queue_notifications(&cx.session)?;
     cx.state().keep_generated_values();
-    cx.state().advisory.end_statement(cx.server(), false).await?;
+    cx.state().advisory.end_statement(cx.server(), false).await;
     resume_statement(&cx.session);
     Ok(())
 }

@@ -44,6 +44,9 @@ use sqlstate::{SqlError, SqlResult};
 /// The polling interval of a session at the head of the queue whose record still names another holder.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The pause before a release that has failed is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
 impl Server {
     /// Call it when the cluster has released the locks that this node's sessions took before `before`.
     pub fn end_lost_sessions(&self, before: Timestamp) {
@@ -125,49 +128,48 @@ impl AdvisoryLocks {
     }
 
     /// `pg_advisory_unlock`; `false`: the session does not have it.
-    pub async fn unlock(&self, server: &Arc<Server>, name: LockName, is_shared: bool) -> SqlResult<bool> {
+    pub async fn unlock(self: &Arc<Self>, server: &Arc<Server>, name: LockName, is_shared: bool) -> bool {
         let held = &mut *self.held.lock().await;
         match held.locks.lock().get_mut(&name).map(|counts| counts.of(Scope::Session, is_shared)) {
             Some(count) if *count > 0 => *count -= 1,
-            _ => return Ok(false),
+            _ => return false,
         }
-        held.sweep(server).await?;
-        Ok(true)
+        self.release_unused(server, held).await;
+        true
     }
 
     /// `pg_advisory_unlock_all`: releases the session-scoped locks.
-    pub async fn unlock_all(&self, server: &Arc<Server>) -> SqlResult<()> {
+    pub async fn unlock_all(self: &Arc<Self>, server: &Arc<Server>) {
         if !self.is_used.load(Ordering::Relaxed) {
-            return Ok(());
+            return;
         }
         let held = &mut *self.held.lock().await;
         held.locks.lock().values_mut().for_each(|counts| counts.session = Count::default());
-        held.sweep(server).await
+        self.release_unused(server, held).await;
     }
 
     /// Releases the transaction-scoped locks, after a commit or a rollback.
-    pub async fn end_transaction(&self, server: &Arc<Server>) -> SqlResult<()> {
+    pub async fn end_transaction(self: &Arc<Self>, server: &Arc<Server>) {
         if !self.is_used.load(Ordering::Relaxed) {
-            return Ok(());
+            return;
         }
         let held = &mut *self.held.lock().await;
         held.taken.clear();
         held.locks.lock().values_mut().for_each(|counts| counts.transaction = Count::default());
-        held.sweep(server).await?;
+        self.release_unused(server, held).await;
         self.is_used.store(!held.locks.lock().is_empty(), Ordering::Relaxed);
-        Ok(())
     }
 
     /// Ends a statement. If it is about to be retried, its acquisitions are undone.
-    pub async fn end_statement(&self, server: &Arc<Server>, runs_again: bool) -> SqlResult<()> {
+    pub async fn end_statement(self: &Arc<Self>, server: &Arc<Server>, runs_again: bool) {
         if !self.is_used.load(Ordering::Relaxed) {
-            return Ok(());
+            return;
         }
         *self.link.lock() = None;
         let held = &mut *self.held.lock().await;
         let taken = std::mem::take(&mut held.taken);
         if !runs_again {
-            return held.sweep(server).await;
+            return self.release_unused(server, held).await;
         }
         // The locks stay, because the retry is about to request them again.
         for wanted in taken {
@@ -176,7 +178,6 @@ impl AdvisoryLocks {
                 *count = count.saturating_sub(1);
             }
         }
-        Ok(())
     }
 
     pub async fn at_savepoint(&self) -> AtSavepoint {
@@ -195,7 +196,7 @@ impl AdvisoryLocks {
     }
 
     /// ROLLBACK TO: releases the transaction-scoped locks taken since the savepoint.
-    pub async fn rollback_to(&self, server: &Arc<Server>, mark: &AtSavepoint) -> SqlResult<()> {
+    pub async fn rollback_to(self: &Arc<Self>, server: &Arc<Server>, mark: &AtSavepoint) -> SqlResult<()> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -209,27 +210,45 @@ impl AdvisoryLocks {
                 downgraded.push(*name);
             }
         }
-        held.sweep(server).await?;
+        self.release_unused(server, held).await;
         match mark.queues {
             Some(queues) if !downgraded.is_empty() => held.downgrade(server, &downgraded, queues).await,
             _ => Ok(()),
         }
     }
 
-    /// Releases everything at the end of the session, retrying in the background if necessary.
+    /// Releases everything at the end of the session.
     pub fn close(self: Arc<AdvisoryLocks>, server: Arc<Server>) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
         let env = server.config.env.clone();
-        env.clone().spawn("advisory locks of a session", async move {
+        env.spawn("advisory locks of a session", async move {
             let held = &mut *self.held.lock().await;
             held.locks.lock().values_mut().for_each(|counts| *counts = Counts::default());
-            while let Err(error) = held.sweep(&server).await {
-                tracing::warn!(%error, "advisory locks of a closed session cannot be released yet");
-                env.sleep(Duration::from_secs(1)).await;
-            }
+            self.release_unused(&server, held).await;
         });
+    }
+
+    /// Releases the locks whose count is zero. A failure must not replace the outcome of a statement that has committed, and the
+    /// session may stay idle afterwards, so the release is then repeated in the background.
+    async fn release_unused(self: &Arc<Self>, server: &Arc<Server>, held: &mut Held) {
+        let Err(error) = held.sweep(server).await else { return };
+        tracing::warn!(%error, "advisory locks cannot be released yet");
+        if !std::mem::replace(&mut held.is_release_pending, true) {
+            server.config.env.spawn("release advisory locks", self.clone().retry_release(server.clone()));
+        }
+    }
+
+    async fn retry_release(self: Arc<Self>, server: Arc<Server>) {
+        loop {
+            server.config.env.sleep(RETRY_INTERVAL).await;
+            let mut held = self.held.lock().await;
+            if held.sweep(&server).await.is_ok() {
+                held.is_release_pending = false;
+                return;
+            }
+        }
     }
 }
 

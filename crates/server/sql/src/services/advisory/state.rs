@@ -61,6 +61,8 @@ pub(super) struct Held {
     pub(super) taken: Vec<Wanted>,
     /// The number of session-scoped acquisitions, which savepoints do not undo.
     pub(super) taken_by_session: u64,
+    /// True while a background task repeats a release that has failed.
+    pub(super) is_release_pending: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
