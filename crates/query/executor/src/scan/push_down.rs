@@ -7,13 +7,20 @@ use functions::{Aggregate, Expr};
 use keyspace::cluster_version::{V5, V8};
 use planner::plan::expression::columns;
 use types::rows::Layout;
-use types::{Datum, SqlType};
+use types::{Datum, SqlType, stored};
 
 use crate::Context;
 use crate::expressions::fold_constants;
 
 /// A range scans a list for each row, and gets it again with each request. The gateway searches longer ones.
 const LIST_MAX: usize = 64;
+
+/// The most bytes of constants in an expression. Each request carries them, and must fit into a message between nodes.
+const CONSTANT_BYTES_MAX: usize = 1 << 20;
+
+/// The most bytes of defaults for columns that older rows lack. A response may repeat them for each row of a block, and must fit
+/// into a message too.
+const DEFAULT_BYTES_MAX: usize = 4 << 10;
 
 /// The version byte of the programs that the oldest supported release can run.
 const ORIGINAL_PROGRAM: u8 = 1;
@@ -54,6 +61,9 @@ pub fn program_over(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Op
     if layout.part_types.iter().any(|(_, types)| types.affect_order()) {
         return None;
     }
+    if default_bytes(layout) > DEFAULT_BYTES_MAX {
+        return None;
+    }
     let shared = &ctx.shared;
     Some(Program {
         filter: match filter {
@@ -81,7 +91,26 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     {
         return None;
     }
-    (can_push_down(&expr) && !expr.any(&mut is_long_list)).then_some(expr)
+    let is_small = !expr.any(&mut is_long_list) && constant_bytes(&expr) <= CONSTANT_BYTES_MAX;
+    (is_small && can_push_down(&expr)).then_some(expr)
+}
+
+fn constant_bytes(expr: &Expr) -> usize {
+    let mut bytes = 0;
+    expr.walk(&mut |node| {
+        if let Expr::Const { value, .. } = node {
+            bytes += value.heap_bytes();
+        }
+    });
+    bytes
+}
+
+fn default_bytes(layout: &Layout) -> usize {
+    let mut encoded = Vec::new();
+    for (_, _, default) in layout.value.iter().filter(|(_, _, default)| !default.is_null()) {
+        stored::put(&mut encoded, default);
+    }
+    encoded.len()
 }
 
 /// Whether an aggregate may look up the definition of an argument's type, as one that prints its values does.
