@@ -18,9 +18,9 @@ const LIST_MAX: usize = 64;
 /// The most bytes of constants in an expression. Each request carries them, and must fit into a message between nodes.
 const CONSTANT_BYTES_MAX: usize = 1 << 20;
 
-/// The most bytes of defaults for columns that older rows lack. A response may repeat them for each row of a block, and must fit
-/// into a message too.
-const DEFAULT_BYTES_MAX: usize = 4 << 10;
+/// The most bytes that a range may copy for each row of a block: the defaults of columns that older rows lack, and constants that
+/// become part of a value. No statement is charged for the copies, and a response must fit into a message too.
+const REPEATED_BYTES_MAX: usize = 4 << 10;
 
 /// The version byte of the programs that the oldest supported release can run.
 const ORIGINAL_PROGRAM: u8 = 1;
@@ -61,7 +61,7 @@ pub fn program_over(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Op
     if layout.part_types.iter().any(|(_, types)| types.affect_order()) {
         return None;
     }
-    if default_bytes(layout) > DEFAULT_BYTES_MAX {
+    if default_bytes(layout) > REPEATED_BYTES_MAX {
         return None;
     }
     let shared = &ctx.shared;
@@ -91,8 +91,20 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     {
         return None;
     }
-    let is_small = !expr.any(&mut is_long_list) && constant_bytes(&expr) <= CONSTANT_BYTES_MAX;
-    (is_small && can_push_down(&expr)).then_some(expr)
+    (!expr.any(&mut is_long_list) && !has_large_constants(&expr) && can_push_down(&expr)).then_some(expr)
+}
+
+/// True if the constants are too large for a request, or too large to be copied for each row.
+fn has_large_constants(expr: &Expr) -> bool {
+    let may_copy_large = |node: &Expr| {
+        let has_fixed_size = node.ty().entry().is_some_and(|entry| entry.storage == 'p');
+        !has_fixed_size && constant_bytes(node) > REPEATED_BYTES_MAX
+    };
+    match constant_bytes(expr) {
+        0..=REPEATED_BYTES_MAX => false,
+        bytes if bytes > CONSTANT_BYTES_MAX => true,
+        _ => may_copy_large(expr) || expr.any(&mut |node| !matches!(node, Expr::Const { .. }) && may_copy_large(node)),
+    }
 }
 
 fn constant_bytes(expr: &Expr) -> usize {
