@@ -12,7 +12,7 @@ use types::{Oid, SqlType};
 
 use crate::editor::roles;
 use crate::removal::remove;
-use crate::{DatabaseCopy, Editor, options, settings};
+use crate::{DatabaseCopy, Editor, settings};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
@@ -196,7 +196,7 @@ fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Opt
     let requires = |what: &str| {
         SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
     };
-    let flag = |default: bool| value.map_or(Some(default), options::boolean).ok_or_else(|| requires("a Boolean"));
+    let flag = |default: bool| value.map_or(Some(default), types::io::parse_bool).ok_or_else(|| requires("a Boolean"));
     match option {
         "is_template" => database.is_template = flag(false)?,
         "allow_connections" => database.refuses_connections = !flag(true)?,

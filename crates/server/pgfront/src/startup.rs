@@ -206,15 +206,25 @@ impl StartupPacket {
             match name.as_str() {
                 "user" => out.user = object_name(value),
                 "database" => out.database = object_name(value),
-                "replication" if ["true", "on", "yes", "1"].contains(&value.as_str()) => {
-                    return Err(Command::physical());
-                }
-                "replication" => out.is_replication = value == "database",
+                "replication" => out.is_replication = is_logical_replication(&value)?,
                 _ if name.starts_with("_pq_.") => out.protocol_options.push(name),
                 _ => out.settings.push((name, value)),
             }
         }
         if rest.is_empty() { Ok(out) } else { Err(invalid()) }
+    }
+}
+
+/// Interprets the parameter `replication`, for which true means physical replication.
+fn is_logical_replication(value: &str) -> SqlResult<bool> {
+    match types::io::parse_bool(value) {
+        None if value == "database" => Ok(true),
+        Some(false) => Ok(false),
+        Some(true) => Err(Command::physical()),
+        None => {
+            let message = format!("invalid value for parameter \"replication\": \"{value}\"");
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+        }
     }
 }
 
@@ -254,6 +264,13 @@ mod tests {
         assert_eq!(decoded.database.as_deref(), Some("shop"));
         assert_eq!(decoded.settings, [("TimeZone".to_owned(), "UTC".to_owned())]);
         assert_eq!(decoded.protocol_options, ["_pq_.x"]);
+    }
+
+    #[test]
+    fn replication_is_a_boolean_or_database() {
+        let outcome = |value| is_logical_replication(value).map_err(|error| error.state().to_owned());
+        assert_eq!(["database", "OFF", "f"].map(outcome), [Ok(true), Ok(false), Ok(false)]);
+        assert_eq!(["t", "On", "logical"].map(outcome), ["0A000", "0A000", "22023"].map(|state| Err(state.to_owned())));
     }
 
     #[test]

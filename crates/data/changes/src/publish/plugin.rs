@@ -62,11 +62,7 @@ pub(super) trait Plugin: Send + Sync {
 
 /// The value of a Boolean option, which is on if it has none.
 pub(super) fn flag(value: Option<&str>) -> Option<bool> {
-    match value.map(|text| Datum::parse(text, SqlType::BOOL, &EvalContext::detached())) {
-        None => Some(true),
-        Some(Ok(Datum::Bool(is_on))) => Some(is_on),
-        Some(_) => None,
-    }
+    value.map_or(Some(true), types::io::parse_bool)
 }
 
 /// The 32-bit id under which a transaction appears. The ids below 3 have special meanings in PostgreSQL.

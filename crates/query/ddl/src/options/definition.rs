@@ -6,8 +6,8 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, DefinitionValue, Name, ObjectName};
 use types::Oid;
 
+use crate::Editor;
 use crate::editor::{kinds, lookup};
-use crate::{Editor, options};
 
 pub struct DefinitionList<'a>(pub &'a [ast::Definition]);
 
@@ -74,7 +74,7 @@ impl<'a> DefinitionList<'a> {
             return Ok(self.has(name));
         }
         self.text(name)?
-            .and_then(|text| options::boolean(&text))
+            .and_then(|text| types::io::parse_bool(&text))
             .ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, format!("{name} requires a Boolean value")))
     }
 }

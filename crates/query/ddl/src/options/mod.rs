@@ -75,8 +75,8 @@ pub fn check_value(name: &str, text: &str, values: Option<Values>) -> SqlResult<
     let (number, min, max) = match values {
         None => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
         Some(Values::BooleanOrAuto) if text.eq_ignore_ascii_case("auto") => return Ok(()),
-        Some(Values::BooleanOrAuto) => return boolean(text).map(drop).ok_or_else(|| malformed("enum")),
-        Some(Values::Boolean) => return boolean(text).map(drop).ok_or_else(|| malformed("boolean")),
+        Some(Values::BooleanOrAuto) => return types::io::parse_bool(text).map(drop).ok_or_else(|| malformed("enum")),
+        Some(Values::Boolean) => return types::io::parse_bool(text).map(drop).ok_or_else(|| malformed("boolean")),
         Some(Values::Integer(min, max)) => {
             (number.ok_or_else(|| malformed("integer"))?.round_ties_even(), f64::from(min), f64::from(max))
         }
@@ -87,13 +87,6 @@ pub fn check_value(name: &str, text: &str, values: Option<Values>) -> SqlResult<
     }
     Err(invalid(format!("value {text} out of bounds for option \"{name}\""))
         .with_detail(format!("Valid values are between \"{min}\" and \"{max}\".")))
-}
-
-pub fn boolean(text: &str) -> Option<bool> {
-    match types::Datum::parse(text, types::SqlType::BOOL, &types::EvalContext::detached()) {
-        Ok(types::Datum::Bool(value)) => Some(value),
-        _ => None,
-    }
 }
 
 pub fn invalid(message: String) -> SqlError {

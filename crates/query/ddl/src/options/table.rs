@@ -3,9 +3,7 @@
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
-use crate::options::{
-    Values, boolean, check_distinct, check_no_namespace, check_value, index, placement, ttl, value_of,
-};
+use crate::options::{Values, check_distinct, check_no_namespace, check_value, index, placement, ttl, value_of};
 
 /// The parameters of a table that exist in the `toast` namespace too.
 fn vacuum_parameter(name: &str) -> Option<Values> {
@@ -53,7 +51,7 @@ pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
         }
         check_no_namespace(setting)?;
         if name == "oids" {
-            if boolean(&value) != Some(false) {
+            if types::io::parse_bool(&value) != Some(false) {
                 return Err(SqlError::new(
                     sqlstate::FEATURE_NOT_SUPPORTED,
                     "tables declared WITH OIDS are not supported",

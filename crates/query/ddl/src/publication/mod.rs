@@ -111,7 +111,7 @@ fn set_options(publication: &mut PublicationDescriptor, given: &[Setting]) -> Sq
             "publish_generated_columns" if value.eq_ignore_ascii_case("none") => {}
             "publish_generated_columns" => return Err(SqlError::not_supported("publishing generated columns")),
             "publish_via_partition_root" => {
-                let flag = options::boolean(&value);
+                let flag = types::io::parse_bool(&value);
                 publication.via_root = flag.ok_or_else(|| invalid(format!("{name} requires a Boolean value")))?;
             }
             _ => return Err(invalid(format!("unrecognized publication parameter: \"{name}\""))),

@@ -6,8 +6,9 @@ use catalog::Lsn;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 use types::NAME_BYTES_MAX;
+use types::io::parse_bool;
 
-use crate::options::{boolean, invalid};
+use crate::options::invalid;
 
 pub const OF_CREATE: &[&str] = &[
     "connect",
@@ -65,7 +66,7 @@ impl Options {
 
     fn set(&mut self, name: &str, value: Option<String>) -> SqlResult<()> {
         let flag = || {
-            let flag = value.as_deref().map_or(Some(true), boolean);
+            let flag = value.as_deref().map_or(Some(true), parse_bool);
             flag.map(Some).ok_or_else(|| syntax(format!("{name} requires a Boolean value")))
         };
         let text = || value.as_deref().ok_or_else(|| syntax(format!("{name} requires a parameter")));
@@ -128,7 +129,7 @@ fn slot_name(name: &str) -> SqlResult<String> {
 
 fn commit_level(level: &str) -> SqlResult<String> {
     let is_named = ["local", "remote_write", "remote_apply"].iter().any(|name| level.eq_ignore_ascii_case(name));
-    if is_named || boolean(level).is_some() {
+    if is_named || parse_bool(level).is_some() {
         return Ok(level.to_owned());
     }
     Err(invalid(format!("invalid value for parameter \"synchronous_commit\": \"{level}\""))

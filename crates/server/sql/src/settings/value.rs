@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::definition::{Definition, Kind, Unit};
 use catalog::RoleDescriptor;
 use sqlstate::{SqlError, SqlResult};
+use types::io::parse_bool;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
@@ -76,19 +77,6 @@ impl Value {
             }
             _ => self.setting(),
         }
-    }
-}
-
-/// PostgreSQL's `parse_bool`: unique prefixes of true, false, yes, no, on, off, and 1 and 0.
-pub(crate) fn parse_bool(text: &str) -> Option<bool> {
-    let lower = text.trim().to_ascii_lowercase();
-    let is_prefix = |word: &str, least: usize| lower.len() >= least && word.starts_with(&lower);
-    if is_prefix("true", 1) || is_prefix("yes", 1) || is_prefix("on", 2) || lower == "1" {
-        Some(true)
-    } else if is_prefix("false", 1) || is_prefix("no", 1) || is_prefix("off", 2) || lower == "0" {
-        Some(false)
-    } else {
-        None
     }
 }
 

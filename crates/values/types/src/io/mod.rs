@@ -21,7 +21,7 @@ pub(crate) use crate::float_text::{write_f32, write_f64};
 pub use array::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
 pub use bytea::{parse as parse_bytea, parse_hex, write_escaped, write_hex};
 pub use character::{apply_length, byte_of_char, char_count, char_end, char_of_byte};
-pub use number::parse_i32;
+pub use number::{parse_bool, parse_i32};
 pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i64};
 
 use crate::datetime::*;
@@ -62,7 +62,7 @@ impl Datum {
             SqlType::VARCHAR | SqlType::BPCHAR => return apply_length(text, ty, false).map(Datum::text),
             SqlType::NAME => Datum::text(character::name_of(text)),
             SqlType::CHAR => char_of_byte(byte_of_char(text)),
-            SqlType::BOOL => Datum::Bool(number::parse_bool(text)?),
+            SqlType::BOOL => Datum::Bool(parse_bool(text).ok_or_else(|| invalid_syntax("boolean", text))?),
             SqlType::INT2 => Datum::Int2(parse_i16(text)?),
             SqlType::INT4 => Datum::Int4(parse_i32(text)?),
             SqlType::INT8 | SqlType::XID8 => Datum::Int8(parse_i64(text)?),

@@ -54,16 +54,16 @@ pub(super) fn parse_oid(text: &str, ty: SqlType) -> SqlResult<u32> {
 }
 
 /// Accepts 1, 0, and any unambiguous prefix of true, false, yes, no, on and off.
-pub(super) fn parse_bool(text: &str) -> SqlResult<bool> {
+pub fn parse_bool(text: &str) -> Option<bool> {
     let word = trimmed(text).to_ascii_lowercase();
     let begins = |full: &str, least: usize| word.len() >= least && full.starts_with(&word);
     if begins("true", 1) || begins("yes", 1) || word == "on" || word == "1" {
-        return Ok(true);
+        return Some(true);
     }
     if begins("false", 1) || begins("no", 1) || begins("off", 2) || word == "0" {
-        return Ok(false);
+        return Some(false);
     }
-    Err(invalid_syntax("boolean", text))
+    None
 }
 
 /// The parsing that both float types share: special values, and the check of the syntax.

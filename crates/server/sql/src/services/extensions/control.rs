@@ -3,7 +3,7 @@
 use catalog::quote::split_identifiers;
 use sqlstate::{SqlError, SqlResult};
 use types::encoding::Encoding;
-use types::{Datum, EvalContext, SqlType};
+use types::io::parse_bool;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Control {
@@ -92,11 +92,6 @@ fn names(list: &str) -> SqlResult<Vec<String>> {
 }
 
 fn boolean(name: &str, value: &str) -> SqlResult<bool> {
-    match Datum::parse(value, SqlType::BOOL, &EvalContext::detached()) {
-        Ok(Datum::Bool(value)) => Ok(value),
-        _ => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("parameter \"{name}\" requires a Boolean value"),
-        )),
-    }
+    let message = || format!("parameter \"{name}\" requires a Boolean value");
+    parse_bool(value).ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message()))
 }
