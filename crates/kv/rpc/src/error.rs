@@ -17,6 +17,9 @@ pub enum NetworkError {
     /// The other side speaks another version, belongs to another cluster, or sent what cannot be decoded.
     #[error("node {node} was refused: {why}")]
     Refused { node: NodeId, why: String },
+    /// The request exceeds the size limit of a message, and was not sent.
+    #[error("a message of {bytes} bytes is too large")]
+    TooLarge { bytes: usize },
 }
 
 /// A request to an address ([`Transport::ask`](crate::Transport::ask)) has failed.
@@ -92,7 +95,8 @@ pub enum KvError {
     Unavailable { range: RangeId, why: String },
     #[error("no answer from the timestamp oracle")]
     OracleUnavailable,
-    /// The request is larger than the range accepts in one piece.
+    /// The request is larger than the range accepts in one piece, or it or its response does not fit into a message. In
+    /// the last case a read may have been granted its locks.
     #[error("a request of {bytes} bytes is too large")]
     TooLarge { bytes: usize },
     /// A push-down program failed on a row. The error is encoded by `columnar`, and opaque to the layers in between.

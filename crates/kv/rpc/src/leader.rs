@@ -156,6 +156,10 @@ pub async fn call_leader<S: LeaderSearch>(
             }
             Ok(Err(error)) if error.is_retryable() => Failure::Node(error),
             Ok(Err(error)) => return Err(error),
+            // Another leader may be on this node, where a request has no size limit.
+            Err(NetworkError::TooLarge { bytes }) if search.local_hint().is_none_or(|leader| leader == node) => {
+                return Err(KvError::TooLarge { bytes });
+            }
             Err(error) => Failure::Network(error),
         };
         backoff.failures += 1;

@@ -52,6 +52,9 @@ pub enum TxnError {
     /// 53200: the write buffer or the lock set could not grow.
     #[error("out of memory: {why}")]
     OutOfMemory { why: String },
+    /// 54000: a log entry, a request or a response exceeds its size limit.
+    #[error("a row, key or message of {bytes} bytes is too large")]
+    TooLarge { bytes: usize },
     #[error("corrupt data: {what}")]
     Corrupt { what: String },
     #[error("not supported: {what}")]
@@ -112,7 +115,7 @@ impl From<KvError> for TxnError {
             KvError::Corrupt { what } => TxnError::Corrupt { what },
             KvError::DiskFull { why } => TxnError::DiskFull { why },
             KvError::NotSupported { what } | KvError::Refused { why: what } => TxnError::NotSupported { what },
-            KvError::TooLarge { bytes } => TxnError::NotSupported { what: format!("a row of {bytes} bytes") },
+            KvError::TooLarge { bytes } => TxnError::TooLarge { bytes },
             KvError::TxnCommitted { at } => {
                 TxnError::Corrupt { what: format!("a request of a transaction that is committed at {at}") }
             }

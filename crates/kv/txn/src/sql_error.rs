@@ -66,6 +66,7 @@ impl From<TxnError> for SqlError {
                 .with_detail(why)
                 .with_hint("DELETE, DROP and TRUNCATE are still possible, and CALL cairn.collect_garbage() frees their space at once. You can also free disk space or add a node."),
             E::OutOfMemory { why } => SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why),
+            too_large @ E::TooLarge { .. } => SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, too_large.to_string()),
             E::Corrupt { what } => SqlError::new(sqlstate::DATA_CORRUPTED, what),
             E::NotSupported { what } => SqlError::not_supported(what),
         }

@@ -171,6 +171,7 @@ impl RelayingTransport {
         match self.transport.call(via, Request::Cluster(request)).await {
             Ok(Response::Cluster(Ok(ClusterReply::PassedOn { response }))) => codec::decode_response(response)
                 .map_err(|error| NetworkError::Refused { node: to, why: error.to_string() }),
+            Err(error @ NetworkError::TooLarge { .. }) => Err(error),
             _ => Err(NetworkError::Unreachable(to)),
         }
     }

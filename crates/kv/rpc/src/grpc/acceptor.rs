@@ -21,7 +21,7 @@ use crate::cluster::ClusterRequest;
 use crate::codec::DecodeError;
 use crate::network::is_open_to_strangers;
 use crate::range::{RangeBody, RangeRequest, ReadOp};
-use crate::{BoxFuture, Request, Response, codec};
+use crate::{BoxFuture, KvError, Request, Response, codec};
 
 /// The size limit of a request from an unknown sender.
 const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 10;
@@ -221,7 +221,14 @@ fn is_brief(request: &Request) -> bool {
 async fn send_response(outbox: &Outbox, id: u64, response: &Response, version: u8) {
     if let Err(batch::NotSent::TooLarge { bytes }) = outbox.push_when_room(Kind::Response, id, response, version).await
     {
-        let _peer_is_gone = outbox.push_refusal(id, &format!("the response of {bytes} bytes is too large"));
+        let _peer_is_gone = match response {
+            // The caller would retry after a refusal, and get the same response.
+            Response::Range(_) => {
+                let error = Response::Range(Err(KvError::TooLarge { bytes }));
+                outbox.push_when_room(Kind::Response, id, &error, version).await
+            }
+            Response::Cluster(_) => outbox.push_refusal(id, &format!("the response of {bytes} bytes is too large")),
+        };
     }
 }
 

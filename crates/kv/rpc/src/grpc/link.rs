@@ -117,9 +117,7 @@ impl Link {
         let _forget = Forget { connection: &connection, id };
         match connection.outbox.push_when_room(Kind::Request, id, &request, connection.version).await {
             Ok(()) => {}
-            Err(NotSent::TooLarge { bytes }) => {
-                return Err(self.refused(format!("a message of {bytes} bytes is too large")));
-            }
+            Err(NotSent::TooLarge { bytes }) => return Err(NetworkError::TooLarge { bytes }),
             Err(NotSent::Closed | NotSent::Full) => return Err(unreachable),
         }
         match reply.await {

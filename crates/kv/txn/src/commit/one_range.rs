@@ -68,9 +68,7 @@ impl Commit<'_> {
     pub(super) fn after_failure<'a>(&'a self, key: &'a Key, error: KvError) -> BoxFuture<'a, TxnResult<Timestamp>> {
         Box::pin(async move {
             match error {
-                KvError::BelowGcThreshold { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {
-                    return Err(error.into());
-                }
+                KvError::BelowGcThreshold { .. } | KvError::NotSupported { .. } => return Err(error.into()),
                 // The router has already retried until its deadline.
                 KvError::Unavailable { .. } => return Err(TxnError::OutcomeUnknown { why: error.to_string() }),
                 _ => {}
@@ -89,6 +87,8 @@ impl Commit<'_> {
                 }
                 Some((_, Ok(RangeReply::Checked(CheckKeysReply::Committed { at })))) => Ok(at),
                 Some((_, Ok(other))) => Err(unexpected(&other)),
+                // A key that fits into no message fits into no log entry either.
+                Some((_, Err(KvError::TooLarge { .. }))) => Err(error.into()),
                 Some((_, Err(unknown))) => Err(TxnError::OutcomeUnknown { why: unknown.to_string() }),
                 None => Err(TxnError::OutcomeUnknown { why: error.to_string() }),
             }

@@ -571,6 +571,29 @@ mod tests {
         assert!(matches!(sent, Ok(Sent::Reply(_))), "the caller would come back with the same route");
     }
 
+    /// No request fits into a message.
+    struct RejectsTheSize;
+
+    impl Network for RejectsTheSize {
+        fn call(&self, _: NodeId, _: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
+            Box::pin(std::future::ready(Err(NetworkError::TooLarge { bytes: 70 << 20 })))
+        }
+
+        fn send_raft(&self, _: NodeId, _: Vec<RaftEnvelope>) {}
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_is_too_large_is_not_retried() {
+        let env = crate::fake::env();
+        let metrics = Arc::new(Metrics::new(env.metrics()));
+        let router = Router::new(env, NodeId(2), Arc::new(RejectsTheSize), Arc::new(Nowhere), metrics);
+        router.learn(descriptor(2, 1, ("a", "m")), Some(NodeId(1)));
+        let (describe, mut backoff) = (|| RangeBody::Admin(AdminRequest::Describe), Backoff::new());
+        let sent = router.send(&router.cached(b"b").unwrap(), &mut backoff, describe).await;
+        assert_eq!(sent.err().map(TxnError::from), Some(TxnError::TooLarge { bytes: 70 << 20 }));
+        assert_eq!(backoff.failures(), 0);
+    }
+
     /// A sole voter that replays its log, and then leads.
     struct Replays {
         env: Env,
