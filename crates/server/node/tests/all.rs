@@ -37,6 +37,7 @@ mod shared_requests;
 mod shuffles;
 mod sql_client;
 mod table_locks;
+mod timeouts;
 mod vector_indexes;
 mod version_hold;
 mod view_fuzzer;

@@ -14,7 +14,7 @@ use crate::statement::runner;
 use crate::statement::{
     Execution, Placement, Planned, Prepared, Request, ResultWriter, StatementContext, StoredResult,
 };
-use crate::statement::{forward, name_location, transaction};
+use crate::statement::{forward, name_location, replication, transaction};
 
 impl Session {
     /// Sends everything up to CommandComplete, or returns the rows if `results` [stores](ResultWriter::storing) them.
@@ -93,6 +93,7 @@ pub(super) async fn end_statement(
     }
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
     context.state.advisory.end_statement(&context.server, false).await;
+    replication::wait_for_slot_release(context).await;
     result.map(drop)
 }
 

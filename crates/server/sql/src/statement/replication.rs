@@ -16,7 +16,7 @@ use system_views::listed_columns_and_filter;
 use txn::{Isolation, TxnOptions};
 use types::{Datum, EvalContext, FunctionId, SqlType};
 
-use super::StatementContext;
+use super::{SessionContext, StatementContext};
 use crate::services::Effect;
 use crate::session_functions::{flag, integer, text};
 
@@ -61,6 +61,7 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
     if !may_use_slots(cx).await? {
         return Err(SqlError::permission_denied("must be superuser or replication role to use replication slots"));
     }
+    wait_for_slot_release(cx.session()).await;
     let state = cx.state();
     state.note_effect(Effect::Irreversible);
     Ok(SlotSession {
@@ -71,6 +72,13 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
         application: state.settings(|settings| settings.show("application_name"))?,
         temporary: cx.session().cache::<TemporarySlots>(),
     })
+}
+
+/// Waits until the slot whose changes the session has consumed is free, and its position is stored.
+pub async fn wait_for_slot_release(session: &SessionContext) {
+    if session.slot_release.available_permits() == 0 {
+        let _permit = Box::pin(session.slot_release.acquire()).await;
+    }
 }
 
 pub fn text_style(cx: &StatementContext) -> TextStyle {
@@ -182,7 +190,17 @@ async fn changes(cx: StatementContext, ctx: &Context, source: &str, args: &[Datu
     let mut decoder = slots.decoder(text(&args[0]), options).await?;
     let rows = read(&cx, ctx, &mut decoder, is_binary, args).await;
     if rows.is_ok() && source.contains("_get_") {
-        decoder.hold().confirm(decoder.position());
+        // Nothing waits or fails after the confirmation, because a timeout or an error would then lose the changes.
+        let permit = cx.session().slot_release.clone().acquire_owned().await;
+        let hold = decoder.hold().clone();
+        hold.confirm(decoder.position());
+        cx.env().spawn("slot release", async move {
+            if let Err(error) = hold.finish().await {
+                tracing::warn!(%error, "could not store the position of a slot, which may return its changes again");
+            }
+            drop(permit);
+        });
+        return rows;
     }
     decoder.hold().finish().await.and(rows)
 }

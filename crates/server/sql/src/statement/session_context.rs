@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use catalog::Catalog;
 use env::sync::{Mutex, MutexGuard};
 use keyspace::TxnId;
+use tokio::sync::Semaphore;
 use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;
@@ -35,6 +36,8 @@ pub struct SessionContext {
     pub(super) table_reads: Mutex<TableReads>,
     /// The job of the online rewrite whose rows the session is converting.
     pub(super) converts_for: Mutex<Option<u64>>,
+    /// A task holds the only permit while it stores the position of a slot whose changes the session has consumed.
+    pub(super) slot_release: Arc<Semaphore>,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -121,6 +124,7 @@ impl SessionContext {
             is_restricted: AtomicBool::new(false),
             table_reads: Mutex::default(),
             converts_for: Mutex::default(),
+            slot_release: Arc::new(Semaphore::new(1)),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,

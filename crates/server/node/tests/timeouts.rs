@@ -1,0 +1,57 @@
+//! Statements with effects outside their transaction, under timeouts that grow to hit each of their round trips.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::Knobs;
+use node::{Cluster, ClusterOptions, Disk};
+use rpc::Fate;
+use tokio::time::sleep;
+use tokio_postgres::Client;
+
+use crate::host::TestHost;
+use crate::sql_client::{connect, run};
+
+/// Each message is delayed by this much, and each timeout is this much longer than the previous one.
+const DELAY_MS: u64 = 5;
+
+async fn slow_cluster(setup: &[&str]) -> (Cluster, Client) {
+    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    cluster.until_replicated().await;
+    let client = connect(cluster.node(0)).await;
+    for statement in setup {
+        client.batch_execute(statement).await.expect(statement);
+    }
+    cluster.network().set_judge(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
+    (cluster, client)
+}
+
+async fn connect_with_timeout(cluster: &Cluster, step: u64) -> Client {
+    let client = connect(cluster.node(1)).await;
+    client.batch_execute(&format!("SET statement_timeout = {}", step * DELAY_MS)).await.unwrap();
+    client
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_times_out_consumes_no_changes_of_a_slot() {
+    let (cluster, observer) = slow_cluster(&[
+        "CREATE TABLE t (id int PRIMARY KEY)",
+        "SELECT pg_create_logical_replication_slot('s', 'test_decoding')",
+        "INSERT INTO t VALUES (1)",
+    ])
+    .await;
+    let consume = "SELECT count(*) FROM pg_logical_slot_get_changes('s', NULL, NULL) WHERE data LIKE '%INSERT%'";
+    for step in 1..1000 {
+        let outcome = run(&connect_with_timeout(&cluster, step).await, consume).await;
+        // A call that times out while it acquires the slot can leave it active until its lease expires.
+        if outcome != "57014" && outcome != "55006" {
+            assert_eq!(outcome, "1");
+            assert_eq!(run(&observer, "SELECT active FROM pg_replication_slots").await, "f");
+            assert_eq!(run(&observer, consume).await, "0");
+            return;
+        }
+        sleep(Duration::from_millis(500)).await;
+    }
+    panic!("no timeout was long enough");
+}
