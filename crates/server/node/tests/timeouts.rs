@@ -55,3 +55,18 @@ async fn a_call_that_times_out_consumes_no_changes_of_a_slot() {
     }
     panic!("no timeout was long enough");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_statement_that_times_out_names_the_job_that_it_has_started() {
+    let (cluster, observer) = slow_cluster(&["CREATE DATABASE b TEMPLATE cairn"]).await;
+    for step in 1..1000 {
+        let client = connect_with_timeout(&cluster, step).await;
+        let Err(error) = client.batch_execute("CALL cairn.detach_branch('b')").await else { return };
+        if error.as_db_error().and_then(|error| error.hint()).is_some_and(|hint| hint.starts_with("Job ")) {
+            return;
+        }
+        sleep(Duration::from_millis(500)).await;
+        assert_eq!(run(&observer, "SELECT count(*) FROM cairn.jobs WHERE kind = 'detach'").await, "0");
+    }
+    panic!("no timeout was long enough");
+}

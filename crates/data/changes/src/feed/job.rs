@@ -78,7 +78,11 @@ impl Feed {
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
         let new = NewJob { kind: JOB_KIND, description, user, details, role: Some(self.owner), ..NewJob::default() };
         let id = service.jobs.create(&new).await?.id;
-        self.protect(service, id, Timestamp(self.start)).await.map(|()| id)
+        match self.protect(service, id, Timestamp(self.start)).await {
+            Err(error) if !jobs::is_transient(&error) => Err(error),
+            // The job protects its history too, and a client's retry would create a second feed.
+            Ok(()) | Err(_) => Ok(id),
+        }
     }
 
     /// Protects the history of the feed's tables from `at` on.

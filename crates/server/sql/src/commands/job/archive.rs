@@ -83,7 +83,8 @@ async fn open(cx: &StatementContext, service: &JobService, url: &str, options: &
 }
 
 async fn run_job(cx: &StatementContext, service: &JobService, new: NewJob, detached: bool) -> SqlResult<Row> {
-    let id = cx.guard(service.jobs.create(&new)).await?.id;
+    // This is not interrupted, because the client must learn of a job that exists.
+    let id = service.jobs.create(&new).await?.id;
     let mut result = None;
     if !detached {
         let hint = format!("Job {id} continues. CANCEL JOB {id} ends it.");
