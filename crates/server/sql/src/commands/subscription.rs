@@ -151,8 +151,12 @@ async fn drop_subscription(
     };
     control(Control::Pause).await?;
     let dropped = commit_without_slot(cx, publisher, slot).await;
-    let resumed = control(Control::Resume).await;
-    dropped.and(resumed).map(|()| tag)
+    // The outcome is settled by now, and an error of this step must not replace it.
+    if let (Err(error), Some(job)) = (control(Control::Resume).await, job) {
+        let message = format!("could not resume job {job} of the subscription: {}", error.0.message);
+        cx.notice(Notice::warning(sqlstate::WARNING, message));
+    }
+    dropped.map(|()| tag)
 }
 
 /// The slot may be gone because an earlier attempt has failed at its commit.
