@@ -44,14 +44,17 @@ async fn a_call_that_times_out_consumes_no_changes_of_a_slot() {
     let consume = "SELECT count(*) FROM pg_logical_slot_get_changes('s', NULL, NULL) WHERE data LIKE '%INSERT%'";
     for step in 1..1000 {
         let outcome = run(&connect_with_timeout(&cluster, step).await, consume).await;
-        // A call that times out while it acquires the slot can leave it active until its lease expires.
-        if outcome != "57014" && outcome != "55006" {
+        if outcome != "57014" {
             assert_eq!(outcome, "1");
             assert_eq!(run(&observer, "SELECT active FROM pg_replication_slots").await, "f");
             assert_eq!(run(&observer, consume).await, "0");
             return;
         }
         sleep(Duration::from_millis(500)).await;
+        // A call that times out while it acquires the slot can leave it active until its lease expires.
+        if run(&observer, "SELECT active FROM pg_replication_slots").await == "t" {
+            sleep(Knobs::default().node_expiry).await;
+        }
     }
     panic!("no timeout was long enough");
 }
