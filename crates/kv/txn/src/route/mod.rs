@@ -41,6 +41,12 @@ use links::LinkCache;
 use overwritten::OverwrittenSpans;
 use search::RangeSearch;
 
+/// The most bytes of keys in one request, unless it has only one key. It is far below the limit of a message.
+const REQUEST_KEY_BYTES_MAX: usize = 8 << 20;
+
+/// An upper estimate of what the encoding of a request adds to each key or span.
+const KEY_OVERHEAD_BYTES: usize = 16;
+
 /// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
 pub trait Directory: Send + Sync + 'static {
     fn locate(&self, key: &Key) -> BoxFuture<'_, TxnResult<(RangeDescriptor, Option<NodeId>)>>;
@@ -361,7 +367,8 @@ impl Router {
     // ---- one request to many ranges ----
 
     /// Sends each range one request for its share of `items`, in parallel. `items` must be in key order. Returns each
-    /// response with its share, in any order. A share whose range has changed is divided again.
+    /// response with its share, in any order. A share whose range has changed is divided again. A share of many
+    /// megabytes takes several requests.
     pub async fn scatter<T: Shardable>(
         &self,
         items: Vec<T>,
@@ -374,7 +381,7 @@ impl Router {
         loop {
             if let Some((items, mut backoff)) = to_do.take() {
                 match self.divide(items, &mut backoff).await {
-                    Ok(shares) => open.extend(shares.into_iter().map(|(route, share)| {
+                    Ok(shares) => open.extend(shares.into_iter().flat_map(split_by_size).map(|(route, share)| {
                         let mut backoff = backoff.clone();
                         async move {
                             let sent = self.send(&route, &mut backoff, || make(&share)).await;
@@ -422,9 +429,35 @@ impl Router {
     }
 }
 
+/// How many of `items` go into the next request. The first one always does.
+fn count_in_request<T: Shardable>(items: &[T]) -> usize {
+    let mut bytes = 0;
+    let too_many = items.iter().position(|item| {
+        bytes += item.key_bytes() + KEY_OVERHEAD_BYTES;
+        bytes > REQUEST_KEY_BYTES_MAX
+    });
+    too_many.map_or(items.len(), |count| count.max(1))
+}
+
+/// Divides the share of one range into those of single requests.
+fn split_by_size<T: Shardable>((route, mut share): (Arc<Route>, Vec<T>)) -> impl Iterator<Item = (Arc<Route>, Vec<T>)> {
+    std::iter::from_fn(move || {
+        if share.is_empty() {
+            return None;
+        }
+        let count = count_in_request(&share);
+        let rest = share.split_off(count);
+        Some((route.clone(), std::mem::replace(&mut share, rest)))
+    })
+}
+
 /// A request item that can be divided among ranges.
 pub(crate) trait Shardable: Sized + Send + Sync {
     fn start(&self) -> &Key;
+    /// The length of the item's keys.
+    fn key_bytes(&self) -> usize {
+        self.start().len()
+    }
     /// Splits the item into the part before `end` and the rest. `start` must be before `end`.
     fn cut(self, end: &Key) -> (Self, Option<Self>);
 }
@@ -442,6 +475,10 @@ impl Shardable for Key {
 impl Shardable for Span {
     fn start(&self) -> &Key {
         &self.start
+    }
+
+    fn key_bytes(&self) -> usize {
+        self.start.len() + self.end.len()
     }
 
     fn cut(self, end: &Key) -> (Span, Option<Span>) {
@@ -540,6 +577,22 @@ mod tests {
         let mut backoff = Backoff::new();
         assert!(matches!(router.send(&route, &mut backoff, describe).await, Ok(Sent::Reply(_))));
         assert_eq!(backoff.failures(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_keys_of_one_range_take_several_requests() {
+        let env = crate::fake::env();
+        let metrics = Arc::new(Metrics::new(env.metrics()));
+        let router = Router::new(env, NodeId(3), Arc::new(OneStandsStill), Arc::new(OneStandsStill), metrics);
+        let mut range = descriptor(2, 2, ("a", "m"));
+        range.replicas[0].node = NodeId(2);
+        router.learn(range, Some(NodeId(2)));
+        let key = |mebibytes: usize| Key::from(vec![b'b'; mebibytes << 20]);
+        let describe = |_: &[Key]| RangeBody::Admin(AdminRequest::Describe);
+        let responses = router.scatter(vec![key(1), key(2), key(3), key(4), key(9)], describe).await;
+        let mut counts: Vec<usize> = responses.iter().map(|(share, _)| share.len()).collect();
+        counts.sort_unstable();
+        assert_eq!(counts, [1, 1, 3]);
     }
 
     /// Node 1 believes that it is the leader, under a stale epoch.
