@@ -12,7 +12,7 @@ impl Parser<'_> {
         if !self.take_kw(Kw::With) {
             return Ok(None);
         }
-        let recursive = self.take_kw(Kw::Recursive);
+        let recursive = self.could_be_name_at(1) && self.take_kw(Kw::Recursive);
         let ctes = self.list(Self::cte)?;
         Ok(Some(With { recursive, ctes, at }))
     }

@@ -139,6 +139,8 @@ impl Parser<'_> {
     }
 
     fn keyword_primary(&mut self, keyword: Kw, at: At) -> SyntaxResult<Expr> {
+        // Most of these keywords are not reserved. Without a parenthesis they are names.
+        let is_called = self.peek_at(1) == TokenKind::LeftParen;
         let kind = match keyword {
             Kw::Null => self.literal(ExprKind::Null),
             Kw::True => self.literal(ExprKind::Bool(true)),
@@ -157,7 +159,7 @@ impl Parser<'_> {
                     Parenthesized::Exprs(_) => return Err(self.unexpected()),
                 }
             }
-            Kw::Exists => {
+            Kw::Exists if is_called => {
                 self.advance();
                 let inside = self.at();
                 match self.parentheses()? {
@@ -165,30 +167,30 @@ impl Parser<'_> {
                     Parenthesized::Exprs(_) => return Err(self.error_at("syntax error at or near \"(\"", inside)),
                 }
             }
-            Kw::Row if self.peek_at(1) == TokenKind::LeftParen => {
+            Kw::Row if is_called => {
                 self.advance();
                 self.advance();
                 let fields = if self.peek() == TokenKind::RightParen { Vec::new() } else { self.expressions()? };
                 self.expect(TokenKind::RightParen)?;
                 ExprKind::Row(fields)
             }
-            Kw::Grouping => {
+            Kw::Grouping if is_called => {
                 self.advance();
                 ExprKind::Grouping(self.parenthesized(Self::expression)?)
             }
-            Kw::Coalesce => {
+            Kw::Coalesce if is_called => {
                 self.advance();
                 ExprKind::Coalesce(self.parenthesized(Self::expression)?)
             }
-            Kw::Greatest => {
+            Kw::Greatest if is_called => {
                 self.advance();
                 ExprKind::Greatest(self.parenthesized(Self::expression)?)
             }
-            Kw::Least => {
+            Kw::Least if is_called => {
                 self.advance();
                 ExprKind::Least(self.parenthesized(Self::expression)?)
             }
-            Kw::Nullif => {
+            Kw::Nullif if is_called => {
                 self.advance();
                 self.expect(TokenKind::LeftParen)?;
                 let left = self.expression()?;
@@ -207,11 +209,9 @@ impl Parser<'_> {
             Kw::SessionUser => self.literal(ExprKind::Special(SpecialValue::SessionUser, None)),
             Kw::User => self.literal(ExprKind::Special(SpecialValue::User, None)),
             Kw::CurrentCatalog => self.literal(ExprKind::Special(SpecialValue::CurrentCatalog, None)),
-            Kw::CurrentSchema if self.peek_at(1) != TokenKind::LeftParen => {
-                self.literal(ExprKind::Special(SpecialValue::CurrentSchema, None))
-            }
+            Kw::CurrentSchema if !is_called => self.literal(ExprKind::Special(SpecialValue::CurrentSchema, None)),
             Kw::Extract | Kw::Overlay | Kw::Position | Kw::Substring | Kw::Trim | Kw::Normalize | Kw::Treat
-                if self.peek_at(1) == TokenKind::LeftParen =>
+                if is_called =>
             {
                 return self.sql_function(keyword);
             }
@@ -227,7 +227,9 @@ impl Parser<'_> {
             | Kw::Xmlparse
             | Kw::Xmlpi
             | Kw::Xmlroot
-            | Kw::Xmlserialize => {
+            | Kw::Xmlserialize
+                if is_called =>
+            {
                 let at = Some(crate::position(self.source, at));
                 return Err(SyntaxError::not_supported(keyword.text()).at(at));
             }

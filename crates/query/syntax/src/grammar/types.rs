@@ -84,10 +84,9 @@ impl Parser<'_> {
             Kw::Bigint => (self.after("int8"), Vec::new()),
             Kw::Real => (self.after("float4"), Vec::new()),
             Kw::Boolean => (self.after("bool"), Vec::new()),
-            Kw::Double => {
+            Kw::Double if self.is_at(1, Kw::Precision) => {
                 self.advance();
-                self.expect_kw(Kw::Precision)?;
-                ("float8", Vec::new())
+                (self.after("float8"), Vec::new())
             }
             Kw::Float => {
                 self.advance();
