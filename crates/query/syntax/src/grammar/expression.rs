@@ -128,7 +128,8 @@ impl Parser<'_> {
             Kw::Operator if self.peek_at(1) == TokenKind::LeftParen => Some(OPERATOR),
             Kw::At => self.is_one_of_at(1, &[Kw::Time, Kw::Local]).then_some(AT_TIME_ZONE),
             Kw::Collate => Some(COLLATE),
-            Kw::Overlaps => Some(OPERATOR),
+            // It joins two rows, and no operator can take one of them.
+            Kw::Overlaps => Some(SIGN + 1),
             _ => None,
         }
     }
@@ -291,7 +292,7 @@ impl Parser<'_> {
     fn overlaps(&mut self, left: Expr) -> SyntaxResult<Expr> {
         let at = self.at();
         self.advance();
-        let right = self.operand(OPERATOR + 1, false)?;
+        let right = self.primary()?;
         let mut args = Vec::with_capacity(4);
         for (side, what) in [(left, "left"), (right, "right")] {
             match side.kind {
