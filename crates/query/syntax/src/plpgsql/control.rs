@@ -160,7 +160,7 @@ impl BodyParser<'_> {
             return Ok(LoopKind::Cursor { record: self.declare_builtin(name.as_str(), "record"), cursor, arguments });
         }
         let at = self.sql.at();
-        let reverse = self.sql.peek_at(1) != TokenKind::LeftParen && self.take("reverse");
+        let reverse = self.take("reverse");
         if self.has_ahead("..", "loop") {
             let name = self.only_name(&names, "integer FOR loop must have only one target variable")?;
             return self.integer_range(name, reverse).map(LoopKind::Integer);
