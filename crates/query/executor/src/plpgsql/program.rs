@@ -133,6 +133,12 @@ impl<R: Runtime> Program<R> {
         }
         let parsed = syntax::parse(&fragment.sql)?.pop();
         let statement = parsed.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "missing SQL statement"))?.statement;
+        // The parser has removed each INTO that assigns variables. Any other would create a table.
+        if let ast::Statement::Ddl(ddl) = &statement
+            && matches!(&**ddl, ast::Ddl::CreateTableAs(create) if create.is_select_into)
+        {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "query is SELECT INTO, but it should be plain SELECT"));
+        }
         let class = StatementClass::of(&statement);
         let variables =
             Arc::new(FragmentVariables { source: self.source.clone(), fragment: id, types: types.collect() });
