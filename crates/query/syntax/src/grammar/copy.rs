@@ -10,7 +10,9 @@ impl Parser<'_> {
     pub(crate) fn copy(&mut self) -> SyntaxResult<Utility> {
         self.expect_kw(Kw::Copy)?;
         let mut options = CopyOptions::default();
+        let mut seen = Vec::new();
         if self.take_kw(Kw::Binary) {
+            seen.push("format".to_owned());
             options.format = CopyFormat::Binary;
         }
         let source = self.copy_source()?;
@@ -22,15 +24,16 @@ impl Parser<'_> {
             return Err(self.unexpected());
         }
         let target = self.copy_target()?;
-        if self.take_kw(Kw::Using) {
+        if self.take_kw(Kw::Using) || self.is(Kw::Delimiters) {
             self.expect_kw(Kw::Delimiters)?;
+            seen.push("delimiter".to_owned());
             options.delimiter = Some(self.string()?);
         }
         self.take_kw(Kw::With);
         if self.peek() == TokenKind::LeftParen {
-            self.copy_option_list(&mut options)?;
+            self.copy_option_list(&mut options, &mut seen)?;
         } else {
-            self.copy_words(&mut options)?;
+            self.copy_words(&mut options, &mut seen)?;
         }
         let filter = self.where_clause()?;
         if filter.is_some() && !from {
@@ -61,16 +64,12 @@ impl Parser<'_> {
     }
 
     /// `(FORMAT csv, HEADER, …)`
-    fn copy_option_list(&mut self, options: &mut CopyOptions) -> SyntaxResult<()> {
+    fn copy_option_list(&mut self, options: &mut CopyOptions, seen: &mut Vec<String>) -> SyntaxResult<()> {
         self.expect(TokenKind::LeftParen)?;
-        let mut seen: Vec<String> = Vec::new();
         loop {
             let name = self.label()?;
-            if seen.contains(&name.text) {
-                return Err(self.error_at("conflicting or redundant options", name.at));
-            }
+            self.refuse_repeated_copy_option(seen, name.as_str(), name.at)?;
             self.copy_option(options, &name)?;
-            seen.push(name.text);
             if !self.take(TokenKind::Comma) {
                 break;
             }
@@ -181,10 +180,17 @@ impl Parser<'_> {
     }
 
     /// `CSV HEADER DELIMITER ',' …` without parentheses.
-    fn copy_words(&mut self, options: &mut CopyOptions) -> SyntaxResult<()> {
+    fn copy_words(&mut self, options: &mut CopyOptions, seen: &mut Vec<String>) -> SyntaxResult<()> {
         while let TokenKind::Keyword(keyword) = self.peek() {
             let mark = self.mark();
-            self.advance();
+            let at = self.advance().start;
+            let name = match keyword {
+                Kw::Binary | Kw::Csv => "format",
+                Kw::Force if self.is(Kw::Quote) => "force_quote",
+                Kw::Force if self.is(Kw::Not) => "force_not_null",
+                Kw::Force => "force_null",
+                _ => keyword.text(),
+            };
             match keyword {
                 Kw::Binary => options.format = CopyFormat::Binary,
                 Kw::Freeze => options.freeze = true,
@@ -219,7 +225,17 @@ impl Parser<'_> {
                     return Ok(());
                 }
             }
+            self.refuse_repeated_copy_option(seen, name, at)?;
         }
+        Ok(())
+    }
+
+    /// Adds `name` to `seen`, the options that the statement has given so far in either syntax.
+    fn refuse_repeated_copy_option(&self, seen: &mut Vec<String>, name: &str, at: At) -> SyntaxResult<()> {
+        if seen.iter().any(|earlier| earlier == name) {
+            return Err(self.error_at("conflicting or redundant options", at));
+        }
+        seen.push(name.to_owned());
         Ok(())
     }
 }
