@@ -193,10 +193,13 @@ impl QueryWriter<'_> {
         }
     }
 
-    /// PostgreSQL turns a list of constants into an array.
+    /// PostgreSQL turns a list of constants into an array, unless they are arrays themselves.
     fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool, at: At) {
         let is_typed = |item: &Expr| match item.kind {
-            ExprKind::Text(_) => self.referent(item.at).is_some(),
+            ExprKind::Text(_) => match self.referent(item.at) {
+                Some(Referent::Literal(constant)) => constant.ty().element().is_none(),
+                other => other.is_some(),
+            },
             _ => matches!(item.kind, ExprKind::Number(_)),
         };
         if list.len() > 1 && list.iter().all(is_typed) {
@@ -304,10 +307,14 @@ impl QueryWriter<'_> {
         }
     }
 
-    /// A string or NULL. `labelled` appends the type that it was bound to.
+    /// A string or NULL. `labelled` appends the type that it was bound to. The operand of BETWEEN or IN may be read as a
+    /// different type for each comparison, and is then printed as it was written.
     pub(super) fn literal(&self, expr: &Expr, labelled: bool) -> String {
-        let bound = match self.referent(expr.at) {
-            Some(Referent::Literal(constant)) => constant.value().map(|value| (value, constant.ty())),
+        let bound = match (self.referent(expr.at), self.referent(StoredQuery::second_position(expr.at))) {
+            (Some(Referent::Literal(first)), Some(Referent::Literal(second))) if first.ty().oid != second.ty().oid => {
+                None
+            }
+            (Some(Referent::Literal(constant)), _) => constant.value().map(|value| (value, constant.ty())),
             _ => None,
         };
         match (bound, &expr.kind) {

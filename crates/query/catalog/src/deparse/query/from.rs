@@ -97,7 +97,7 @@ impl<'a> QueryWriter<'a> {
             }),
             TableRef::Query { query, lateral, alias, .. } => {
                 self.push_if(*lateral, "LATERAL ");
-                self.subquery(query);
+                self.with_visible_names(true, |writer| writer.parenthesized_query(query));
                 self.alias(alias.as_ref());
             }
             TableRef::Functions(functions) => self.leaf(true, |writer| writer.functions(functions)),
@@ -216,11 +216,14 @@ impl<'a> QueryWriter<'a> {
         None
     }
 
-    /// The grammar of FROM has no `::`.
+    /// The grammar of FROM has no `::` and no field selection. A call that means one of them is wrapped in COALESCE.
     fn function(&mut self, function: &FunctionRef) {
         match &function.expr.kind {
             ExprKind::Cast(arg, ty) => self.list("CAST(", [&**arg], &format!(" AS {})", self.type_name(ty))),
-            _ => self.expr(&function.expr),
+            _ => {
+                let text = self.captured(|writer| writer.expr(&function.expr));
+                self.push(if text.starts_with('(') { format!("COALESCE({text})") } else { text });
+            }
         }
     }
 

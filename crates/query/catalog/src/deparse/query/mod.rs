@@ -36,6 +36,8 @@ struct QueryWriter<'a> {
     written: Option<Range>,
     /// The FROM items are part of a join whose columns count by position, so they must not show any new ones.
     hides_added_columns: bool,
+    /// An outer query can refer to the output columns by name, so each of them is printed with its name.
+    has_visible_names: bool,
     /// The sort and group keys as they were printed. An output column with such a name would take the key's place.
     keys: BTreeSet<String>,
     /// The first of `ranges` is the table of a policy, whose columns are qualified only within subqueries.
@@ -84,6 +86,7 @@ impl Deparser<'_> {
             ranges: Vec::new(),
             written: None,
             hides_added_columns: false,
+            has_visible_names: false,
             keys: BTreeSet::new(),
             has_implicit_range: false,
             converted: None,
@@ -128,6 +131,12 @@ impl<'a> QueryWriter<'a> {
         self.indent += by;
         body(self);
         self.indent -= by;
+    }
+
+    fn with_visible_names(&mut self, are_visible: bool, body: impl FnOnce(&mut Self)) {
+        let outer = std::mem::replace(&mut self.has_visible_names, are_visible);
+        body(self);
+        self.has_visible_names = outer;
     }
 
     /// Returns what `body` prints, instead of appending it.

@@ -38,7 +38,12 @@ impl QueryWriter<'_> {
         })
     }
 
+    /// A query within an expression.
     pub(super) fn subquery(&mut self, query: &Query) {
+        self.with_visible_names(false, |writer| writer.parenthesized_query(query));
+    }
+
+    pub(super) fn parenthesized_query(&mut self, query: &Query) {
         self.enclosed_if(true, |writer| drop(writer.query(query, &[])));
     }
 
@@ -59,7 +64,7 @@ impl QueryWriter<'_> {
             Some(false) => " AS NOT MATERIALIZED (",
         });
         self.line(0, "");
-        self.statement(&cte.statement);
+        self.with_visible_names(true, |writer| writer.statement(&cte.statement));
         self.line(0, ")");
         if let Some(search) = &cte.search {
             let order = if search.breadth_first { "BREADTH" } else { "DEPTH" };
@@ -71,7 +76,10 @@ impl QueryWriter<'_> {
         }
         if let Some(cycle) = &cte.cycle {
             self.push(format!(" CYCLE {} SET {}", name_list(&cycle.columns), quote_ident(&cycle.mark_column.text)));
-            if !matches!(cycle.mark_value.kind, ExprKind::Bool(true)) {
+            if !matches!(
+                (&cycle.mark_value.kind, &cycle.mark_default.kind),
+                (ExprKind::Bool(true), ExprKind::Bool(false))
+            ) {
                 self.push(" TO ");
                 self.prefix_constant(&cycle.mark_value);
                 self.push(" DEFAULT ");
@@ -108,7 +116,7 @@ impl QueryWriter<'_> {
                 );
                 self.push_if(*all, "ALL ");
                 self.line(0, "");
-                self.set_operand(right, columns, false);
+                self.with_visible_names(false, |writer| drop(writer.set_operand(right, columns, false)));
                 by_position(outputs)
             }
             QueryBody::Nested(query) => {
@@ -211,16 +219,30 @@ impl QueryWriter<'_> {
                 }
                 (kind, _) => outputs.push(Output {
                     text: self.captured(|writer| writer.expr(expr)),
-                    name: alias.or_else(|| column_name(kind).filter(|_| !matches!(kind, ExprKind::Star(_)))),
+                    name: alias.or_else(|| self.implied_name(kind)),
                     column: None,
                     needs_position: matches!(
                         kind,
-                        ExprKind::Null | ExprKind::Bool(_) | ExprKind::Number(_) | ExprKind::Text(_)
+                        ExprKind::Null
+                            | ExprKind::Bool(_)
+                            | ExprKind::Number(_)
+                            | ExprKind::Text(_)
+                            | ExprKind::Bits(_)
                     ),
                 }),
             }
         }
         outputs
+    }
+
+    /// The name of an output without an alias. The printed expression may imply another one: `'a'::text` is named `text`.
+    fn implied_name(&self, kind: &ExprKind) -> Option<String> {
+        match kind {
+            ExprKind::Star(_) | ExprKind::FieldStar(_) => None,
+            // Its name may come from a star, and is then unknown here.
+            ExprKind::Subquery(_) => column_name(kind),
+            _ => column_name(kind).or_else(|| self.has_visible_names.then(|| "?column?".to_owned())),
+        }
     }
 
     pub(super) fn star_outputs(&mut self, columns: &[ColumnUse]) -> Vec<Output> {
@@ -313,9 +335,8 @@ impl QueryWriter<'_> {
     /// In GROUP BY, `(a, b)` is a list of keys and not a row.
     fn group_key(&mut self, key: &ast::Expr, outputs: &[Output]) {
         match &key.kind {
-            ExprKind::Row(keys) if !self.stored.has_row_keyword(key.at) => {
-                self.enclosed_if(true, |writer| writer.separated(keys, ", ", |writer, key| writer.key(key, outputs)))
-            }
+            ExprKind::Row(keys) if !self.stored.has_row_keyword(key.at) => self
+                .enclosed_if(true, |writer| writer.separated(keys, ", ", |writer, key| writer.group_key(key, outputs))),
             _ => self.key(key, outputs),
         }
     }
