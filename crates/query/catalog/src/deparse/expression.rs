@@ -122,6 +122,9 @@ impl<'a> ExprWriter<'a> {
                     writer.deparser.collation_name(ty.collation.oid()).unwrap_or_default()
                 ));
             }),
+            // These are tests of a row without fields.
+            Expr::And(list) if list.is_empty() => self.push("true"),
+            Expr::Or(list) if list.is_empty() => self.push("false"),
             Expr::And(list) => self.junction(list, " AND ", Parent::And),
             Expr::Or(list) => self.junction(list, " OR ", Parent::Or),
             Expr::Not(arg) => self.parenthesized(|writer| {
@@ -284,6 +287,8 @@ impl<'a> ExprWriter<'a> {
         match (operator, args) {
             (Some(symbol), [left, right]) => self.parenthesized(|writer| {
                 writer.operand(left, true, Parent::Operator { symbol: &symbol, is_left: true });
+                // Without a cast, two constructors would be compared field by field.
+                writer.push(if args.iter().all(is_anonymous_row) { "::record" } else { "" });
                 writer.push(format!(" {symbol} "));
                 writer.operand(right, true, Parent::Operator { symbol: &symbol, is_left: false });
             }),
@@ -382,6 +387,13 @@ impl<'a> ExprWriter<'a> {
     }
 
     fn in_list(&mut self, left: &'a Expr, list: &'a [Expr], equals: FunctionId, negated: bool) {
+        // An array of arrays would be one array with more dimensions.
+        if list.iter().any(|item| item.ty().element().is_some()) {
+            return self.parenthesized(|writer| {
+                writer.operand(left, true, Parent::Other);
+                writer.list(if negated { " NOT IN (" } else { " IN (" }, list, ")");
+            });
+        }
         let operator = if negated { operators::negator(equals) } else { Some(equals) };
         let symbol = operator.and_then(|operator| self.symbol(operator));
         let symbol = symbol.as_deref().unwrap_or(if negated { "<>" } else { "=" });
@@ -530,6 +542,10 @@ fn is_cast_function(expr: &Expr) -> bool {
 
 fn changes_only_collation(arg: &Expr, to: SqlType) -> bool {
     arg.ty().collation != to.collation && arg.ty().oid == to.oid
+}
+
+fn is_anonymous_row(expr: &Expr) -> bool {
+    matches!(expr, Expr::Row { ty, .. } if !ty.is_composite())
 }
 
 fn is_untyped(expr: &Expr) -> bool {
