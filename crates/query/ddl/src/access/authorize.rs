@@ -72,6 +72,7 @@ impl Check<'_, '_> {
                 let mut tables = std::iter::once(&create.table).chain(referenced);
                 tables.try_for_each(|table| self.on_relation(table, Privileges::TRIGGER).map(drop))
             }
+            Ddl::AlterTable(alter) if alter.is_for_cluster => self.maintain(&alter.name),
             Ddl::AlterTable(alter) => self.alter_table(alter),
             Ddl::AlterSequence { name, options, .. } => {
                 self.own_relation(name).and_then(|_| self.sequence_options(options))

@@ -10,6 +10,8 @@ pub struct AlterTable {
     pub only: bool,
     /// `ALTER TABLE CONCURRENTLY`
     pub concurrently: bool,
+    /// True if CLUSTER has built the statement to mark its index. MAINTAIN is then enough to run it.
+    pub is_for_cluster: bool,
     pub actions: Vec<AlterTableAction>,
 }
 

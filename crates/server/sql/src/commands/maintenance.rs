@@ -115,10 +115,9 @@ async fn cluster_table(cx: &StatementContext, name: &ObjectName, index: Option<&
         if_exists: false,
         only: true,
         concurrently: false,
+        is_for_cluster: true,
         actions: vec![AlterTableAction::ClusterOn(index.clone())],
     });
-    // MAINTAIN is enough for CLUSTER, but not for ALTER TABLE.
-    let _as_owner = require_owner(cx, &catalog, &table).is_err().then(|| cx.act_as(table.owner));
     Box::pin(schema_change::run(cx, Change::Statement(&mark), None, None)).await.map(drop)
 }
 

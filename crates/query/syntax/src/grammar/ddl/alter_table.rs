@@ -27,7 +27,8 @@ impl Parser<'_> {
             return Ok(ddl(Ddl::SetSchema { object, if_exists, schema: self.name()? }));
         }
         let actions = self.list(|parser| parser.alter_table_action(kind))?;
-        Ok(ddl(Ddl::AlterTable(AlterTable { kind, name, if_exists, only, concurrently, actions })))
+        let alter = AlterTable { kind, name, if_exists, only, concurrently, is_for_cluster: false, actions };
+        Ok(ddl(Ddl::AlterTable(alter)))
     }
 
     fn rename_relation(&mut self, mut object: ObjectReference, if_exists: bool) -> SyntaxResult<Statement> {
