@@ -101,6 +101,10 @@ async fn cluster_table(cx: &StatementContext, name: &ObjectName, index: Option<&
     if !cx.principal(&catalog).may_maintain(&table) {
         require_owner(cx, &catalog, &table)?;
     }
+    // System catalogs are computed, and have no indexes.
+    if table.kind == RelationKind::Virtual {
+        return Ok(());
+    }
     require_rows(&table, "cluster")?;
     let Some(index) = index else { return Ok(()) };
     // As in PostgreSQL, the index of a partitioned table gets no mark.
