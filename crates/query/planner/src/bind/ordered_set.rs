@@ -33,6 +33,10 @@ impl Binder<'_> {
         overloads: &[Function],
         at: ast::At,
     ) -> SqlResult<Expr> {
+        // Earlier releases ignored the keyword, and their views must keep working.
+        if call.distinct && self.expansion.stored.is_none() {
+            return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "cannot use DISTINCT with WITHIN GROUP"));
+        }
         let known_slots = self.known_slots();
         let (direct, mut keys) = self.in_clause(Clause::AggregateArguments, |binder| {
             Ok((binder.exprs(&call.args)?, binder.sort_keys(&call.order_by)?))

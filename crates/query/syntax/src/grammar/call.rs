@@ -19,12 +19,6 @@ impl Parser<'_> {
     pub(crate) fn call(&mut self, name: Vec<Name>) -> SyntaxResult<Call> {
         let mut call = self.plain_call(name)?;
         if self.take_kws(&[Kw::Within, Kw::Group]) {
-            if !call.order_by.is_empty() {
-                return Err(self.error_at("cannot use multiple ORDER BY clauses with WITHIN GROUP", self.at()));
-            }
-            if call.distinct {
-                return Err(self.error_at("cannot use DISTINCT with WITHIN GROUP", self.at()));
-            }
             self.expect(TokenKind::LeftParen)?;
             call.order_by = self.order_by()?;
             call.within_group = true;

@@ -169,12 +169,8 @@ impl Parser<'_> {
     }
 
     fn define_columns(&mut self, functions: &mut FunctionsRef) -> SyntaxResult<()> {
-        let at = self.at();
         let columns = self.parenthesized(Self::attribute_definition)?;
         if let Some(call) = functions.calls.first_mut() {
-            if !call.columns.is_empty() {
-                return Err(self.error_at("multiple column definition lists are not allowed for the same function", at));
-            }
             call.columns = columns;
         }
         Ok(())
