@@ -315,6 +315,8 @@ impl Host for SessionHost {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
             state.require_client()?;
+            // `pg_replication_slots` must show what earlier calls of this statement have consumed.
+            super::replication::wait_for_slot_release(self.cx.session()).await;
             let host = ServerViews::of_session(server, state.id, self.functions.own_statistics.as_deref());
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             let mut rows = system_views::rows(&cx, table, equal).await?;
