@@ -96,10 +96,7 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
 
 /// True if the constants are too large for a request, or too large to be copied for each row.
 fn has_large_constants(expr: &Expr) -> bool {
-    let may_copy_large = |node: &Expr| {
-        let has_fixed_size = node.ty().entry().is_some_and(|entry| entry.storage == 'p');
-        !has_fixed_size && constant_bytes(node) > REPEATED_BYTES_MAX
-    };
+    let may_copy_large = |node: &Expr| copied_bytes(node) > REPEATED_BYTES_MAX;
     match constant_bytes(expr) {
         0..=REPEATED_BYTES_MAX => false,
         bytes if bytes > CONSTANT_BYTES_MAX => true,
@@ -115,6 +112,17 @@ fn constant_bytes(expr: &Expr) -> usize {
         }
     });
     bytes
+}
+
+/// The bytes of constants that may become part of the value. None pass through a value of fixed size, such as a condition.
+fn copied_bytes(expr: &Expr) -> usize {
+    if expr.ty().entry().is_some_and(|entry| entry.storage == 'p') {
+        return 0;
+    }
+    match expr {
+        Expr::Const { value, .. } => value.heap_bytes(),
+        _ => expr.children().into_iter().map(copied_bytes).sum(),
+    }
 }
 
 fn default_bytes(layout: &Layout) -> usize {
