@@ -143,7 +143,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         Ok(())
     }
 
-    /// Adds the rows of a statement to the result, and returns their number.
+    /// Adds the rows of a statement to the result, and returns the row count.
     async fn return_rows_of(&mut self, statement: ReadyStatement<R>) -> SqlResult<u64> {
         let origin = statement.origin.clone();
         let mut query = self.start(statement).await?;
