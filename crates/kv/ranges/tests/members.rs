@@ -268,6 +268,35 @@ async fn a_replaced_voter_stays_until_its_removal_is_durable() {
     }
 }
 
+/// The leader is a majority of the new voters, but cannot end the joint configuration without one of the old ones.
+#[tokio::test(start_paused = true)]
+async fn removed_voters_stay_until_the_joint_configuration_ends() {
+    let cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("a", "1").await.unwrap();
+    let removed = others(cluster.leader("a").await);
+    for node in removed {
+        cluster.delay_messages_to(node, Duration::from_millis(100));
+    }
+    sleep(Duration::from_secs(1)).await;
+    // The entry that begins the joint configuration is on its way, and the one that ends it is lost.
+    let lose_later_appends = async {
+        sleep(Duration::from_millis(50)).await;
+        cluster.lose_appends_to(&removed);
+    };
+    let removal = change(vec![], removed.map(|node| ReplicaId(200 + node)).to_vec());
+    let (response, ()) = tokio::join!(client.admin("a", removal), lose_later_appends);
+    response.unwrap();
+    sleep(Duration::from_secs(3)).await;
+    assert!(removed.iter().all(|node| cluster.replica(*node, RANGE).is_some()), "their votes are still needed");
+
+    cluster.lose_appends_to(&[]);
+    client.put("a", "2").await.unwrap();
+    cluster::until("the removal", || removed.iter().all(|node| cluster.replica(*node, RANGE).is_none())).await;
+    client.put("a", "3").await.unwrap();
+}
+
 /// Otherwise the range would serve nothing until the transfer is abandoned, after an election timeout.
 #[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_a_stopped_node() {

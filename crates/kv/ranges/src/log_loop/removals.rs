@@ -37,6 +37,10 @@ impl RemovalNotices {
         self.notices.retain(|notice| *ticks < notice.expires_at_tick);
         for Notice { range, to, .. } in &self.notices {
             let Some(peer) = peers.get_mut(range).filter(|peer| peer.consensus.is_leader()) else { continue };
+            // The descriptor drops a voter when a joint configuration begins, but ending it may take that voter.
+            if peer.consensus.is_member(to.1) {
+                continue;
+            }
             if peer.consensus.is_membership_durable() {
                 outbox.push(*range, peer.replica.id, *to, &PeerMessage::Retire(peer.descriptor().clone()));
             } else {
