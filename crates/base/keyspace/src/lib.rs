@@ -41,6 +41,9 @@ pub const FIRST_USER_TABLE: TableId = TableId(1000);
 /// The range that holds the catalog, settings, node registry and the oracle's window.
 pub const SYSTEM_RANGE: RangeId = RangeId(1);
 
+/// The longest key at which a range may begin. Range descriptors hold their bounds, and heartbeats carry descriptors.
+pub const SPLIT_KEY_BYTES_MAX: usize = 8 << 10;
+
 /// The table that holds the catalog's version key and changes key.
 pub const CATALOG_VERSION_TABLE: TableId = TableId(1);
 

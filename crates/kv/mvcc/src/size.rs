@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use keyspace::{Key, Span, Timestamp, row_boundary};
+use keyspace::{Key, SPLIT_KEY_BYTES_MAX, Span, Timestamp, row_boundary};
 use storage::{Engine, Family, Snapshot, entries_end};
 
 use crate::version::split_data_key;
@@ -32,7 +32,7 @@ pub struct Measured {
 }
 
 impl Measured {
-    /// A split key that gives halves of similar size. `None` if there are fewer than two rows.
+    /// A split key that gives halves of similar size. `None` if no split key separates two rows.
     pub fn middle(&self) -> Option<Key> {
         self.split_keys(self.bytes / 2).into_iter().next()
     }
@@ -148,6 +148,11 @@ struct Samples {
 
 impl Samples {
     fn offer(&mut self, bytes_before: u64, before: &[u8], key: &[u8]) {
+        // A prefix of a long key separates the two rows too, unless they share it.
+        let key = &key[..key.len().min(SPLIT_KEY_BYTES_MAX)];
+        if key.len() == SPLIT_KEY_BYTES_MAX && before.starts_with(key) {
+            return;
+        }
         if self.seen.is_multiple_of(self.stride) {
             self.kept.push((bytes_before, row_boundary(before, key)));
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, SPLIT_KEY_BYTES_MAX, Span, Timestamp, TxnId};
 use mvcc::{Cursor, Direction, Error, Intent, Limits, Record, Visit};
 use proptest::prelude::*;
 use storage::{Batch, CachedEngine, Durability, Engine, Family, MemoryDisk, MemoryEngine, NoFill, Snapshot};
@@ -280,6 +280,17 @@ proptest! {
         prop_assert_eq!(Intent::decode(&stored).unwrap(), intent);
         prop_assert!(Intent::decode(&stored[..20]).is_err());
     }
+}
+
+#[test]
+fn long_keys_are_split_at_a_prefix_unless_they_share_it() {
+    let middle = |shared: usize| {
+        let key = |byte: u8| Key::from([vec![7; shared], vec![byte; SPLIT_KEY_BYTES_MAX]].concat());
+        let model = Model::from([1, 2].map(|byte| (key(byte), BTreeMap::from([(1, Some(0))]))));
+        mvcc::measure(&*engine_of(&model).snapshot(), &Span::all()).unwrap().middle().map(|at| at.len())
+    };
+    assert_eq!(middle(SPLIT_KEY_BYTES_MAX - 1), Some(SPLIT_KEY_BYTES_MAX));
+    assert_eq!(middle(SPLIT_KEY_BYTES_MAX), None);
 }
 
 fn written(snapshot: &dyn storage::Snapshot, key: &Key, at: u64) -> bool {

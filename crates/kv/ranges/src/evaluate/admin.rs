@@ -1,6 +1,6 @@
 //! Administrative requests: splits, membership changes, leader transfers, checksums and clearing spans.
 
-use keyspace::{Key, RangeId, ReplicaId, SYSTEM_RANGE};
+use keyspace::{Key, RangeId, ReplicaId, SPLIT_KEY_BYTES_MAX, SYSTEM_RANGE};
 use rpc::range::{AdminReply, AdminRequest, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
@@ -88,6 +88,9 @@ async fn split(
     }
     if !descriptor.span.contains(&at) {
         return Err(request.stale_epoch());
+    }
+    if at.len() > SPLIT_KEY_BYTES_MAX {
+        return Err(KvError::Refused { why: format!("a split key may have at most {SPLIT_KEY_BYTES_MAX} bytes") });
     }
     if right_replicas.len() != descriptor.replicas.len() {
         return Err(refused(request, "a split names one new replica for each of the range's"));

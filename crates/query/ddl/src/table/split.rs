@@ -1,7 +1,7 @@
 //! ALTER TABLE … SPLIT AT.
 
 use catalog::Table;
-use keyspace::{IndexId, Key};
+use keyspace::{IndexId, Key, SPLIT_KEY_BYTES_MAX};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectKind};
 use types::casts::CastContext;
@@ -28,6 +28,10 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
             .zip(columns)
             .map(|(value, column)| editor.constant(value, &column.name, column.ty, CastContext::Explicit));
         keys.extend(editor.cx.host.split_keys(table, IndexId::PRIMARY, &values.collect::<SqlResult<Vec<_>>>()?)?);
+    }
+    if let Some(bytes) = keys.iter().map(|key| key.len()).find(|bytes| *bytes > SPLIT_KEY_BYTES_MAX) {
+        let message = format!("split key size {bytes} exceeds maximum {SPLIT_KEY_BYTES_MAX}");
+        return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_hint("Split at a shorter value."));
     }
     Ok(keys)
 }
