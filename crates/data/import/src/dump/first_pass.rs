@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use encoding_rs::Encoding;
+use encoding_rs::{Encoding, UTF_8};
 
 use super::counter::Counter;
 use super::definition::{Definition, Rule};
@@ -122,8 +122,11 @@ impl FirstPass<'_> {
             ["TIME_ZONE", ..] => ("TIME_ZONE", words.iter().any(|word| word.starts_with('@'))),
             ["AUTO_INCREMENT_INCREMENT" | "AUTO_INCREMENT_OFFSET", "1"] => return Some(()),
             ["INSERT_ID" | "AUTO_INCREMENT_INCREMENT" | "AUTO_INCREMENT_OFFSET", ..] => ("AUTO_INCREMENT", false),
+            // A character may end with the byte of a backslash, which the dump then does not escape.
+            ["NAMES", "SJIS" | "CP932" | "GBK" | "GB18030" | "BIG5", ..] if self.dump.encoding != Some(UTF_8) => {
+                return None;
+            }
             ["NAMES", name, ..] if !self.is_encoding_given && name != "BINARY" => {
-                // In the other encodings the second byte of a character may be a quote or a backslash.
                 let encoding = match name.starts_with("UTF8") {
                     true => None,
                     false => Some(Encoding::for_label(name.as_bytes()).filter(|it| it.is_single_byte())?),

@@ -2,7 +2,7 @@
 
 use super::Dump;
 use crate::tests::with_source;
-use crate::{Contents, Error, Options};
+use crate::{Contents, Dialect, Error, Options};
 
 /// The statements, rows and notes, or the first problem.
 fn read(bytes: impl AsRef<[u8]>) -> String {
@@ -189,4 +189,17 @@ fn the_type_of_a_generated_column_holds_its_values() {
     let sqlite =
         read("BEGIN TRANSACTION;\nCREATE TABLE t (a REAL, b INT, g INT AS (a * 3), h INT AS (b * 3)); COMMIT;");
     assert!(sqlite.contains("g numeric") && sqlite.contains("h bigint"), "{sqlite}");
+}
+
+#[test]
+fn a_dump_whose_characters_may_end_with_a_backslash_is_refused() {
+    let problem = |names: &str, encoding: &str| {
+        let dump = format!("-- MySQL dump\nSET NAMES {names}; CREATE TABLE t (a text);");
+        let options = Options { encoding: Some(encoding.to_owned()), ..Options::default() };
+        with_source(dump.as_bytes(), |source| Dump::of(source, Dialect::MySql, &options).err().map(|it| it.to_string()))
+    };
+    assert!(problem("sjis", "shift_jis").unwrap().starts_with("line 2:"));
+    // The first was converted afterwards, and the second escapes each byte on its own.
+    assert_eq!(problem("sjis", "utf-8"), None);
+    assert_eq!(problem("latin1", "shift_jis"), None);
 }
