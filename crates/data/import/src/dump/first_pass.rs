@@ -33,6 +33,8 @@ pub struct FirstPass<'a> {
     has_rows: bool,
     /// The user or a byte order mark has decided the encoding.
     is_encoding_given: bool,
+    /// `mysqldump` switches to UTF-8 around each definition, whatever the encoding of the rows is.
+    has_utf8_definitions: bool,
     /// The settings in effect under which rows would be misread, each with its error.
     unsupported_settings: BTreeMap<&'static str, Error>,
 }
@@ -53,6 +55,7 @@ impl FirstPass<'_> {
             has_time_zone: false,
             has_rows: false,
             is_encoding_given,
+            has_utf8_definitions: false,
             unsupported_settings,
         };
         while let Some(statement) = statements.next()? {
@@ -122,6 +125,10 @@ impl FirstPass<'_> {
             ["TIME_ZONE", ..] => ("TIME_ZONE", words.iter().any(|word| word.starts_with('@'))),
             ["AUTO_INCREMENT_INCREMENT" | "AUTO_INCREMENT_OFFSET", "1"] => return Some(()),
             ["INSERT_ID" | "AUTO_INCREMENT_INCREMENT" | "AUTO_INCREMENT_OFFSET", ..] => ("AUTO_INCREMENT", false),
+            ["CHARACTER_SET_CLIENT", name, ..] => {
+                self.has_utf8_definitions = name.starts_with("UTF8");
+                return Some(());
+            }
             // A character may end with the byte of a backslash, which the dump then does not escape.
             ["NAMES", "SJIS" | "CP932" | "GBK" | "GB18030" | "BIG5", ..] if self.dump.encoding != Some(UTF_8) => {
                 return None;
@@ -147,7 +154,9 @@ impl FirstPass<'_> {
     }
 
     fn define(&mut self, statement: &Statement, words: &[&str]) -> Result<(), Error> {
-        let text = self.dump.encoding().decode_without_bom_handling(&statement.text).0;
+        let is_utf8 = self.has_utf8_definitions && std::str::from_utf8(&statement.text).is_ok();
+        let encoding = if is_utf8 { UTF_8 } else { self.dump.encoding() };
+        let text = encoding.decode_without_bom_handling(&statement.text).0;
         let kind = words.iter().find(|word| ["TABLE", "INDEX", "SEQUENCE"].contains(word) || PROGRAMS.contains(word));
         let kind = kind.ok_or_else(|| unsupported(statement))?.to_lowercase();
         let definition = Definition::tokenize(&text, self.dump.dialect)

@@ -203,3 +203,11 @@ fn a_dump_whose_characters_may_end_with_a_backslash_is_refused() {
     assert_eq!(problem("sjis", "utf-8"), None);
     assert_eq!(problem("latin1", "shift_jis"), None);
 }
+
+#[test]
+fn a_definition_has_its_own_encoding() {
+    let dump = b"-- MySQL dump\nSET NAMES latin1; SET character_set_client = utf8mb4;
+        CREATE TABLE t (`\xc3\xa9` text DEFAULT '\xc3\xa9'); SET character_set_client = @saved_cs_client;
+        INSERT INTO t VALUES ('\xe9');";
+    assert_eq!(read(dump), "CREATE TABLE t (é text)\nALTER TABLE t ALTER é SET DEFAULT E'é'\né");
+}
