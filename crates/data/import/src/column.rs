@@ -104,6 +104,7 @@ impl Column {
             _ if cell.text.contains('\0') => return Err(format!("{} contains a NUL character", shown(&cell.text))),
             (_, Origin::Unquoted) if cell.text.is_empty() => return Ok(None),
             (Kind::Integer, Origin::Typed) => Some(number::without_zero_fraction(text).to_owned()),
+            (kind, Origin::Typed) if kind.is_date() && date::is_number(text) => None,
             (Kind::Text | Kind::Binary, _) | (_, Origin::Typed) => return Ok(Some(cell.text)),
             _ if text.is_empty() => return Ok(None),
             (Kind::Json, _) => return Ok(Some(cell.text)),

@@ -82,6 +82,11 @@ pub(crate) fn has_one_reading(text: &str) -> bool {
     }
 }
 
+/// True for a run of digits that is not a date, such as a Unix time. The server would read it as one.
+pub(crate) fn is_number(text: &str) -> bool {
+    text.parse::<u64>().is_ok() && !has_one_reading(text)
+}
+
 pub(crate) fn names_month(text: &str) -> bool {
     text.split(|letter: char| !letter.is_alphabetic()).any(|word| month_named(word).is_some())
 }

@@ -329,3 +329,12 @@ fn json_lines_refuse_the_flags_of_delimited_files() {
         assert!(read_with(b"{\"a\":1}\n{\"a\":2}\n", &options, None).ends_with("does not apply to JSON Lines"));
     }
 }
+
+#[test]
+fn a_typed_integer_is_a_date_only_if_it_has_one_reading() {
+    let table = [column("at", Kind::Timestamp)];
+    let plan = with_source(b"at\n2025-02-17\n", |source| Plan::of(source, &Options::default(), Some(&table)).unwrap());
+    let convert = |text: &str| plan.columns[0].convert(crate::Cell::new(text.to_owned(), crate::Origin::Typed));
+    assert!(convert("1739781201").unwrap_err().contains("is not a date"));
+    assert_eq!(convert("20250217"), Ok(Some("20250217".to_owned())));
+}

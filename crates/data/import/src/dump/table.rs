@@ -135,6 +135,7 @@ impl DumpTable {
             // MySQL writes `bit(1)` as a byte, and `tinyint(1)` as a number.
             None if column.kind == Kind::Boolean && self.dialect == Dialect::MySql => Form::Bits(1),
             _ if column.kind.is_number() => Form::Number,
+            _ if column.kind.is_date() => Form::Date,
             _ => Form::Text,
         };
         Ok((!column.is_generated).then(|| Destination {

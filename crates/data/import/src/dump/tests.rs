@@ -1,8 +1,8 @@
 //! Dumps as `mariadb-dump`, phpMyAdmin and `sqlite3` write them, and what is made of each.
 
 use super::Dump;
-use crate::tests::with_source;
-use crate::{Contents, Dialect, Error, Options};
+use crate::tests::{column, with_source};
+use crate::{Contents, Dialect, Error, Kind, Options};
 
 /// The statements, rows and notes, or the first problem.
 fn read(bytes: impl AsRef<[u8]>) -> String {
@@ -210,4 +210,16 @@ fn a_definition_has_its_own_encoding() {
         CREATE TABLE t (`\xc3\xa9` text DEFAULT '\xc3\xa9'); SET character_set_client = @saved_cs_client;
         INSERT INTO t VALUES ('\xe9');";
     assert_eq!(read(dump), "CREATE TABLE t (é text)\nALTER TABLE t ALTER é SET DEFAULT E'é'\né");
+}
+
+#[test]
+fn a_unix_time_is_not_taken_for_a_date() {
+    with_source(b"INSERT INTO t VALUES (1739781201), (20250217), ('2025-02-17 10:00');", |source| {
+        let mut dump = Dump::of(source, Dialect::Sqlite, &Options::default()).unwrap();
+        dump.tables[0].use_existing(vec![column("at", Kind::Timestamp)]);
+        let mut rows = dump.rows().unwrap();
+        for is_date in [false, true, true] {
+            assert_eq!(rows.next_row().unwrap().unwrap().1.is_ok(), is_date);
+        }
+    });
 }

@@ -42,6 +42,8 @@ pub enum Form {
     Text,
     /// MySQL reads a hexadecimal or binary literal as an integer here.
     Number,
+    /// For an existing column of dates or timestamps, for which SQLite may have a Unix time.
+    Date,
     Binary,
     Bits(usize),
 }
@@ -234,8 +236,13 @@ impl Form {
             Form::Bits(count) => {
                 format!("{:0count$b}", bytes.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte)))
             }
-            Form::Text | Form::Number => match encoding.decode_without_bom_handling_and_without_replacement(&bytes) {
+            Form::Text | Form::Number | Form::Date => match encoding
+                .decode_without_bom_handling_and_without_replacement(&bytes)
+            {
                 Some(text) if text.contains('\0') => return Err(format!("{} contains a NUL character", shown(&text))),
+                Some(text) if self == Form::Date && date::is_number(&text) => {
+                    return Err(format!("{} is not a date", shown(&text)));
+                }
                 Some(text) => text.into_owned(),
                 None => {
                     let (value, name) = (shown(&String::from_utf8_lossy(&bytes)), encoding.name());
