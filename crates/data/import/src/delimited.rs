@@ -33,7 +33,9 @@ pub(crate) fn next_record(lines: &mut Lines, separator: char, quoting: Quoting) 
     while let Some(line) = lines.next()?.filter(|_| splitter.record.raw.len() <= RECORD_BYTES_MAX) {
         let content = line.trim_end_matches(['\r', '\n']);
         content.chars().for_each(|letter| push(&mut splitter, letter, separator));
-        if !matches!(splitter.position, Position::InQuotes | Position::AfterBackslash) {
+        // MySQL escapes the line feeds of a value, but not its carriage returns.
+        let has_return_in_value = quoting == Quoting::Backslash && line.ends_with('\r');
+        if !(has_return_in_value || matches!(splitter.position, Position::InQuotes | Position::AfterBackslash)) {
             splitter.record.raw.push_str(content);
             splitter.end_cell();
             return Ok(Some(Record { line: number, ..splitter.record }));
@@ -44,6 +46,9 @@ pub(crate) fn next_record(lines: &mut Lines, separator: char, quoting: Quoting) 
     match splitter.position {
         Position::BeforeValue => Ok(None),
         Position::InQuotes => Err(Error::Unreadable(format!("a quote on line {number} is not closed (see --quoting)"))),
+        _ if splitter.record.raw.ends_with('\r') => {
+            Err(Error::Unreadable(format!("the row on line {number} does not end with a line feed (see --quoting)")))
+        }
         _ => Err(Error::Unreadable(format!("the row on line {number} ends with a backslash (see --quoting)"))),
     }
 }

@@ -338,3 +338,11 @@ fn a_typed_integer_is_a_date_only_if_it_has_one_reading() {
     assert!(convert("1739781201").unwrap_err().contains("is not a date"));
     assert_eq!(convert("20250217"), Ok(Some("20250217".to_owned())));
 }
+
+#[test]
+fn a_carriage_return_does_not_end_a_row_of_mysql() {
+    let options = Options { quoting: Some(Quoting::Backslash), ..Options::default() };
+    let read = |text: &str| read_with(text.as_bytes(), &options, None);
+    assert_eq!(read("a\tb\n1\tx\r\\\ny\r\n2\tz\rw\n"), "a bigint|b text\n1|x\r\ny\n2|z\rw");
+    assert!(read("a\tb\r1\tx\r").contains("does not end with a line feed"));
+}
