@@ -681,20 +681,35 @@ fn says(what: (Option<i32>, String), parts: &[&str]) {
     assert!(last.starts_with("cairn: "), "the last line is one sentence: {text:?}");
 }
 
+fn copy_folder(from: &std::path::Path, to: &std::path::Path) {
+    let copied = std::process::Command::new("cp").arg("-r").args([from, to]).status();
+    assert!(copied.expect("cp runs").success());
+}
+
+#[test]
+fn the_old_folder_of_a_moved_node_is_refused() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let place = |name: &str| folder.path().join(name);
+    let first = Node::start(&place("first"), &[]);
+    let join = ["--join", first.rpc.as_str()];
+    assert_eq!(Node::start(&place("old"), &join).stop(), Some(0));
+    copy_folder(&place("old"), &place("moved"));
+    let moved = Node::start(&place("moved"), &join);
+    // It learns the new address when it joins, while the first node learns it only with a heartbeat.
+    let last = Node::start(&place("last"), &join);
+    says(refused(&place("old"), &["--rpc-addr", "127.0.0.1:0", "--join", &last.rpc]), &["is a copy", "n2", &moved.rpc]);
+}
+
 #[test]
 fn a_folder_of_another_node_is_refused() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let place = |name: &str| folder.path().join(name);
-    let copy = |from: &str, to: &str| {
-        let copied = std::process::Command::new("cp").arg("-r").args([place(from), place(to)]).status();
-        assert!(copied.expect("cp runs").success());
-    };
     let mut one = Node::start(&place("one"), &[]);
     let mut other = Node::start(&place("other"), &[]);
     let any = ["--rpc-addr", "127.0.0.1:0"];
     says(refused(&place("one"), &any), &["one", "is in use by another process"]);
     assert_eq!(one.stop(), Some(0));
-    copy("one", "copy");
+    copy_folder(&place("one"), &place("copy"));
     says(
         refused(&place("one"), &[&any[..], &["--join", &other.rpc]].concat()),
         &["the data directory belongs to n1 of cluster", &other.rpc, "leave --join out"],

@@ -11,6 +11,7 @@
 //!   finds the existing cluster, even if its address comes first. No cluster is created while a listed node is
 //!   unreachable.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,15 +103,20 @@ pub async fn check_directory(
         Formation::Alone => &[][..],
         Formation::Join(addresses) | Formation::Together(addresses) => addresses.as_slice(),
     };
-    let own_places = known.iter().filter(|info| info.node == ours).map(|info| &info.rpc_address);
-    let mut addresses: Vec<&String> =
-        asked.iter().chain(own_places).filter(|address| !discovery.is_us(address)).collect();
-    addresses.sort();
-    addresses.dedup();
-    let answers = addresses.iter().map(|address| env.timeout(PROBE_TIMEOUT, discovery.identity_at(address)));
-    for (address, answer) in addresses.iter().zip(futures::future::join_all(answers).await) {
-        let Some(Some((theirs, name))) = answer else { continue };
-        if theirs == cluster && name == Some(ours) {
+    let addresses: BTreeSet<String> = known.iter().map(|info| &info.rpc_address).chain(asked).cloned().collect();
+    let mut responders = discovery.responders_among(&addresses).await;
+    // If the node has moved since the copy was made, only its peers know its address.
+    let newer_addresses: BTreeSet<String> = responders
+        .iter()
+        .filter(|responder| responder.cluster == cluster)
+        .flat_map(|responder| &responder.peers)
+        .filter(|info| info.node == ours && !addresses.contains(&info.rpc_address))
+        .map(|info| info.rpc_address.clone())
+        .collect();
+    responders.extend(discovery.responders_among(&newer_addresses).await);
+    for responder in &responders {
+        let (address, theirs) = (&responder.address, responder.cluster);
+        if theirs == cluster && responder.node == Some(ours) {
             return Err(NodeError::Config(format!(
                 "the data directory is a copy: its node, {ours} of cluster {cluster:x}, runs at {address}; give a new node an empty directory"
             )));
@@ -122,11 +128,8 @@ pub async fn check_directory(
         }
     }
     transport.identify(cluster, ours);
-    let others = known.iter().filter(|info| info.node != ours).map(|info| &info.rpc_address);
-    let mut others: Vec<&String> = others.chain(asked).filter(|address| !discovery.is_us(address)).collect();
-    others.sort();
-    others.dedup();
-    let refusals = others.iter().map(|address| env.timeout(PROBE_TIMEOUT, discovery.refusal(cluster, address)));
+    responders.retain(|responder| responder.cluster == cluster);
+    let refusals = responders.iter().map(|peer| env.timeout(PROBE_TIMEOUT, discovery.refusal(cluster, &peer.address)));
     match futures::future::join_all(refusals).await.into_iter().flatten().flatten().next() {
         Some(why) => Err(NodeError::Config(why)),
         None => Ok(()),
@@ -156,6 +159,14 @@ enum Peer {
     /// Belongs to no cluster yet.
     Unaffiliated,
     Silent(String),
+}
+
+/// A member of some cluster that has responded to `Hello`.
+struct Responder {
+    address: String,
+    cluster: u64,
+    node: Option<NodeId>,
+    peers: Vec<NodeInfo>,
 }
 
 impl Discovery<'_> {
@@ -277,15 +288,23 @@ impl Discovery<'_> {
         }
     }
 
-    /// The cluster and the node at an address, if it responds.
-    async fn identity_at(&self, address: &str) -> Option<(u64, Option<NodeId>)> {
+    /// The members of any cluster that respond at once at these addresses.
+    async fn responders_among(&self, addresses: &BTreeSet<String>) -> Vec<Responder> {
+        let others: Vec<&String> = addresses.iter().filter(|address| !self.is_us(address)).collect();
+        let responses = futures::future::join_all(others.iter().map(|address| self.responder_at(address))).await;
+        responses.into_iter().flatten().collect()
+    }
+
+    async fn responder_at(&self, address: &str) -> Option<Responder> {
         let request = ClusterRequest::Hello {
             cluster: None,
             protocol: u32::from(codec::VERSION),
             address: self.config.addresses.rpc.clone(),
         };
-        match self.transport.ask(address, request).await {
-            Ok(Ok(ClusterReply::Hello { cluster: Some(cluster), node, .. })) => Some((cluster, node)),
+        match self.env.timeout(PROBE_TIMEOUT, self.transport.ask(address, request)).await {
+            Some(Ok(Ok(ClusterReply::Hello { cluster: Some(cluster), node, nodes, .. }))) => {
+                Some(Responder { address: address.to_owned(), cluster, node, peers: nodes })
+            }
             _ => None,
         }
     }
