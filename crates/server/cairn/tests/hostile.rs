@@ -701,6 +701,18 @@ fn the_old_folder_of_a_moved_node_is_refused() {
 }
 
 #[test]
+fn copies_of_a_folder_that_never_joined_become_different_nodes() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let place = |name: &str| folder.path().join(name);
+    let first = Node::start(&place("first"), &[]);
+    let wrong_port = ["--rpc-addr", "127.0.0.1:0", "--join-timeout", "1", "--join", &first.http];
+    says(refused(&place("image"), &wrong_port), &["could not join a cluster"]);
+    copy_folder(&place("image"), &place("copy"));
+    let _joined = ["image", "copy"].map(|name| Node::start(&place(name), &["--join", &first.rpc]));
+    assert_eq!(process::psql(&first.url, "SELECT count(*) FROM cairn.nodes").trim(), "3");
+}
+
+#[test]
 fn a_folder_of_another_node_is_refused() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let place = |name: &str| folder.path().join(name);

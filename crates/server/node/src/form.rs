@@ -4,7 +4,7 @@
 //!
 //! * **Alone**: it makes a cluster of one. Nothing else is needed, ever: the cluster can grow later.
 //! * **Join**: it asks the addresses in turn until one admits it. Its store token, which is generated once and
-//!   persisted first, makes the request idempotent.
+//!   persisted first, makes the request idempotent at one address.
 //! * **Together**: several processes start at once with the same list of addresses. The one with the first address
 //!   creates the cluster, but only after *every* other has responded that it belongs to none. The others wait until a
 //!   listed node belongs to a cluster, and join that. So the command can be repeated: a node whose disk was replaced
@@ -208,7 +208,8 @@ impl Discovery<'_> {
     async fn ask_to_join(&self, address: &str) -> Result<Result<Place, String>, NodeError> {
         let addresses = &self.config.addresses;
         let request = JoinRequest {
-            token: self.token,
+            // Copies of a directory that has not joined yet, as in a machine image, must become different nodes.
+            token: self.token ^ u64::from(crc32fast::hash(addresses.rpc.as_bytes())),
             rpc_address: addresses.rpc.clone(),
             sql_address: addresses.sql.clone(),
             http_address: addresses.http.clone(),
