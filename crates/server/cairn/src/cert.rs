@@ -178,6 +178,14 @@ fn init(dir: &CertsDir, hosts: Hosts) -> Result<(), Failure> {
         !exists
     };
     if is_missing(dir.ca_certificates()) {
+        // A new CA would replace the key, and would not trust the certificates that are kept.
+        if dir.ca_key().exists() {
+            let path = dir.ca_certificates();
+            return Err(Failure::new(format!(
+                "{} is missing, but its key exists: copy it back from a node or a client, or replace the CA with `cairn cert ca`",
+                path.display()
+            )));
+        }
         create_ca(dir, CA_VALIDITY)?;
     }
     if is_missing(dir.node_certificate()) {
@@ -201,12 +209,24 @@ fn create_ca(dir: &CertsDir, days: u32) -> Result<(), Failure> {
 fn issue(ca: &CertsDir, subject: &Subject, days: u32, out: &CertsDir) -> Result<(), Failure> {
     let issued = Authority::open(ca)?.issue(subject, Validity::days(days))?;
     if out.path() != ca.path() {
+        check_no_other_ca(ca, out)?;
         out.store_ca_certificates(&std::fs::read_to_string(ca.ca_certificates())?)?;
         if let Some(lists) = ca.read_revocation_lists()? {
             out.store_revocation_lists(&lists)?;
         }
     }
     report(&out.store(subject, &issued)?)
+}
+
+/// Fails if a copy of `ca`'s ca.crt would replace the certificate of another CA whose key is in `out`.
+fn check_no_other_ca(ca: &CertsDir, out: &CertsDir) -> Result<(), Failure> {
+    let Ok(other) = Authority::open(out) else { return Ok(()) };
+    // The name of a CA is unique.
+    let name = &other.certificate().common_name;
+    if read_certificates(&ca.ca_certificates())?.iter().any(|trusted| trusted.common_name == *name) {
+        return Ok(());
+    }
+    Err(Failure::new(format!("{} holds another CA: name a different directory in --out", out.path().display())))
 }
 
 fn revoke(dir: &CertsDir, file: &Path) -> Result<(), Failure> {

@@ -57,3 +57,18 @@ fn a_running_cluster_moves_to_tls_in_two_rounds() {
     let plain = format!("{}?sslmode=disable", nodes[0].url);
     assert_fails(outcome(client().args(["sql", &plain, "-c", "SELECT 1"])), "requires TLS");
 }
+
+#[test]
+fn no_command_overwrites_a_ca_by_mistake() {
+    let folder = tempfile::tempdir().unwrap();
+    let [ours, theirs] = ["ours", "theirs"].map(|name| Certs::init(&folder.path().join(name)));
+    assert_fails(ours.run(&["cert", "client", "app", "--out", &theirs.path]), "holds another CA");
+    theirs.run(&["cert", "node"]).unwrap();
+    ours.run(&["cert", "client", "app", "--out", &format!("{}/../ours", ours.path)]).unwrap();
+
+    let moved = folder.path().join("ca.crt");
+    std::fs::rename(ours.dir.ca_certificates(), &moved).unwrap();
+    assert_fails(ours.run(&["cert", "init"]), "is missing, but its key exists");
+    std::fs::rename(&moved, ours.dir.ca_certificates()).unwrap();
+    ours.run(&["cert", "node"]).unwrap();
+}
