@@ -8,7 +8,7 @@
 //!   there is transferred first.
 //! * A node with a low disk transfers its leaders to nodes with space, if there are any, and gets neither leaders nor
 //!   replicas.
-//! * A damaged replica is removed first if all others are healthy, so that it can be replaced on the same node.
+//! * Damaged replicas are removed first if all other voters are healthy, so that they can be replaced on the same nodes.
 //! * A manual move (`Wish`) takes precedence over balancing.
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
@@ -285,9 +285,8 @@ impl NodeModel<'_> {
         let lost: Vec<_> = voters.iter().filter(|voter| self.must_drain(voter.node)).copied().collect();
         let wanted = self.wanted(entry);
 
-        if let Some(damaged) = self.damaged(entry, leader, &voters) {
-            let why = format!("its replica on {} is damaged", damaged.node);
-            return Some((Action::Change { promote: vec![], remove: vec![damaged] }, why));
+        if let Some(removal) = self.remove_damaged(entry, leader, &voters) {
+            return Some(removal);
         }
         if let Some(learner) = learners.iter().find(|learner| self.must_drain(learner.node)) {
             let why = self.drain_reason(learner.node);
@@ -336,15 +335,28 @@ impl NodeModel<'_> {
         waits && !self.takes_leaders(learner.node) && self.place_for(entry).is_some()
     }
 
-    /// Removes a damaged replica, if the others have a quorum without it.
-    fn damaged(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor]) -> Option<ReplicaDescriptor> {
+    /// Removes the damaged replicas in one change, if all other voters are healthy. Several voters are removed only if they
+    /// are a minority.
+    fn remove_damaged(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor]) -> Step {
         let is_damaged = |replica: &ReplicaDescriptor| entry.damaged.contains(&replica.replica);
-        let damaged = entry.descriptor.replicas.iter().find(|replica| is_damaged(replica) && replica.node != leader)?;
+        let followers = entry.descriptor.replicas.iter().copied().filter(|replica| replica.node != leader);
+        let remove: Vec<ReplicaDescriptor> = followers.filter(is_damaged).collect();
         let is_whole = |voter: &ReplicaDescriptor| {
             let is_close = voter.node == leader || entry.caught_up.contains(&voter.replica);
             is_close && self.is_live(voter.node) && !is_damaged(voter)
         };
-        voters.iter().all(|voter| voter.replica == damaged.replica || is_whole(voter)).then_some(*damaged)
+        let removed_voters = voters.iter().filter(|voter| remove.contains(voter)).count();
+        let is_safe = voters.iter().all(|voter| remove.contains(voter) || is_whole(voter))
+            && (removed_voters <= 1 || 2 * removed_voters < voters.len());
+        if remove.is_empty() || !is_safe {
+            return None;
+        }
+        let nodes: Vec<String> = remove.iter().map(|replica| replica.node.to_string()).collect();
+        let why = match nodes.as_slice() {
+            [node] => format!("its replica on {node} is damaged"),
+            _ => format!("its replicas on {} are damaged", nodes.join(" and ")),
+        };
+        Some((Action::Change { promote: vec![], remove }, why))
     }
 
     /// The next step of a manual move.

@@ -365,6 +365,33 @@ fn a_damaged_replica_is_rebuilt_on_its_node() {
 }
 
 #[test]
+fn several_damaged_replicas_are_rebuilt_if_they_are_a_minority() {
+    let with_damaged = |nodes: &[u64]| {
+        let mut cluster = Cluster::empty(5);
+        cluster.add_range(&[1, 2, 3, 4, 5], 0);
+        for node in nodes {
+            assert!(cluster.directory.note_damaged(RangeId(1), ReplicaId(1000 + node)));
+        }
+        cluster
+    };
+    assert_eq!(with_damaged(&[3, 4, 5]).plan(), []);
+
+    let mut cluster = with_damaged(&[4, 5]);
+    cluster.silence(2, Duration::from_secs(1));
+    assert_eq!(cluster.plan(), [], "no voter is removed while another is down");
+    cluster.nodes[1].live = true;
+    assert_eq!(
+        cluster.settle(),
+        [
+            "r1: remove the replica on n4 and n5, because its replicas on n4 and n5 are damaged",
+            "r1: add a learner on n4, because it has 3 of 5 replicas",
+            "r1: add a learner on n5, because it has 4 of 5 replicas",
+            "r1: promote n4 and n5, because it has 3 of 5 voters, and a learner has caught up",
+        ]
+    );
+}
+
+#[test]
 fn a_range_lacks_voters_until_it_is_whole() {
     let lacking = |cluster: &Cluster| lacking_voters(&cluster.situation());
     let mut cluster = Cluster::new(2, 1);
