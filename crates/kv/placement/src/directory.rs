@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::time::Duration;
 
 use bytes::Bytes;
 use env::Mono;
@@ -16,6 +17,9 @@ use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 /// The prefix of the metadata keys that hold descriptors.
 pub const RANGES: &str = "range/";
+
+/// How long the first report of a range's leader is awaited. A node reports all its replicas about every ten seconds.
+const LEADER_WAIT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
@@ -38,6 +42,8 @@ pub struct Entry {
     pub damaged: Vec<ReplicaId>,
     /// When a leader last reported.
     pub heard: Option<Mono>,
+    /// When [`Directory::note_leaderless`] first found it without a leader.
+    awaited_since: Option<Mono>,
 }
 
 impl Directory {
@@ -94,6 +100,7 @@ impl Directory {
                     keys: 0,
                     damaged: Vec::new(),
                     heard: None,
+                    awaited_since: None,
                 };
                 self.ranges.insert(id, entry);
             }
@@ -172,6 +179,20 @@ impl Directory {
             }
         }
         lagging
+    }
+
+    /// Starts the wait for the ranges whose leaders have not reported yet.
+    pub fn note_leaderless(&mut self, now: Mono) {
+        for entry in self.ranges.values_mut().filter(|entry| entry.leader.is_none()) {
+            entry.awaited_since.get_or_insert(now);
+        }
+    }
+
+    /// True if the first report of some range's leader may still be on its way. The wait is bounded, because a range that
+    /// has lost its quorum never reports one.
+    pub fn awaits_leaders(&self, now: Mono) -> bool {
+        let mut leaderless = self.entries().filter(|entry| entry.leader.is_none());
+        leaderless.any(|entry| entry.awaited_since.is_none_or(|since| now.since(since) < LEADER_WAIT))
     }
 
     /// A copy that lacks some replicas.
@@ -292,6 +313,23 @@ mod tests {
         assert_eq!(directory.take_gone(), [RangeId(2)]);
         assert!(!directory.observe_descriptor(&lost), "a replica exists after all");
         assert_eq!(at(&directory, "b"), Some(90));
+    }
+
+    #[test]
+    fn a_range_without_a_leader_is_awaited_only_for_a_while() {
+        let mut directory = Directory::default();
+        directory.observe_descriptor(&descriptor(2, 1, 1, ("a", "m")));
+        directory.note_leaderless(Mono(0));
+        assert!(directory.awaits_leaders(Mono(1)));
+        let later = Mono(0) + LEADER_WAIT;
+        directory.note_leaderless(later);
+        assert!(!directory.awaits_leaders(later));
+
+        let new = descriptor(3, 1, 1, ("m", "z"));
+        directory.observe_descriptor(&new);
+        assert!(directory.awaits_leaders(later), "each range has its own wait");
+        directory.observe(NodeId(1), &status(new, 5, true), later);
+        assert!(!directory.awaits_leaders(later));
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl State {
             pinned: &pinned,
             // A new leader learns of some ranges later than of others.
             may_balance: self.registry.have_all_reported(shared.env.now())
-                && self.directory.entries().all(|entry| entry.leader.is_some()),
+                && !self.directory.awaits_leaders(shared.env.now()),
             limits: Limits {
                 load_margin: shared.env.knobs().range_load_max.get() / LOAD_MARGIN_DIVISOR,
                 ..Limits::default()
@@ -445,6 +445,7 @@ impl Leading {
     pub fn plan(&self, shared: &Shared) -> Vec<Decision> {
         let mut state = self.state.lock();
         state.tidy(shared.env.now());
+        state.directory.note_leaderless(shared.env.now());
         state.loads.forget_the_idle(shared.env.now());
         state.situation(shared, plan)
     }
