@@ -1,7 +1,8 @@
 //! The node registry: membership and liveness.
 //!
 //! Membership is persisted, and heartbeats are not. They are timed on the leader's monotonic clock, and a new leader
-//! gives every node one full expiry period.
+//! gives every node one full expiry period. The silence of a dead node is persisted with the members, so that a change of
+//! leader does not postpone its repair.
 //!
 //! When a node is declared dead or restarts, its earlier sessions end, and their locks are released. A death is
 //! persisted before other nodes learn of it, so that any later leader can tell the node itself (protocol.md, rule 59).
@@ -52,6 +53,10 @@ struct Member {
     token: u64,
     info: NodeInfo,
     heard: Mono,
+    /// Its silence under earlier leaders, until it reports to this one.
+    earlier_silence: Duration,
+    /// The `silent_ms` of its persisted record, which [`Registry::note_silences`] updates.
+    recorded_silence_ms: u64,
     /// Its oldest read timestamp. `None` until it has reported to this leader.
     reads: Option<Reads>,
     /// True if it was declared dead and has not been heard since.
@@ -84,6 +89,8 @@ impl Member {
             token,
             info,
             heard: now,
+            earlier_silence: Duration::ZERO,
+            recorded_silence_ms: 0,
             reads: None,
             is_declared_dead: false,
             mode: NodeMode::Active,
@@ -92,6 +99,18 @@ impl Member {
             life: Timestamp::ZERO,
             versions: None,
         }
+    }
+
+    /// A member from its persisted record.
+    fn load(token: u64, info: NodeInfo, now: Mono) -> Member {
+        let recorded_silence_ms = info.silent_ms;
+        let earlier_silence = Duration::from_millis(recorded_silence_ms);
+        Member { earlier_silence, recorded_silence_ms, ..Member::new(token, info, now) }
+    }
+
+    /// The time since its last heartbeat, under this leader and earlier ones.
+    fn silence(&self, now: Mono) -> Duration {
+        self.earlier_silence + now.since(self.heard)
     }
 
     /// Its sessions that began before this timestamp have ended.
@@ -105,11 +124,15 @@ fn raise(deaths: &mut BTreeMap<NodeId, Timestamp>, node: NodeId, before: Timesta
     *known = before.max(*known);
 }
 
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
 impl Registry {
     /// `persisted` is the output of [`Registry::encode`].
     pub fn load(persisted: Option<Bytes>, expiry: Duration, now: Mono) -> Result<Registry, DecodeError> {
         let members: Vec<(u64, NodeInfo)> = persisted.map(codec::decode_record).transpose()?.unwrap_or_default();
-        let nodes = members.into_iter().map(|(token, info)| (info.node, Member::new(token, info, now))).collect();
+        let nodes = members.into_iter().map(|(token, info)| (info.node, Member::load(token, info, now))).collect();
         Ok(Registry {
             nodes,
             deaths: BTreeMap::new(),
@@ -121,10 +144,20 @@ impl Registry {
 
     pub fn encode(&self, cluster_version: u32) -> Bytes {
         let member = |member: &Member| {
-            let info = NodeInfo { silent_ms: 0, live: false, ..member.info.clone() };
+            let info = NodeInfo { silent_ms: member.recorded_silence_ms, live: false, ..member.info.clone() };
             (member.token, info)
         };
         codec::encode_record(&self.nodes.values().map(member).collect::<Vec<_>>(), cluster_version)
+    }
+
+    /// Updates the silences of dead nodes for [`Registry::encode`]. They grow in steps of one expiry period and only up to
+    /// `limit`, so that a death causes a bounded number of writes.
+    pub fn note_silences(&mut self, limit: Duration, now: Mono) {
+        let expiry = self.expiry;
+        for member in self.nodes.values_mut().filter(|member| now.since(member.heard) >= expiry) {
+            let silence_ms = millis(member.silence(now).min(limit));
+            member.recorded_silence_ms = silence_ms - silence_ms % millis(expiry).max(1);
+        }
     }
 
     /// Loads the persisted output of [`Registry::modes`].
@@ -276,6 +309,8 @@ impl Registry {
     pub fn heartbeat(&mut self, status: &NodeStatus, now: Mono) -> Option<News> {
         let member = self.nodes.get_mut(&status.node)?;
         member.heard = now;
+        member.earlier_silence = Duration::ZERO;
+        member.recorded_silence_ms = 0;
         member.is_declared_dead = false;
         member.reads = Some(Reads { oldest: status.oldest_read });
         member.versions = Some(status.versions);
@@ -390,12 +425,10 @@ impl Registry {
     /// one expiry period, even one that was decommissioned long ago.
     pub fn list(&self, now: Mono) -> Vec<NodeInfo> {
         let seen_now = |member: &Member| {
-            let silent = now.since(member.heard);
-            NodeInfo {
-                silent_ms: u64::try_from(silent.as_millis()).unwrap_or(u64::MAX),
-                live: silent < self.expiry,
-                ..member.info.clone()
-            }
+            let live = now.since(member.heard) < self.expiry;
+            // The record may be stale, so a node has that period to refute it.
+            let silence = if live { now.since(member.heard) } else { member.silence(now) };
+            NodeInfo { silent_ms: millis(silence), live, ..member.info.clone() }
         };
         self.nodes.values().map(seen_now).collect()
     }
@@ -445,6 +478,48 @@ mod tests {
 
         let stranger = NodeInfo { node: NodeId(9), ..info };
         assert_eq!(registry.heartbeat(&status(stranger), later), None);
+    }
+
+    const EXPIRY: Duration = Duration::from_secs(5);
+
+    fn at(seconds: u64) -> Mono {
+        Mono(0) + Duration::from_secs(seconds)
+    }
+
+    /// Records a heartbeat of `node` from the address of `host`.
+    fn hear(registry: &mut Registry, node: u64, host: u64, now: Mono) {
+        let JoinRequest { rpc_address, sql_address, http_address, versions, .. } = request(host);
+        let node = NodeId(node);
+        let info = NodeInfo { node, rpc_address, sql_address, http_address, silent_ms: 0, live: true };
+        let status = NodeStatus { node, info, replicas: vec![], life: Timestamp::ZERO, oldest_read: None, versions };
+        assert!(registry.heartbeat(&status, now).is_some());
+    }
+
+    /// The registry of a leader that takes over at `now`. Its own clock starts at zero.
+    fn next_leader(mut registry: Registry, now: Mono) -> Registry {
+        registry.note_silences(Duration::from_secs(300), now);
+        Registry::load(Some(registry.encode(0)), EXPIRY, at(0)).unwrap()
+    }
+
+    #[test]
+    fn the_silence_of_a_dead_node_adds_up_over_leaders() {
+        let seen = |registry: &Registry, now: Mono| {
+            let info = registry.list(now).remove(0);
+            (info.live, info.silent_ms / 1000)
+        };
+        let mut registry = Registry::load(None, EXPIRY, at(0)).unwrap();
+        registry.join(NodeId(1), &request(1), at(0));
+        registry = next_leader(registry, at(102));
+        assert_eq!(seen(&registry, at(1)), (true, 1), "it may still have a lease");
+        assert_eq!(seen(&registry, at(5)), (false, 105));
+        registry = next_leader(next_leader(registry, at(1)), at(100));
+        assert_eq!(seen(&registry, at(100)), (false, 300));
+        registry = next_leader(registry, at(1000));
+        assert_eq!(seen(&registry, at(5)), (false, 305), "the record stops growing");
+
+        hear(&mut registry, 1, 1, at(10));
+        assert_eq!(seen(&registry, at(15)), (false, 5));
+        assert_eq!(seen(&next_leader(registry, at(11)), at(5)), (false, 5));
     }
 
     #[test]

@@ -228,6 +228,7 @@ impl Leading {
     /// Persists the members if they have changed. A write can fail within a term, during a membership change or leader
     /// transfer.
     pub async fn settle_members(&self, shared: &Shared) -> KvResult<()> {
+        self.state.lock().registry.note_silences(shared.env.knobs().repair_after, shared.env.now());
         self.persist_registry(shared).await?;
         self.persist_modes(shared).await
     }
