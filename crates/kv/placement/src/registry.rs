@@ -2,7 +2,7 @@
 //!
 //! Membership is persisted, and heartbeats are not. They are timed on the leader's monotonic clock, and a new leader
 //! gives every node one full expiry period. The silence of a dead node is persisted with the members, so that a change of
-//! leader does not postpone its repair.
+//! leader does not postpone its repair. So is the fact that another member has taken its address.
 //!
 //! When a node is declared dead or restarts, its earlier sessions end, and their locks are released. A death is
 //! persisted before other nodes learn of it, so that any later leader can tell the node itself (protocol.md, rule 59).
@@ -36,6 +36,9 @@ pub const LOST_NODES: &str = "given up";
 /// The metadata key of the nodes that have been declared dead, each with the timestamp of the last time.
 pub const DEATHS: &str = "deaths";
 
+/// The persisted silence of a dead member whose address another member has taken.
+const REPLACED: u64 = u64::MAX;
+
 #[derive(Clone, Debug)]
 pub struct Registry {
     nodes: BTreeMap<NodeId, Member>,
@@ -57,6 +60,8 @@ struct Member {
     earlier_silence: Duration,
     /// The `silent_ms` of its persisted record, which [`Registry::note_silences`] updates.
     recorded_silence_ms: u64,
+    /// True if another member has reported from its address since its own last heartbeat.
+    has_lost_address: bool,
     /// Its oldest read timestamp. `None` until it has reported to this leader.
     reads: Option<Reads>,
     /// True if it was declared dead and has not been heard since.
@@ -91,6 +96,7 @@ impl Member {
             heard: now,
             earlier_silence: Duration::ZERO,
             recorded_silence_ms: 0,
+            has_lost_address: false,
             reads: None,
             is_declared_dead: false,
             mode: NodeMode::Active,
@@ -104,8 +110,9 @@ impl Member {
     /// A member from its persisted record.
     fn load(token: u64, info: NodeInfo, now: Mono) -> Member {
         let recorded_silence_ms = info.silent_ms;
-        let earlier_silence = Duration::from_millis(recorded_silence_ms);
-        Member { earlier_silence, recorded_silence_ms, ..Member::new(token, info, now) }
+        let has_lost_address = recorded_silence_ms == REPLACED;
+        let earlier_silence = Duration::from_millis(if has_lost_address { 0 } else { recorded_silence_ms });
+        Member { earlier_silence, recorded_silence_ms, has_lost_address, ..Member::new(token, info, now) }
     }
 
     /// The time since its last heartbeat, under this leader and earlier ones.
@@ -156,7 +163,8 @@ impl Registry {
         let expiry = self.expiry;
         for member in self.nodes.values_mut().filter(|member| now.since(member.heard) >= expiry) {
             let silence_ms = millis(member.silence(now).min(limit));
-            member.recorded_silence_ms = silence_ms - silence_ms % millis(expiry).max(1);
+            let rounded_ms = silence_ms - silence_ms % millis(expiry).max(1);
+            member.recorded_silence_ms = if member.has_lost_address { REPLACED } else { rounded_ms };
         }
     }
 
@@ -207,13 +215,10 @@ impl Registry {
         decided.map(|(node, member)| (*node, member.mode)).collect()
     }
 
-    /// [`Registry::modes`], in which a dead node also counts as decommissioning if a later member has taken its address. That is
-    /// not persisted, so the node serves again if it does return.
+    /// [`Registry::modes`], in which a dead node also counts as decommissioning if another member has taken its address, even
+    /// one that has since moved or left. Unlike an operator's decision, that ends if the node returns.
     pub fn effective_modes(&self, now: Mono) -> BTreeMap<NodeId, NodeMode> {
-        let is_replaced = |old: &&Member| {
-            let replaces = |new: &Member| new.heard > old.heard && new.info.rpc_address == old.info.rpc_address;
-            now.since(old.heard) >= self.expiry && self.nodes.values().any(replaces)
-        };
+        let is_replaced = |old: &&Member| old.has_lost_address && now.since(old.heard) >= self.expiry;
         let mut modes = self.modes();
         modes.extend(self.nodes.values().filter(is_replaced).map(|old| (old.info.node, NodeMode::Decommissioning)));
         modes
@@ -302,6 +307,7 @@ impl Registry {
             member.mode = before.mode;
             member.locality.clone_from(&before.locality);
         }
+        self.claim_address(node, &request.rpc_address);
         before.is_none_or(|before| before.info.rpc_address != info.rpc_address || before.token != request.token)
     }
 
@@ -327,7 +333,16 @@ impl Registry {
             }
             modes = true;
         }
-        Some(News { addresses: self.set_addresses(status.node, &status.info), modes })
+        let addresses = self.set_addresses(status.node, &status.info);
+        self.claim_address(status.node, &status.info.rpc_address);
+        Some(News { addresses, modes })
+    }
+
+    /// Records that `node` has reported from its address, which any other member there has therefore lost.
+    fn claim_address(&mut self, node: NodeId, rpc_address: &str) {
+        for member in self.nodes.values_mut().filter(|member| member.info.rpc_address == rpc_address) {
+            member.has_lost_address = member.info.node != node;
+        }
     }
 
     /// Returns true if the node is a member and one of its addresses has changed.
@@ -520,6 +535,23 @@ mod tests {
         hear(&mut registry, 1, 1, at(10));
         assert_eq!(seen(&registry, at(15)), (false, 5));
         assert_eq!(seen(&next_leader(registry, at(11)), at(5)), (false, 5));
+    }
+
+    #[test]
+    fn a_replaced_node_stays_replaced_until_it_returns() {
+        let replaced = BTreeMap::from([(NodeId(1), NodeMode::Decommissioning)]);
+        let mut registry = Registry::load(None, EXPIRY, at(0)).unwrap();
+        registry.join(NodeId(1), &request(1), at(0));
+        registry.join(NodeId(2), &JoinRequest { token: 2, ..request(1) }, at(1));
+        assert!(registry.effective_modes(at(1)).is_empty(), "it is not dead yet");
+        hear(&mut registry, 2, 7, at(2));
+        assert_eq!(registry.effective_modes(at(5)), replaced, "its replacement has moved");
+        registry = next_leader(next_leader(registry, at(5)), at(1));
+        assert_eq!(registry.effective_modes(at(5)), replaced);
+
+        hear(&mut registry, 1, 1, at(6));
+        assert!(registry.effective_modes(at(20)).is_empty());
+        assert!(next_leader(registry, at(20)).effective_modes(at(5)).is_empty());
     }
 
     #[test]
