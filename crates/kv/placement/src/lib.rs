@@ -43,6 +43,6 @@ pub use loads::MainGateway;
 pub use oracle::{ANNOUNCEMENT, Oracle, Taken};
 pub use placement::Placement;
 pub use registry::Registry;
-pub use replicas::{Action, Decision, FOLLOWED_PERCENT, Limits, Situation, plan, why_it_stays};
+pub use replicas::{Action, Decision, FOLLOWED_PERCENT, Limits, Situation, colocating_move, plan, why_it_stays};
 pub use system_range::{CatalogKey, SystemRange};
 pub use timestamps::{LocalOracle, TimestampClient};

@@ -20,6 +20,7 @@
 //! from the current reports, so a lost or repeated action is harmless. The planner keeps no state: a leftover learner
 //! is either used or removed.
 
+mod colocation;
 mod leaders;
 mod node_model;
 mod primary;
@@ -37,6 +38,7 @@ use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
 use crate::loads::MainGateway;
+pub use colocation::colocating_move;
 pub use leaders::FOLLOWED_PERCENT;
 use node_model::NodeModel;
 pub(crate) use primary::rules_in;

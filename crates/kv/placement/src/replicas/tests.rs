@@ -11,7 +11,7 @@ use keyspace::{Epoch, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId,
 use rpc::cluster::{NodeInfo, NodeMode, ReplicaStatus};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
-use super::{Action, Decision, Limits, Situation, lacking_voters, plan, violations, why_it_stays};
+use super::{Action, Decision, Limits, Situation, colocating_move, lacking_voters, plan, violations, why_it_stays};
 use crate::{Directory, MainGateway};
 
 const REPAIR: Duration = Duration::from_secs(300);
@@ -932,4 +932,24 @@ fn settle_quietly(cluster: &mut Cluster) -> (usize, usize) {
         }
     }
     panic!("it never comes to rest: {:?}", cluster.plan());
+}
+
+#[test]
+fn a_move_for_a_merge_keeps_the_voters_in_different_zones() {
+    let next_move = |left: &[u64], right: &[u64]| {
+        let mut cluster = Cluster::empty(0);
+        for zone in ["zone=a", "zone=b", "zone=c"] {
+            cluster.grow_at(zone, 2);
+        }
+        cluster.add_range(left, 0);
+        cluster.add_range(right, 0);
+        let localities = Vec::from_iter(cluster.localities);
+        let next = colocating_move(&cluster.ranges[0].descriptor, &cluster.ranges[1].descriptor, &localities);
+        next.map(|(from, to)| (from.0, to.0))
+    };
+    assert_eq!(next_move(&[1, 3, 5], &[4, 6, 2]), Some((4, 3)));
+    assert_eq!(next_move(&[1, 3, 5], &[3, 6, 2]), Some((6, 5)));
+    assert_eq!(next_move(&[1, 3, 5], &[3, 5, 1]), None);
+    assert_eq!(next_move(&[1, 2, 3], &[1, 3, 5]), None, "the left range has two voters in one zone");
+    assert_eq!(next_move(&[1, 3, 5], &[1, 2, 3]), Some((2, 5)));
 }

@@ -196,12 +196,16 @@ fn model_places<'t>(nodes: impl Iterator<Item = (Tiers<'t>, NodeId)>) -> (BTreeM
         }
         places.insert(node, number);
     }
-    let nearness = |a: &Tiers<'t>, b: &Tiers<'t>| match shared(a, b).min(Locality::TIERS_MAX) {
+    let nearness = tiers.iter().map(|a| tiers.iter().map(|b| pair_crowding(a, b)).collect()).collect();
+    (places, nearness)
+}
+
+/// What a pair of replicas in these localities adds to [`Misfit::crowding`].
+pub(super) fn pair_crowding(a: Tiers<'_>, b: Tiers<'_>) -> u64 {
+    match shared(a, b).min(Locality::TIERS_MAX) {
         0 => 0,
         depth => PAIRS_MAX.pow(depth as u32 - 1),
-    };
-    let nearness = tiers.iter().map(|a| tiers.iter().map(|b| nearness(a, b)).collect()).collect();
-    (places, nearness)
+    }
 }
 
 /// How many tiers two nodes have in common, from the widest on.

@@ -3,7 +3,7 @@
 //!
 //! * **Candidates**: together at most a quarter of `Knobs::range_bytes_max`, so that they are not split again soon;
 //!   both idle for `Knobs::merge_after`; not split manually. If their replicas are on different nodes, those of the
-//!   right range are moved first.
+//!   right range are moved first, unless that would spread them less well over the localities.
 //! * **Who**: the node that leads the left range. One merge at a time.
 //! * **What it costs**: the right range answers nothing for as long as its replicas flush, which each has just done.
 
@@ -15,7 +15,7 @@ use env::{Env, Mono, buggify, hesitate, moment, probe};
 use futures::future::{join, join_all};
 use keyspace::cluster_version::V8;
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
-use placement::Placement;
+use placement::{Placement, colocating_move};
 use ranges::Store;
 use ranges::format::merging::{Merging, may_merge};
 use rpc::cluster::{ClusterRequest, Wish};
@@ -122,7 +122,7 @@ impl Merges {
         if right.span.start != *end || status.size_bytes + bytes > size_max {
             return true;
         }
-        if let Some((from, to)) = apart(&status.descriptor, &right) {
+        if let Some((from, to)) = colocating_move(&status.descriptor, &right, &self.contact.localities()) {
             let move_replica = || ClusterRequest::Move { range: right.id, wish: Wish::Replica { from, to } };
             let asked = self.placement.leader().ask(move_replica).await;
             tracing::debug!(%left, right = %right.id, %from, %to, ?asked, "neighbouring ranges are on different nodes");
@@ -337,14 +337,6 @@ fn attempt_of(range: &RangeDescriptor, merging: Merging) -> Attempt {
             Attempt { number: attempt, left_start, right_start: start, right_epoch: range.epoch }
         }
     }
-}
-
-/// A move of a replica of the right range that brings it closer to the left one.
-fn apart(left: &RangeDescriptor, right: &RangeDescriptor) -> Option<(NodeId, NodeId)> {
-    let is_on = |range: &RangeDescriptor, node: NodeId| range.replicas.iter().any(|replica| replica.node == node);
-    let from = right.replicas.iter().map(|replica| replica.node).find(|node| !is_on(left, *node))?;
-    let to = left.replicas.iter().map(|replica| replica.node).find(|node| !is_on(right, *node))?;
-    Some((from, to))
 }
 
 fn changed() -> KvError {
