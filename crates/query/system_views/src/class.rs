@@ -87,6 +87,8 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
     let builtin = virtual_relations::by_oid(table.oid);
     let (pages, rows) = statistics::size(cx, table).unwrap_or(if kind == 'S' { (1, 1.0) } else { (0, -1.0) });
     let natts = table.columns.iter().filter(|column| !column.hidden).count() as i16;
+    // An older release may have stored parameters for a partitioned table. They have no effect, and a dump with them would not load.
+    let options = if kind == 'p' { None } else { option_list(&table.options) };
     row! { pg_class;
         oid: table.oid,
         relname: &table.name,
@@ -118,7 +120,7 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
         relrewrite: Oid(0),
         relfrozenxid: Oid(0),
         relminmxid: Oid(0),
-        reloptions: option_list(&table.options),
+        reloptions: options,
         relpartbound: table.partition_of.map(|_| NodeTree::PartitionBound(table.oid)),
     }
 }

@@ -2,15 +2,20 @@
 //!
 //! They are stored as written, and read by `TableDescriptor::placement_rules`.
 
+use catalog::Persistence;
 use keyspace::Constraints;
 use sqlstate::{SqlError, SqlResult};
 
 /// Validates a placement parameter. Returns false for any other name.
-pub fn check(name: &str, value: &str) -> SqlResult<bool> {
+pub fn check(name: &str, value: &str, persistence: Persistence) -> SqlResult<bool> {
     match name {
         "replicas" => check_replicas(value)?,
         "constraints" | "leader_preference" => check_constraints(name, value)?,
         _ => return Ok(false),
+    }
+    // Placement follows the shared catalog, which has no temporary tables.
+    if matches!(persistence, Persistence::Temporary(_)) {
+        return Err(SqlError::not_supported(format!("parameter \"{name}\" on a temporary table")));
     }
     Ok(true)
 }

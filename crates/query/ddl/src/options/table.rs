@@ -1,9 +1,12 @@
 //! The storage parameters of a table.
 
+use catalog::{Persistence, RelationKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
-use crate::options::{Values, check_distinct, check_no_namespace, check_value, index, placement, ttl, value_of};
+use crate::options::{
+    Values, check_distinct, check_no_namespace, check_value, index, invalid, placement, ttl, value_of,
+};
 
 /// The parameters of a table that exist in the `toast` namespace too.
 fn vacuum_parameter(name: &str) -> Option<Values> {
@@ -40,7 +43,12 @@ fn table_parameter(name: &str) -> Option<Values> {
 }
 
 /// The parameters of a table as its descriptor stores them. They include Cairn's placement and TTL parameters.
-pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
+/// A partitioned table stores no rows, and has no parameters.
+pub fn of_table(
+    kind: &RelationKind,
+    persistence: Persistence,
+    settings: &[Setting],
+) -> SqlResult<Vec<(String, String)>> {
     check_distinct(settings)?;
     let mut options = Vec::new();
     for setting in settings {
@@ -59,9 +67,13 @@ pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
             }
             continue;
         }
+        if matches!(kind, RelationKind::Partitioned(_)) {
+            return Err(invalid(format!("unrecognized parameter \"{name}\""))
+                .with_hint("Specify storage parameters for the table's leaf partitions instead."));
+        }
         if name == "refresh" {
             check_refresh(&value)?;
-        } else if !placement::check(name, &value)? && !ttl::check(name, &value)? {
+        } else if !placement::check(name, &value, persistence)? && !ttl::check(name, &value)? {
             let checked = check_value(name, &value, table_parameter(name));
             checked.map_err(|error| index::hint_for_table(error, name))?;
         }

@@ -23,7 +23,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
         return Ok(());
     }
     let kind = match &create.partition_by {
-        Some(clause) => RelationKind::Partitioned(scheme::without_key(clause, &create.storage)?),
+        Some(clause) => RelationKind::Partitioned(scheme::without_key(clause)?),
         None => RelationKind::Table { storage: editor.table_storage().await? },
     };
     let mut table = start(editor, destination, &create.name.name, kind, &create.storage).await?;
@@ -77,7 +77,7 @@ pub async fn start(
     }
     options::check_table_access_method(storage.access_method.as_ref())?;
     options::check_tablespace(storage.tablespace.as_ref())?;
-    let options = options::table::of_table(&storage.options)?;
+    let options = options::table::of_table(&kind, destination.persistence, &storage.options)?;
     Ok(TableDescriptor { options, ..editor.new_relation(&destination, name.as_str(), kind).await? })
 }
 

@@ -117,14 +117,12 @@ impl Generator {
     }
 
     pub fn change_metadata(&mut self, table: usize) -> Option<Statement> {
+        let parameter = if self.partitioned[table] { "RESET (fillfactor)" } else { "SET (fillfactor = 70)" };
         let alter = format!("ALTER TABLE t{table}");
         Some(ddl(match self.below(14) {
             0 => format!("{alter} RENAME TO away; ALTER TABLE away RENAME TO t{table}"),
             1 | 2 => format!("{alter} SET SCHEMA {}", self.pick(&["fuzz", "moved"])),
-            3 => format!(
-                "{alter} {}",
-                self.pick(&["OWNER TO CURRENT_USER", "SET (fillfactor = 70)", "REPLICA IDENTITY FULL"])
-            ),
+            3 => format!("{alter} {}", self.pick(&["OWNER TO CURRENT_USER", parameter, "REPLICA IDENTITY FULL"])),
             4 => format!("{alter} {} ROW LEVEL SECURITY", self.pick(&["ENABLE", "DISABLE"])),
             5 => format!("CREATE POLICY {} ON t{table} USING (id > 0)", self.create(Kind::Policy, table, "policy")),
             6 => format!("DROP POLICY {} ON t{table}", self.dropped(Kind::Policy, table)?),

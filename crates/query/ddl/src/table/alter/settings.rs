@@ -15,10 +15,11 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
     match action {
         AlterTableAction::SetOptions(settings) => {
             let is_view = matches!(table.kind, RelationKind::View { .. });
-            options::merge(
-                &mut table.options,
-                if is_view { options::view::of_view(settings)? } else { options::table::of_table(settings)? },
-            );
+            let given = match is_view {
+                true => options::view::of_view(settings)?,
+                false => options::table::of_table(&table.kind, table.persistence, settings)?,
+            };
+            options::merge(&mut table.options, given);
             if is_view {
                 options::view::check_check_option(editor, &table)?;
             }

@@ -6,7 +6,7 @@ use catalog::{
 };
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, IndexExpr, PartitionBy, TableStorage};
+use syntax::ast::{self, IndexExpr, PartitionBy};
 use types::{SqlType, TypeCategory};
 
 use crate::Editor;
@@ -16,11 +16,7 @@ use crate::relation::partitions::key_columns;
 const KEY_COLUMNS_MAX: usize = 32;
 
 /// The scheme of a new table. [`set_key`] completes it once the table has columns.
-pub fn without_key(clause: &PartitionBy, storage: &TableStorage) -> SqlResult<PartitionScheme> {
-    if let Some(option) = storage.options.iter().find(|option| option.name.as_str() != "oids") {
-        let message = format!("unrecognized parameter \"{}\"", option.name);
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-    }
+pub fn without_key(clause: &PartitionBy) -> SqlResult<PartitionScheme> {
     if clause.keys.len() > KEY_COLUMNS_MAX {
         let message = format!("cannot partition using more than {KEY_COLUMNS_MAX} columns");
         return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
