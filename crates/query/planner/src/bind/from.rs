@@ -11,7 +11,7 @@ use types::SqlType;
 use types::casts::CastContext;
 
 use super::join::cross_join;
-use super::lookup::{QualifiedName, dotted};
+use super::lookup::{PG_CATALOG, QualifiedName, dotted};
 use super::scope::{Clause, Column, Level, Relation, Scope};
 use super::stage::any_column;
 use super::{Binder, literal};
@@ -209,10 +209,12 @@ impl Binder<'_> {
     }
 
     fn sample(&mut self, written: &ast::TableSample) -> SqlResult<TableSample> {
-        let QualifiedName { name: method_name, .. } = self.qualified_name(&written.method, written.at)?;
+        let QualifiedName { schema, name: method_name } = self.qualified_name(&written.method, written.at)?;
+        // Earlier releases ignored the qualifier, and their views must keep working.
+        let is_built_in = matches!(schema, None | PG_CATALOG) || self.expansion.stored.is_some();
         let method = match method_name {
-            "bernoulli" => SampleMethod::Bernoulli,
-            "system" => SampleMethod::System,
+            "bernoulli" if is_built_in => SampleMethod::Bernoulli,
+            "system" if is_built_in => SampleMethod::System,
             _ => {
                 let message = format!("tablesample method {} does not exist", dotted(&written.method));
                 return Err(self.error_at(written.at, sqlstate::UNDEFINED_OBJECT, message));

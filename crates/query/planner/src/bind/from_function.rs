@@ -76,7 +76,9 @@ impl Binder<'_> {
                     functions.push(TableFunction { call, columns, is_scalar: false });
                 }
                 // unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
-                ExprKind::Call(call) if is_unnest_of_several(call) && function.columns.is_empty() => {
+                ExprKind::Call(call)
+                    if self.is_unnest_of_several(call, function.expr.at) && function.columns.is_empty() =>
+                {
                     for array in &call.args {
                         let array = self.expr(array)?;
                         let call = self.builtin_call("unnest", vec![array], function.at)?;
@@ -107,6 +109,19 @@ impl Binder<'_> {
             }
         }
         Ok(functions)
+    }
+
+    /// Whether a call is the special form `unnest(a, b)`, and not a call of a function with that name.
+    fn is_unnest_of_several(&self, call: &ast::Call, at: ast::At) -> bool {
+        let Some((name, qualifiers)) = call.name.split_last() else { return false };
+        if name.text != "unnest" || call.args.len() < 2 || call.variadic || !call.arg_names.is_empty() {
+            return false;
+        }
+        // Earlier releases ignored the qualifier and these clauses, and their views must keep working.
+        if self.expansion.stored.is_some() {
+            return !matches!(self.referent(at), Some(Referent::Routine(_) | Referent::Type(_)));
+        }
+        qualifiers.last().is_none_or(|schema| schema.text == "pg_catalog") && !call.distinct && call.order_by.is_empty()
     }
 
     /// `name` is the column name for a scalar result that no OUT parameter names.
@@ -312,13 +327,6 @@ impl Binder<'_> {
             Some(Expr::Param { index: slot, ty })
         });
     }
-}
-
-fn is_unnest_of_several(call: &ast::Call) -> bool {
-    call.args.len() > 1
-        && !call.variadic
-        && call.arg_names.is_empty()
-        && call.name.last().is_some_and(|name| name.text == "unnest")
 }
 
 /// Whether the function builds its records for the result type that it is given, as `json_to_record` does.

@@ -111,7 +111,7 @@ impl<'a> QueryWriter<'a> {
             };
             aliases = aliases.get(width..).unwrap_or_default();
         }
-        if functions.ordinality && !functions.calls.iter().any(unnests_several) {
+        if functions.ordinality && !functions.calls.iter().any(|function| self.unnests_several(function)) {
             list.push_known(&mut self.naming, aliases.first().map_or("ordinality", Name::as_str));
         }
         has_changed.then_some(list)
@@ -124,10 +124,11 @@ impl<'a> QueryWriter<'a> {
         let current = functions::ExprDefinitions::function(&self.deparser.definitions(), FunctionId(oid.0));
         current.is_some_and(|current| Some(current.name()) != call.name.last().map(Name::as_str))
     }
-}
 
-/// Only the columns of the first array are recorded for such a call.
-fn unnests_several(function: &FunctionRef) -> bool {
-    matches!(&function.expr.kind, ExprKind::Call(call)
+    /// Only the columns of the first array are recorded for such a call.
+    fn unnests_several(&self, function: &FunctionRef) -> bool {
+        !matches!(self.referent(function.expr.at), Some(Referent::Routine(_) | Referent::Type(_)))
+            && matches!(&function.expr.kind, ExprKind::Call(call)
         if call.args.len() > 1 && call.name.last().is_some_and(|name| name.text == "unnest"))
+    }
 }

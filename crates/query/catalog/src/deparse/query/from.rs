@@ -9,7 +9,7 @@ use syntax::ast::{
 
 use super::column_lists::ColumnList;
 use super::naming::{Range, columns_differ};
-use super::{QueryWriter, dotted, name_list};
+use super::{QueryWriter, name_list};
 use crate::deparse::relation::join;
 use crate::descriptor::{Referent, RelationReference, StoredQuery, Table};
 use crate::quote::quote_ident;
@@ -89,7 +89,7 @@ impl<'a> QueryWriter<'a> {
                 writer.push_if(*only, "ONLY ");
                 let columns = writer.relation(name, alias.as_ref());
                 if let Some(sample) = sampled {
-                    writer.push(format!(" TABLESAMPLE {} ", dotted(&sample.method)));
+                    writer.push(format!(" TABLESAMPLE {} ", sample.method.last().map_or("", Name::as_str)));
                     writer.list("(", &sample.args, ")");
                     sample.seed.iter().for_each(|seed| writer.list(" REPEATABLE (", [seed], ")"));
                 }
