@@ -27,7 +27,7 @@ pub enum SettingValue {
     /// A word: `true`, `on`, `off`, a name.
     Word(String),
     Text(String),
-    /// As written, sign included.
+    /// With its sign. A 32-bit integer is in canonical form, and any other number is as written.
     Number(String),
     List(Vec<SettingValue>),
 }

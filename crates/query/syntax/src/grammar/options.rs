@@ -36,10 +36,10 @@ impl Parser<'_> {
         }
         if self.is_operator("-") || self.is_operator("+") {
             let sign = if self.advance().text(self.source) == "-" { "-" } else { "" };
-            return self.number_text().map(|digits| SettingValue::Number(format!("{sign}{digits}")));
+            return self.number_text().map(|digits| number_value(format!("{sign}{digits}")));
         }
         if matches!(self.peek(), TokenKind::Integer | TokenKind::Decimal) {
-            return self.number_text().map(SettingValue::Number);
+            return self.number_text().map(number_value);
         }
         self.label().map(|name| SettingValue::Word(name.text))
     }
@@ -55,4 +55,9 @@ impl Parser<'_> {
         let value = if ends { None } else { Some(self.setting_value()?) };
         Ok(Setting { namespace: None, name, value })
     }
+}
+
+/// As in PostgreSQL, a 32-bit integer loses its leading zeros. A setting would read them as the prefix of an octal number.
+fn number_value(text: String) -> SettingValue {
+    SettingValue::Number(text.parse::<i32>().map_or(text, |value| value.to_string()))
 }
