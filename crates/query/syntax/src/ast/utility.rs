@@ -30,9 +30,10 @@ pub enum Utility {
     },
     /// `SET TRANSACTION SNAPSHOT 'id'`
     SetTransactionSnapshot(String),
-    /// `SET SESSION CHARACTERISTICS AS TRANSACTION …`
+    /// `SET [LOCAL] SESSION CHARACTERISTICS AS TRANSACTION …`
     SetSessionCharacteristics {
         modes: Vec<TransactionMode>,
+        local: bool,
     },
     SetConstraints {
         names: Vec<ObjectName>,

@@ -27,6 +27,27 @@ const AT_TIME_ZONE: Power = 11;
 const COLLATE: Power = 12;
 const SIGN: Power = 13;
 
+/// The reserved words that can follow a select list. None of them can follow an operator.
+const AFTER_TARGETS: [Kw; 17] = [
+    Kw::Into,
+    Kw::From,
+    Kw::Where,
+    Kw::Group,
+    Kw::Having,
+    Kw::Window,
+    Kw::Union,
+    Kw::Intersect,
+    Kw::Except,
+    Kw::Order,
+    Kw::Limit,
+    Kw::Offset,
+    Kw::Fetch,
+    Kw::For,
+    Kw::On,
+    Kw::Returning,
+    Kw::With,
+];
+
 /// The contents of a pair of parentheses.
 pub enum Parenthesized {
     Query(Box<Subquery>),
@@ -37,6 +58,23 @@ impl Parser<'_> {
     /// `a_expr`
     pub(crate) fn expression(&mut self) -> SyntaxResult<Expr> {
         self.nested(|parser| parser.climb(LOOSEST, false))
+    }
+
+    /// `a_expr` in a select list, where an alias may follow without AS.
+    pub(crate) fn target_expression(&mut self) -> SyntaxResult<Expr> {
+        let outer = self.target_depth.replace(self.depth + 1);
+        let expr = self.expression();
+        self.target_depth = outer;
+        expr
+    }
+
+    /// Whether the next word is an alias although it could be an operator, as in `SELECT 1 and FROM t`.
+    fn is_at_alias(&self) -> bool {
+        if self.target_depth != Some(self.depth) || !self.could_be_bare_label() {
+            return false;
+        }
+        matches!(self.peek_at(1), TokenKind::Comma | TokenKind::RightParen | TokenKind::Semicolon | TokenKind::End)
+            || self.is_one_of_at(1, &AFTER_TARGETS)
     }
 
     /// `b_expr`: without AND, OR, NOT, IS NULL, IN, LIKE, BETWEEN.
@@ -90,7 +128,7 @@ impl Parser<'_> {
         let mut closed: Option<Power> = None;
         loop {
             let Some(power) = self.infix_power(restricted) else { return Ok(left) };
-            if power < min {
+            if power < min || self.is_at_alias() {
                 return Ok(left);
             }
             if closed == Some(power) {
@@ -186,7 +224,7 @@ impl Parser<'_> {
     fn chain(&mut self, left: Expr, keyword: Kw, power: Power, make: fn(Vec<Expr>) -> ExprKind) -> SyntaxResult<Expr> {
         let at = self.at();
         let mut list = vec![left];
-        while self.take_kw(keyword) {
+        while !self.is_at_alias() && self.take_kw(keyword) {
             list.push(self.operand(power + 1, false)?);
         }
         Ok(Expr::new(make(list), at))

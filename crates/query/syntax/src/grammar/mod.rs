@@ -39,6 +39,8 @@ pub struct Parser<'a> {
     next: usize,
     /// How many productions that may nest are open.
     depth: u32,
+    /// The `depth` of the outermost operators of the select list item that is being parsed.
+    target_depth: Option<u32>,
     /// The height of the tallest tree built since the current production began.
     height: u32,
     /// The number of names that have been made up for subqueries without an alias.
@@ -51,7 +53,16 @@ impl<'a> Parser<'a> {
     /// `tokens` are those of `source`, `End` last.
     pub(crate) fn new(source: &'a str, tokens: &'a [Token]) -> Parser<'a> {
         assert!(tokens.last().is_some_and(|token| token.kind == TokenKind::End), "the token list has an end");
-        Parser { source, tokens, next: 0, depth: 0, height: 0, unnamed_subqueries: 0, parameter: None }
+        Parser {
+            source,
+            tokens,
+            next: 0,
+            depth: 0,
+            target_depth: None,
+            height: 0,
+            unnamed_subqueries: 0,
+            parameter: None,
+        }
     }
 
     /// Runs a production that may contain itself: limits the recursion depth and the height of the tree.

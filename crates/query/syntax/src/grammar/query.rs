@@ -311,7 +311,7 @@ impl Parser<'_> {
             if parser.take_operator("*") {
                 return Ok(Target { expr: Expr::new(ExprKind::Star(Vec::new()), at), alias: None });
             }
-            let expr = parser.expression()?;
+            let expr = parser.target_expression()?;
             let is_named = parser.take_kw(Kw::As) || parser.could_be_bare_label();
             let alias = if is_named { Some(parser.label()?) } else { None };
             Ok(Target { expr, alias })

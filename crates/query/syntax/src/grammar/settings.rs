@@ -20,17 +20,18 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::Transaction, Kw::Snapshot]) {
             return Ok(Utility::SetTransactionSnapshot(self.string()?));
         }
+        let local = self.take_unless_prefix(Kw::Local);
+        let is_clause = self.is_at(1, Kw::Authorization) || self.is_at(1, Kw::Characteristics) && self.is_at(2, Kw::As);
+        if !local && !is_clause {
+            self.take_unless_prefix(Kw::Session);
+        }
         if self.take_kws(&[Kw::Session, Kw::Characteristics, Kw::As, Kw::Transaction]) {
             let (modes, system_time) = self.transaction_modes(true)?;
             if system_time.is_some() {
                 let what = "AS OF SYSTEM TIME for all transactions of a session";
                 return Err(SyntaxError::not_supported(what));
             }
-            return Ok(Utility::SetSessionCharacteristics { modes });
-        }
-        let local = self.take_unless_prefix(Kw::Local);
-        if !local && !self.is_at(1, Kw::Authorization) {
-            self.take_unless_prefix(Kw::Session);
+            return Ok(Utility::SetSessionCharacteristics { modes, local });
         }
         if self.take_unless_prefix(Kw::Transaction) {
             let (modes, system_time) = self.transaction_modes(true)?;

@@ -59,9 +59,9 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<Option<&
             history::read_at(cx, at)?;
             "SET"
         }
-        Utility::SetSessionCharacteristics { modes } => {
+        Utility::SetSessionCharacteristics { modes, local } => {
             transaction::ensure_block(session);
-            modes.iter().for_each(|mode| set_default(cx, *mode));
+            modes.iter().for_each(|mode| set_default(cx, *mode, *local));
             "SET"
         }
         _ => return Ok(None),
@@ -120,13 +120,13 @@ fn find_savepoint(cx: &StatementContext, what: &str, name: &str) -> SqlResult<us
 }
 
 /// SET SESSION CHARACTERISTICS changes the defaults of later transactions.
-fn set_default(cx: &StatementContext, mode: TransactionMode) {
+fn set_default(cx: &StatementContext, mode: TransactionMode, local: bool) {
     let (name, value) = match mode {
         TransactionMode::Isolation(level) => ("default_transaction_isolation", Value::Text(level.sql().into())),
         TransactionMode::ReadOnly(read_only) => ("default_transaction_read_only", Value::Bool(read_only)),
         TransactionMode::Deferrable(deferrable) => ("default_transaction_deferrable", Value::Bool(deferrable)),
     };
-    cx.state().settings(|settings| settings.put(SettingId::of(name), Some(value), false));
+    cx.state().settings(|settings| settings.put(SettingId::of(name), Some(value), local));
 }
 
 /// The timestamp of an AS OF SYSTEM TIME clause.

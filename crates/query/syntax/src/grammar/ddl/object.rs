@@ -42,6 +42,8 @@ impl Parser<'_> {
             drop.member = Some(self.name()?);
             self.expect_kw(Kw::On)?;
             drop.names = vec![self.object_name()?];
+        } else if kind == ObjectKind::Role {
+            drop.names = self.list(|parser| parser.non_reserved().map(ObjectName::unqualified))?;
         } else {
             drop.names = self.list(|parser| parser.name_of(kind))?;
         }
