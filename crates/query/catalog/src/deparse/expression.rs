@@ -301,6 +301,10 @@ impl<'a> ExprWriter<'a> {
             {
                 self.list(&format!("EXTRACT({field} FROM "), [source], ")");
             }
+            (_, [name, index]) if builtin_name(function) == "name_subscript" => {
+                self.container(name);
+                self.list("[", [index], "]");
+            }
             _ => self.function_call(Oid(function.0), args),
         }
     }

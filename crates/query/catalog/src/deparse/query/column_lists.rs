@@ -117,7 +117,14 @@ impl<'a> QueryWriter<'a> {
         has_changed.then_some(list)
     }
 
+    /// Whether the printed call would give its column another name than the written one did.
     fn is_renamed(&self, function: &Expr) -> bool {
+        // A field selection or a cast in the form of a call is printed within COALESCE.
+        if matches!(function.kind, ExprKind::Call(_))
+            && matches!(self.referent(function.at), Some(Referent::Field { .. } | Referent::Type(_)))
+        {
+            return true;
+        }
         let (ExprKind::Call(call), Some(Referent::Routine(oid))) = (&function.kind, self.referent(function.at)) else {
             return false;
         };
