@@ -35,6 +35,8 @@ pub struct CancelToken {
     deadline: Mutex<Option<(Mono, Env)>>,
     /// Spares [`CancelToken::check`] the lock while there is no deadline.
     has_deadline: AtomicBool,
+    /// An exception handler has caught the expiry of the last deadline.
+    is_timeout_caught: AtomicBool,
 }
 
 impl CancelToken {
@@ -44,6 +46,7 @@ impl CancelToken {
             changed: Notify::new(),
             deadline: Mutex::new(None),
             has_deadline: AtomicBool::new(false),
+            is_timeout_caught: AtomicBool::new(false),
         })
     }
 
@@ -74,6 +77,7 @@ impl CancelToken {
     pub fn set_deadline(&self, deadline: Mono, env: &Env) {
         *self.deadline.lock() = Some((deadline, env.clone()));
         self.has_deadline.store(true, Ordering::Relaxed);
+        self.is_timeout_caught.store(false, Ordering::Relaxed);
     }
 
     pub fn clear_deadline(&self) {
@@ -88,13 +92,30 @@ impl CancelToken {
     /// Drops a cancel request that arrived before this statement.
     pub fn start_statement(&self) {
         self.clear_deadline();
-        // A terminated session stays terminated.
-        let _already = self.request.compare_exchange(
-            Request::Cancel as u8,
-            Request::None as u8,
-            Ordering::Relaxed,
-            Ordering::Relaxed,
-        );
+        self.take_cancel_request();
+    }
+
+    /// Lets the statement continue if `caught` is the error of its cancel request or its timeout. As in PostgreSQL, each of
+    /// them is raised only once.
+    pub fn resume_after(&self, caught: &SqlError) {
+        let is_pending = caught.state() == sqlstate::QUERY_CANCELED
+            && self.check().is_err_and(|pending| pending.0.message == caught.0.message);
+        if is_pending && !self.take_cancel_request() {
+            self.clear_deadline();
+            self.is_timeout_caught.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether the statement has resumed after its timeout.
+    pub fn is_timeout_caught(&self) -> bool {
+        self.is_timeout_caught.load(Ordering::Relaxed)
+    }
+
+    /// Drops a cancel request, and returns whether there was one. A terminated session stays terminated.
+    fn take_cancel_request(&self) -> bool {
+        self.request
+            .compare_exchange(Request::Cancel as u8, Request::None as u8, Ordering::Relaxed, Ordering::Relaxed)
+            .is_ok()
     }
 
     fn request(&self, request: Request) {

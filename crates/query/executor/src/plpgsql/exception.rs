@@ -29,6 +29,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let Some(handler) = exceptions.handlers.iter().find(|handler| catches(&handler.conditions)) else {
             return Err(error);
         };
+        self.runtime.resume_after(&error);
         self.invalidate();
         self.runtime.roll_back_subtransaction(subtransaction).await?;
         self.frame.follow(self.runtime.catalog());

@@ -6,7 +6,7 @@ use catalog::Catalog;
 use env::BoxFuture;
 use functions::Expr;
 use planner::bind::Variables;
-use sqlstate::{Notice, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
 use types::{Collation, Datum, Row, SqlType};
 
@@ -112,6 +112,9 @@ pub trait Runtime: Send + Sync {
     fn begin_subtransaction(&self) -> BoxFuture<'_, SqlResult<Self::Subtransaction>>;
 
     fn roll_back_subtransaction(&self, subtransaction: Self::Subtransaction) -> BoxFuture<'_, SqlResult<()>>;
+
+    /// Reports that a handler has caught `error`. A cancel request or a timeout that raised it no longer ends the statement.
+    fn resume_after(&self, error: &SqlError);
 
     /// Commits or rolls back, and begins the next transaction.
     fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>>;

@@ -199,6 +199,13 @@ impl Runtime for StatementRuntime {
         Box::pin(subtransaction.rollback())
     }
 
+    fn resume_after(&self, error: &SqlError) {
+        // The deadline of a proxy session is not the client's timeout. It must return the statement to the gateway.
+        if !self.cx.state().is_proxy() {
+            self.cx.state().cancel.resume_after(error);
+        }
+    }
+
     fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>> {
         if commit { Box::pin(self.cx.commit(chain)) } else { Box::pin(self.cx.rollback(chain)) }
     }

@@ -52,6 +52,9 @@ impl StatementContext {
                 Some(deadline) => self.env().sleep(deadline.since(self.env().now())).await,
                 None => std::future::pending().await,
             }
+            if self.state().cancel.is_timeout_caught() {
+                std::future::pending::<()>().await;
+            }
         };
         tokio::select! {
             biased;
