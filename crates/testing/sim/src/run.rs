@@ -17,7 +17,7 @@ use crate::report::Counts;
 use crate::rhythm::Rhythm;
 use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs};
 use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs};
-use crate::{Fault, Gateway, Outcome, SimReport, Violation, World};
+use crate::{Fault, Gateway, Outcome, Random, SimReport, Violation, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimOptions {
@@ -67,6 +67,16 @@ impl SimOptions {
             workloads: None,
             sabotage: None,
         }
+    }
+
+    /// The workloads of the run. One seed in seven adds [`Kind::Replicas`], except with a mutation, whose detection may
+    /// need the permanent losses that this workload rules out.
+    fn choose_workloads(&self, random: &mut Random) -> Vec<Kind> {
+        let mut drawn = Kind::draw(random);
+        if self.seed % 7 == 4 && self.nodes > 1 && self.sabotage.is_none() {
+            drawn.push(Kind::Replicas);
+        }
+        self.workloads.clone().unwrap_or(drawn)
     }
 }
 
@@ -137,15 +147,18 @@ struct Run {
     one_lease: OneLease,
     log_matching: LogMatching,
     under_faults: Cell<Duration>,
+    /// True while a table may ask for a single replica.
+    changes_replicas: Cell<bool>,
 }
 
 impl Run {
     fn new(world: &World, options: &SimOptions) -> Run {
         let mut random = world.split_random();
         let clocks = draw_clocks(options.seed, options.nodes, &mut random);
-        let (knobs, drawn) = (draw_knobs(&mut random), Kind::draw(&mut random));
-        let kinds = options.workloads.as_ref().unwrap_or(&drawn);
-        let cluster = SimCluster::new(world, fit_knobs(knobs, kinds), &clocks);
+        let (knobs, kinds) = (draw_knobs(&mut random), options.choose_workloads(&mut random));
+        let changes_replicas = kinds.contains(&Kind::Replicas);
+        let may_lose = options.first_nodes >= 3 && !changes_replicas;
+        let cluster = SimCluster::new(world, fit_knobs(knobs, &kinds), &clocks);
         if kinds.contains(&Kind::Regions) {
             cluster.divide_into_regions();
         }
@@ -157,7 +170,7 @@ impl Run {
         Run {
             world: world.clone(),
             options: options.clone(),
-            saboteur: Saboteur::new(world, &cluster, split_keys, options.only_faults.clone(), options.first_nodes >= 3),
+            saboteur: Saboteur::new(world, &cluster, split_keys, options.only_faults.clone(), may_lose),
             cluster,
             bank,
             on_call,
@@ -169,6 +182,7 @@ impl Run {
             one_lease: OneLease,
             log_matching: LogMatching::default(),
             under_faults: Cell::default(),
+            changes_replicas: Cell::new(changes_replicas),
         }
     }
 
@@ -310,6 +324,7 @@ impl Run {
             return self.world.violation("healing", what);
         }
         self.audit().await;
+        self.until_default_replicas().await;
         self.until_cleared().await;
         self.look();
         self.until_damage_is_mended().await;
@@ -323,6 +338,19 @@ impl Run {
             check_tiling(&self.world, &cluster_state);
         }
         self.compare().await;
+    }
+
+    /// Waits until the tables whose `replicas` the audit has reset are replicated like all others.
+    async fn until_default_replicas(&self) {
+        if !self.changes_replicas.replace(false) {
+            return;
+        }
+        // Until placement has the new rules, a range may still shrink.
+        self.world.sleep(SETTLING).await;
+        if !self.until_repaired().await {
+            self.world
+                .violation("healing", format!("ranges do not regain their replicas: {}", self.cluster.describe()));
+        }
     }
 
     /// A node that does not return is replaced if there is a spare one. No row may be lost either way.
@@ -345,11 +373,12 @@ impl Run {
     }
 
     /// Keeps one node down until the others have served every range. If a replica is lost or damaged, that is the failure.
+    /// No node stays down while a range may have a single replica.
     async fn serve_without(&self, node: usize) {
         let has_lost_data =
             !self.cluster.lost().is_empty() || self.world.had(Fault::BadBlock) || self.world.had(Fault::StrayRow);
         let has_defects = self.cluster.nodes().any(|(_, node)| !node.store().defects().is_empty());
-        if self.options.first_nodes >= 3 && !has_lost_data && !has_defects {
+        if self.options.first_nodes >= 3 && !has_lost_data && !has_defects && !self.changes_replicas.get() {
             self.cluster.crash(node);
         }
         check_majority_serves(&self.world, &self.cluster, SERVING).await;
@@ -358,10 +387,11 @@ impl Run {
 
     /// Waits for repair, and does the operator's part of it.
     async fn until_repaired(&self) -> bool {
+        let voters = if self.changes_replicas.get() { 1 } else { self.options.nodes.min(3) };
         let deadline = self.world.elapsed() + HEALING;
         while self.world.elapsed() < deadline {
             self.saboteur.expire_drains().await;
-            if self.cluster.until_whole(self.options.nodes.min(3), Duration::from_secs(1)).await {
+            if self.cluster.until_whole(voters, Duration::from_secs(1)).await {
                 return true;
             }
         }

@@ -12,6 +12,15 @@ fn a_single_node_is_clean() {
 }
 
 #[test]
+fn five_nodes_are_clean_while_tables_change_their_replicas() {
+    let options = SimOptions::new(4);
+    assert_eq!(options.nodes, 5);
+    let report = simulate(&options);
+    assert!(report.recorded.contains_key("replicas"), "{report}");
+    assert!(report.is_clean() && report.too_thin().is_none(), "{report}");
+}
+
+#[test]
 fn seeds_are_clean_and_repeatable() {
     if let Ok(filter) = std::env::var("CAIRN_LOG") {
         tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();

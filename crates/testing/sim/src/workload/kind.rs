@@ -23,6 +23,7 @@ use super::queue::Queue;
 use super::recorder::{Recorded, Recorder};
 use super::regions::Regions;
 use super::register::Register;
+use super::replicas;
 use super::reports::Reports;
 use super::rewrites;
 use super::scripted::Scripted;
@@ -65,6 +66,7 @@ pub enum Kind {
     Regions,
     Prepared,
     Branches,
+    Replicas,
 }
 
 impl Kind {
@@ -130,6 +132,7 @@ impl Kind {
             Kind::Vectors => "vectors",
             Kind::Regions => "regions",
             Kind::Prepared => "prepared",
+            Kind::Replicas => "replicas",
         }
     }
 
@@ -189,6 +192,7 @@ impl Kind {
             Kind::Vectors => Scripted::boxed(world, &vectors::VECTORS),
             Kind::Regions => Regions::boxed(world),
             Kind::Prepared => Prepared::boxed(world),
+            Kind::Replicas => Scripted::boxed(world, &replicas::REPLICAS),
         }
     }
 }
@@ -203,7 +207,8 @@ impl FromStr for Kind {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Kind, String> {
-        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED).chain(Kind::OCCASIONAL.iter().map(|(kind, _)| *kind));
+        let occasional = || Kind::OCCASIONAL.iter().map(|(kind, _)| *kind);
+        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED).chain(occasional()).chain([Kind::Replicas]);
         all().find(|kind| kind.name() == name).ok_or_else(|| {
             let names: Vec<&str> = all().map(Kind::name).collect();
             format!("there are {}", names.join(", "))

@@ -34,6 +34,7 @@ mod prepared;
 mod queue;
 mod regions;
 mod register;
+mod replicas;
 mod reports;
 mod rewrites;
 mod scripted;
