@@ -13,6 +13,7 @@
 //! * **Writes of rows are rejected** if no majority of the range's voters has space, or if the leader's node is full.
 //!   Deletions are always accepted, because they are the way to free space.
 //! * **The system range** is exempt. It is small, and the cluster cannot work without it.
+//! * A replica in a **joint configuration** takes entries until that has ended.
 //! * The leader of the system range reports which nodes are low or unresponsive (`node/heartbeat.rs`). Without such a
 //!   report no follower rejects entries.
 

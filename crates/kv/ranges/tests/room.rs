@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster};
-use keyspace::NodeId;
+use crate::cluster::{self, Client, Cluster};
+use keyspace::{NodeId, ReplicaId};
 use rpc::KvError;
+use rpc::range::AdminRequest;
 
 const PLENTY_MIB: u64 = 10_000;
 /// Below the reserve of 256 MiB.
@@ -90,4 +91,17 @@ async fn a_full_follower_appends_when_the_quorum_needs_it() {
         cluster.store(node).learn_silent([NodeId(other)].into());
     }
     client.put("k", "with it").await.unwrap();
+}
+
+/// The leader is a majority of the new voters, but cannot end the joint configuration without one of the old ones.
+#[tokio::test(start_paused = true)]
+async fn full_followers_append_until_their_removal_is_complete() {
+    let (cluster, client) = three_nodes(4).await;
+    let leader = cluster.leader("k").await;
+    let removed = [1 + leader % 3, 1 + (leader + 1) % 3];
+    fill(&cluster, &removed, FULL_MIB).await;
+    let remove = removed.map(|node| ReplicaId(200 + node)).to_vec();
+    client.admin("k", AdminRequest::ChangeReplicas { add: Vec::new(), remove }).await.unwrap();
+    cluster::until("the removal", || removed.iter().all(|node| cluster.replica(*node, 2).is_none())).await;
+    client.put("k", "after").await.unwrap();
 }

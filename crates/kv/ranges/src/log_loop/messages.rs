@@ -144,6 +144,8 @@ fn admit(shared: &Shared, peer: &mut Peer, from: (NodeId, ReplicaId), to: Replic
     if let PeerMessage::Raft(message) = message
         && !message.entries.is_empty()
         && shared.disk_space.holds_back(peer.descriptor())
+        // The descriptor has only the new voters, but a joint configuration needs a majority of the old ones too.
+        && !peer.consensus.is_joint()
     {
         probe!("append_dropped_on_full_disk");
         return false;
