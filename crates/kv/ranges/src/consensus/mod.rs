@@ -426,6 +426,11 @@ impl Consensus {
             self.election_timeout = 0;
             return Ok(());
         }
+        // A sole voter wins without waiting for a sync, and raft asserts that a new leader's log is durable.
+        if self.is_sole_voter() && self.raft.raft.raft_log.persisted < self.last_index() {
+            self.election_timeout = 0;
+            return Ok(());
+        }
         self.commit_earlier_changes()?;
         probe!("campaigned");
         self.raft.raft.election_elapsed = 0;

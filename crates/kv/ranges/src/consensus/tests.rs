@@ -348,6 +348,26 @@ fn a_backlog_is_applied_before_an_election() {
     assert!(member.consensus.is_leader(), "and then it waits for nothing more");
 }
 
+/// A replica can become the sole voter as a follower, with entries that still wait for its disk.
+#[test]
+fn a_sole_voter_campaigns_once_its_log_is_durable() {
+    let (mut story, mut told) = (open_group(&[1]), String::new());
+    let member = story.member(1).unwrap();
+    member.consensus.campaign(member.now).unwrap();
+    story.run_all(&mut told).unwrap();
+    story.member(1).unwrap().consensus.propose(vec![b"unsynced".to_vec()]).unwrap();
+    story.poll(1, &mut told).unwrap();
+
+    let member = story.member(1).unwrap();
+    member.consensus.step_down();
+    member.consensus.campaign(member.now).unwrap();
+    assert!(!member.consensus.is_leader());
+    story.run_all(&mut told).unwrap();
+    let member = story.member(1).unwrap();
+    member.consensus.tick(member.now + TICK, &mut draw(1)).unwrap();
+    assert!(member.consensus.is_leader());
+}
+
 #[test]
 fn no_replica_campaigns_two_membership_changes_behind() {
     for (changes, is_told_to) in [(1, false), (2, false), (1, true), (2, true)] {
