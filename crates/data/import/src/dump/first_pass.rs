@@ -1,5 +1,6 @@
 //! The first pass over a dump: it collects the definitions, and what each column holds.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::{Encoding, UTF_8};
@@ -35,6 +36,8 @@ pub struct FirstPass<'a> {
     is_encoding_given: bool,
     /// `mysqldump` switches to UTF-8 around each definition, whatever the encoding of the rows is.
     has_utf8_definitions: bool,
+    /// A character may end with the byte of a backslash, which the dump then does not escape.
+    may_hide_backslashes: bool,
     /// The settings in effect under which rows would be misread, each with its error.
     unsupported_settings: BTreeMap<&'static str, Error>,
 }
@@ -56,6 +59,7 @@ impl FirstPass<'_> {
             has_rows: false,
             is_encoding_given,
             has_utf8_definitions: false,
+            may_hide_backslashes: false,
             unsupported_settings,
         };
         while let Some(statement) = statements.next()? {
@@ -65,6 +69,7 @@ impl FirstPass<'_> {
     }
 
     fn add(&mut self, statement: Statement) -> Result<(), Error> {
+        self.check_backslashes(&statement)?;
         let words = statement.keywords();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let understood = match words[..] {
@@ -94,6 +99,25 @@ impl FirstPass<'_> {
             _ => None,
         };
         understood.ok_or_else(|| unsupported(&statement))
+    }
+
+    fn decode<'s>(&self, statement: &'s Statement) -> Cow<'s, str> {
+        let is_utf8 = self.has_utf8_definitions && std::str::from_utf8(&statement.text).is_ok();
+        let encoding = if is_utf8 { UTF_8 } else { self.dump.encoding() };
+        encoding.decode_without_bom_handling(&statement.text).0
+    }
+
+    /// Fails if a part of a character would be taken for an escape.
+    fn check_backslashes(&self, statement: &Statement) -> Result<(), Error> {
+        let count = |bytes: &[u8]| bytes.iter().filter(|byte| **byte == b'\\').count();
+        if self.may_hide_backslashes && count(self.decode(statement).as_bytes()) != count(&statement.text) {
+            return Err(Error::Unreadable(format!(
+                "line {}: a character of the statement ends with the byte of a backslash; \
+                 write the dump with --default-character-set=utf8mb4",
+                statement.line
+            )));
+        }
+        Ok(())
     }
 
     fn track(&mut self, end: &'static str, is_open: bool) -> Option<()> {
@@ -129,11 +153,11 @@ impl FirstPass<'_> {
                 self.has_utf8_definitions = name.starts_with("UTF8");
                 return Some(());
             }
-            // A character may end with the byte of a backslash, which the dump then does not escape.
-            ["NAMES", "SJIS" | "CP932" | "GBK" | "GB18030" | "BIG5", ..] if self.dump.encoding != Some(UTF_8) => {
-                return None;
+            ["NAMES", name, ..] if self.is_encoding_given => {
+                self.may_hide_backslashes = matches!(name, "SJIS" | "CP932" | "GBK" | "GB18030" | "BIG5");
+                return Some(());
             }
-            ["NAMES", name, ..] if !self.is_encoding_given && name != "BINARY" => {
+            ["NAMES", name, ..] if name != "BINARY" => {
                 let encoding = match name.starts_with("UTF8") {
                     true => None,
                     false => Some(Encoding::for_label(name.as_bytes()).filter(|it| it.is_single_byte())?),
@@ -154,9 +178,7 @@ impl FirstPass<'_> {
     }
 
     fn define(&mut self, statement: &Statement, words: &[&str]) -> Result<(), Error> {
-        let is_utf8 = self.has_utf8_definitions && std::str::from_utf8(&statement.text).is_ok();
-        let encoding = if is_utf8 { UTF_8 } else { self.dump.encoding() };
-        let text = encoding.decode_without_bom_handling(&statement.text).0;
+        let text = self.decode(statement);
         let kind = words.iter().find(|word| ["TABLE", "INDEX", "SEQUENCE"].contains(word) || PROGRAMS.contains(word));
         let kind = kind.ok_or_else(|| unsupported(statement))?.to_lowercase();
         let definition = Definition::tokenize(&text, self.dump.dialect)
@@ -184,7 +206,7 @@ impl FirstPass<'_> {
 
     /// A dump drops each object before it creates it, which needs no action. `None` if the statement would take back rows.
     fn drop_objects(&mut self, statement: &Statement, kind: &str) -> Option<()> {
-        let text = self.dump.encoding().decode_without_bom_handling(&statement.text).0;
+        let text = self.decode(statement);
         let definition = Definition::tokenize(&text, self.dump.dialect).ok()?;
         for (qualifier, name) in definition.names_after(kind)? {
             let database = qualifier.filter(|_| self.database.is_some()).or_else(|| self.database.clone());

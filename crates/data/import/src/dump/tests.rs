@@ -192,16 +192,19 @@ fn the_type_of_a_generated_column_holds_its_values() {
 }
 
 #[test]
-fn a_dump_whose_characters_may_end_with_a_backslash_is_refused() {
-    let problem = |names: &str, encoding: &str| {
-        let dump = format!("-- MySQL dump\nSET NAMES {names}; CREATE TABLE t (a text);");
+fn a_character_that_ends_with_a_backslash_is_refused() {
+    let problem = |names: &str, encoding: &str, value: &[u8]| {
+        let start = format!("-- MySQL dump\nSET NAMES {names}; CREATE TABLE t (a text);\nINSERT INTO t VALUES ('");
         let options = Options { encoding: Some(encoding.to_owned()), ..Options::default() };
-        with_source(dump.as_bytes(), |source| Dump::of(source, Dialect::MySql, &options).err().map(|it| it.to_string()))
+        with_source(&[start.as_bytes(), value, b"');".as_slice()].concat(), |source| {
+            Dump::of(source, Dialect::MySql, &options).err().map(|it| it.to_string())
+        })
     };
-    assert!(problem("sjis", "shift_jis").unwrap().starts_with("line 2:"));
+    assert!(problem("sjis", "shift_jis", b"\x95\\\x8e\xa6").unwrap().starts_with("line 3: a character"));
+    assert_eq!(problem("sjis", "shift_jis", b"\x8e\xa6\\n"), None);
     // The first was converted afterwards, and the second escapes each byte on its own.
-    assert_eq!(problem("sjis", "utf-8"), None);
-    assert_eq!(problem("latin1", "shift_jis"), None);
+    assert_eq!(problem("sjis", "utf-8", "表\\n".as_bytes()), None);
+    assert_eq!(problem("latin1", "shift_jis", b"\x95\\\\\x8e\xa6"), None);
 }
 
 #[test]
