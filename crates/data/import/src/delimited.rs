@@ -27,14 +27,19 @@ struct Splitter {
     position: Position,
 }
 
-pub(crate) fn next_record(lines: &mut Lines, separator: char, quoting: Quoting) -> Result<Option<Record>, Error> {
+/// With `keeps_returns`, a carriage return without a line feed is part of a value.
+pub(crate) fn next_record(
+    lines: &mut Lines,
+    separator: char,
+    quoting: Quoting,
+    keeps_returns: bool,
+) -> Result<Option<Record>, Error> {
     let (mut splitter, number) = (Splitter { quoting, ..Splitter::default() }, lines.number + 1);
     let push = if quoting == Quoting::Backslash { Splitter::push_escaped } else { Splitter::push };
     while let Some(line) = lines.next()?.filter(|_| splitter.record.raw.len() <= RECORD_BYTES_MAX) {
         let content = line.trim_end_matches(['\r', '\n']);
         content.chars().for_each(|letter| push(&mut splitter, letter, separator));
-        // MySQL escapes the line feeds of a value, but not its carriage returns.
-        let has_return_in_value = quoting == Quoting::Backslash && line.ends_with('\r');
+        let has_return_in_value = keeps_returns && line.ends_with('\r');
         if !(has_return_in_value || matches!(splitter.position, Position::InQuotes | Position::AfterBackslash)) {
             splitter.record.raw.push_str(content);
             splitter.end_cell();

@@ -20,6 +20,8 @@ pub(crate) struct Layout {
     pub last_skipped_line: u64,
     pub titles: usize,
     pub quoting: Quoting,
+    /// Only a line feed ends a row. MySQL escapes the line feeds of a value, but not its carriage returns.
+    pub keeps_returns: bool,
     /// The file's writer quotes all text, so quotes say nothing about a value.
     pub quotes_everything: bool,
     pub keeps_empty_rows: bool,
@@ -39,14 +41,16 @@ impl Layout {
             Header::OnLine(line) => line,
             Header::Find | Header::Absent => 1 + u64::from(declared.is_some()),
         };
-        let sample = |separator| sample(source, encoding, separator, quoting, first_line);
+        let keeps_returns = quoting == Quoting::Backslash && source.has_line_feed()?;
+        let sample = |separator| sample(source, encoding, separator, quoting, keeps_returns, first_line);
         let known = options.separator.or(declared).or_else(|| separator_of_header(sample, options.header, table));
         let separator = known.map_or_else(|| likeliest_separator(sample), Ok)?;
         let records = sample(separator)?;
         let Some(first) = records.first() else { return Err(Error::Unreadable("it has no rows".to_owned())) };
         let keeps_empty_rows = options.keeps_empty_rows || quoting == Quoting::Backslash;
         let is_for_spreadsheet = quoting == Quoting::Csv && source.has_utf8_mark()?;
-        let mut layout = Layout { separator, quoting, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
+        let mut layout =
+            Layout { separator, quoting, keeps_returns, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
         layout.titles = match (options.header, table) {
             (Header::Absent, _) => {
                 let names = positional_names(first.cells.len(), table);
@@ -117,11 +121,13 @@ fn sample(
     encoding: &'static Encoding,
     separator: char,
     quoting: Quoting,
+    keeps_returns: bool,
     first_line: u64,
 ) -> Result<Vec<Record>, Error> {
     let mut lines = source.lines(encoding)?;
     while lines.number + 1 < first_line && lines.next()?.is_some() {}
-    let records = std::iter::from_fn(|| delimited::next_record(&mut lines, separator, quoting).transpose());
+    let records =
+        std::iter::from_fn(|| delimited::next_record(&mut lines, separator, quoting, keeps_returns).transpose());
     records.filter(|record| !record.as_ref().is_ok_and(delimited::is_empty)).take(SAMPLE_RECORDS).collect()
 }
 

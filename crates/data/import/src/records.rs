@@ -156,7 +156,9 @@ impl DelimitedRecords {
 
     fn next_record(&mut self) -> Result<Option<Record>, Error> {
         let layout = &self.layout;
-        while let Some(record) = delimited::next_record(&mut self.lines, layout.separator, layout.quoting)? {
+        while let Some(record) =
+            delimited::next_record(&mut self.lines, layout.separator, layout.quoting, layout.keeps_returns)?
+        {
             if record.line <= layout.last_skipped_line || layout.quoting == Quoting::Backslash && record.raw == "\\." {
                 continue;
             }

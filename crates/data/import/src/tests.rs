@@ -344,5 +344,6 @@ fn a_carriage_return_does_not_end_a_row_of_mysql() {
     let options = Options { quoting: Some(Quoting::Backslash), ..Options::default() };
     let read = |text: &str| read_with(text.as_bytes(), &options, None);
     assert_eq!(read("a\tb\n1\tx\r\\\ny\r\n2\tz\rw\n"), "a bigint|b text\n1|x\r\ny\n2|z\rw");
-    assert!(read("a\tb\r1\tx\r").contains("does not end with a line feed"));
+    assert_eq!(read("a\tb\r1\tx\r"), "a bigint|b text\n1|x");
+    assert!(read("a\tb\n1\tx\r").contains("does not end with a line feed"));
 }
