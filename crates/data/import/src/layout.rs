@@ -192,15 +192,25 @@ fn positional_names(count: usize, table: Option<&[TableColumn]>) -> Vec<String> 
 
 const CHOOSE_HEADER: &str = "name the line of the column names with --header, or use --no-header";
 
-/// The first of the records that name the most columns of the table.
+/// The first of the records that name the most columns of the table. Fails unless only titles are above it.
 fn header_for_table(records: &[Record], table: &[TableColumn]) -> Result<usize, Error> {
     let columns: Vec<String> = table.iter().map(|column| identifier(&column.name)).collect();
-    let matches =
-        |record: &Record| record.cells.iter().filter(|cell| columns.contains(&identifier(&cell.text))).count();
+    let is_name = |cell: &Cell| columns.contains(&identifier(&cell.text));
+    let matches = |record: &Record| record.cells.iter().filter(|cell| is_name(cell)).count();
     let best = records.iter().map(matches).enumerate().rev().max_by_key(|(_, count)| *count);
-    match best.filter(|(position, count)| *count > 0 && !records[..*position].iter().any(|it| is_data(it, records))) {
-        Some((position, _)) => Ok(position),
-        None => Err(Error::Unreadable(format!("no line at its top names the table's columns; {CHOOSE_HEADER}"))),
+    let Some((position, 1..)) = best else {
+        return Err(Error::Unreadable(format!("no line at its top names the table's columns; {CHOOSE_HEADER}")));
+    };
+    let (above, header) = (&records[..position], &records[position]);
+    let may_be_row = |record: &&Record| filled(record) * 2 > filled(header) || is_data(record, records);
+    // A label such as `Date:` is no heading, and a header directly above this one would have no rows.
+    let may_be_header = |record: &&Record| record.cells.iter().any(|cell| is_name(cell) && !cell.text.ends_with(':'));
+    match above.iter().find(may_be_row).or_else(|| above.iter().rev().skip(1).rfind(may_be_header)) {
+        Some(record) => Err(Error::Unreadable(format!(
+            "line {} names the table's columns, but line {} may be a row or another header; {CHOOSE_HEADER}",
+            header.line, record.line
+        ))),
+        None => Ok(position),
     }
 }
 
@@ -243,7 +253,11 @@ fn is_data(record: &Record, records: &[Record]) -> bool {
 
 fn fills_most_columns(record: &Record, records: &[Record]) -> bool {
     let used = (0..commonest_width(records).0).filter(|column| is_used(*column, records)).count();
-    record.cells.iter().filter(|cell| !cell.is_blank()).count() * 2 > used
+    filled(record) * 2 > used
+}
+
+fn filled(record: &Record) -> usize {
+    record.cells.iter().filter(|cell| !cell.is_blank()).count()
 }
 
 fn is_used(column: usize, records: &[Record]) -> bool {

@@ -347,3 +347,16 @@ fn a_carriage_return_does_not_end_a_row_of_mysql() {
     assert_eq!(read("a\tb\r1\tx\r"), "a bigint|b text\n1|x");
     assert!(read("a\tb\n1\tx\r").contains("does not end with a line feed"));
 }
+
+#[test]
+fn only_titles_are_skipped_above_the_names_of_a_table() {
+    let table = [column("name", Kind::Text), column("city", Kind::Text)];
+    let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
+    for above in ["x,a\ny,b\n", "name,town\na,1\n", "name\nal\nbo\n"] {
+        let problem = read(&format!("{above}name,city\ncy,x\ndi,y\n"));
+        assert!(problem.contains("line 1 may be a row or another header"), "{problem}");
+    }
+    for above in ["Guests\nof 2025\n\n", "Name:\nGuests\n", "City,\n"] {
+        assert_eq!(read(&format!("{above}name,city\ncy,x\n")), "name text|city text\ncy|x");
+    }
+}
