@@ -21,6 +21,11 @@ pub fn quote_text(text: &str) -> String {
     format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
+/// A flag is an integer in both systems.
+pub fn is_integer(sql_type: &str) -> bool {
+    matches!(sql_type, "boolean" | "smallint" | "integer" | "bigint")
+}
+
 /// The value of a column's default, if that is a constant.
 pub fn constant(expr: &Expr) -> Option<Literal> {
     Some(match expr {
@@ -74,6 +79,20 @@ impl Scope {
 
     pub fn is_boolean(&self, expr: &Expr) -> bool {
         self.type_of(expr) == Some("boolean")
+    }
+
+    /// True if the expression has only integers, on which the systems agree. They differ in how they compare text, round
+    /// numbers, and convert values to text.
+    pub fn has_only_integers(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Identifier(_) => self.type_of(expr).is_some_and(is_integer),
+            Expr::Value(_) => matches!(constant(expr), Some(Literal::Number(digits)) if digits.parse::<i64>().is_ok()),
+            Expr::Nested(expr) | Expr::UnaryOp { expr, .. } => self.has_only_integers(expr),
+            Expr::BinaryOp { left, op, right } if *op != BinaryOperator::StringConcat => {
+                self.has_only_integers(left) && self.has_only_integers(right)
+            }
+            _ => false,
+        }
     }
 
     /// Known only for columns and conditions.

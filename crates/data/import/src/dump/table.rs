@@ -7,7 +7,7 @@ use sqlparser::ast::{Expr, ForeignKeyConstraint, Ident, IndexColumn, OrderBySort
 
 use super::counter::Counter;
 use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name};
-use super::expression::{Operand, Scope, constant, quote_name, quote_text};
+use super::expression::{Operand, Scope, constant, is_integer, quote_name, quote_text};
 use super::insert::Literal;
 use super::types::{ColumnType, Contents, DeclaredType, Form};
 use crate::{Dialect, Kind, TableColumn};
@@ -212,7 +212,7 @@ impl DumpTable {
         let Some(table) = self.new_table() else {
             return vec![format!("table {} exists, and only its rows were loaded", self.name)];
         };
-        let (mut notes, generations) = (Vec::new(), self.generations());
+        let (mut notes, generations, scope) = (Vec::new(), self.generations(), self.scope());
         for (column, contents, ty) in self.columns() {
             let mut note = |what: String| notes.push(format!("column {}.{} {what}", self.name, column.name));
             if ty.is_fallback {
@@ -231,6 +231,13 @@ impl DumpTable {
                     false => "is NULL in every row",
                 };
                 note(format!("is not computed automatically, and {values}: {expr}"));
+            }
+            let is_computed = generations.contains_key(column.name.as_str())
+                || self.not_generated.contains(&column.name) && !contents.is_given;
+            if let Some(expr) = column.generated.as_ref().filter(|_| is_computed)
+                && !(is_integer(&ty.sql) && scope.has_only_integers(expr))
+            {
+                note(format!("was computed by PostgreSQL's rules, so its values may have changed: {expr}"));
             }
             if column.auto_increment && first_id(table, column, contents, &ty).is_none() {
                 note("is not filled automatically, because its type has no larger value".to_owned());

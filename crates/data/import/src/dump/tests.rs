@@ -226,3 +226,13 @@ fn a_unix_time_is_not_taken_for_a_date() {
         }
     });
 }
+
+#[test]
+fn a_generated_column_gets_a_note_unless_it_has_only_integers() {
+    let mysql = "-- MySQL dump\nCREATE TABLE t (s text, n int, a int AS (if(s = 'a', 1, 0)), b int AS (-n * (n + 2)));";
+    let sqlite = "BEGIN TRANSACTION;\nCREATE TABLE t (r REAL, n INT, a TEXT AS (r || ''), b INT AS (n > 1)); COMMIT;";
+    for dump in [mysql, sqlite] {
+        let read = read(dump);
+        assert!(read.contains("column t.a was computed by PostgreSQL's rules") && !read.contains("t.b"), "{read}");
+    }
+}
