@@ -53,6 +53,10 @@ impl Kind {
         matches!(self, Kind::Integer | Kind::Numeric | Kind::Money)
     }
 
+    pub(crate) fn is_timestamp(self) -> bool {
+        matches!(self, Kind::Timestamp | Kind::TimestampTz)
+    }
+
     pub(crate) fn is_date(self) -> bool {
         matches!(self, Kind::Date | Kind::Timestamp | Kind::TimestampTz)
     }

@@ -97,6 +97,12 @@ pub(crate) fn may_be_code(text: &str) -> bool {
     (is_unpadded || text.contains([',', ' '])) && !names_month(text)
 }
 
+/// True if the seconds have more digits than the server keeps.
+pub(crate) fn has_nanoseconds(text: &str) -> bool {
+    let fraction = split_time(text).1.split_once('.').map_or("", |(_, fraction)| fraction);
+    fraction.bytes().take_while(u8::is_ascii_digit).skip(6).any(|digit| digit != b'0')
+}
+
 pub(crate) fn has_points(text: &str) -> bool {
     split_time(text).0.contains('.')
 }

@@ -8,7 +8,7 @@ use crate::error::shown;
 use crate::layout::Layout;
 use crate::profile::Profile;
 use crate::records::{Format, Records};
-use crate::spelling::{Spelling, assumed_zone};
+use crate::spelling::{Spelling, assumed_zone, rounded_time};
 use crate::targets::{Fields, Target};
 use crate::totals::Tail;
 use crate::{BadRow, DateOrder, DecimalMark, Error, Options, Origin, Record, Source, Totals};
@@ -86,6 +86,7 @@ impl Plan {
             let profile = &profiles[column.position];
             plan.notes.extend(spelling.decide(column, profile, values_decide)?);
             plan.notes.extend(assumed_zone(column, profile));
+            plan.notes.extend(rounded_time(column, profile));
             // The mark decides whether 1.250 is an integer.
             if values_decide && column.kind.is_number() {
                 column.kind = profile.kind(column.mark).0;

@@ -66,6 +66,7 @@ pub(crate) struct Profile {
     /// `None` without any date.
     pub precision: Option<Precision>,
     pub without_zone: Tally,
+    pub with_nanoseconds: Tally,
     has_document: bool,
     has_json_string: bool,
     has_code: bool,
@@ -128,6 +129,7 @@ impl Profile {
         self.short_years.add_if(date.has_short_year, line, text);
         self.short_numeric_dates.add_if(date.has_short_year && !date::names_month(text), line, text);
         self.without_zone.add_if(date.precision.is_some_and(|it| it < Precision::TimeWithZone), line, text);
+        self.with_nanoseconds.add_if(date::has_nanoseconds(text), line, text);
         if date.readings[0] != date.readings[1] {
             self.date_separators.extend(text.chars().find(|letter| !letter.is_ascii_digit()));
         }

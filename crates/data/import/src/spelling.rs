@@ -139,6 +139,12 @@ pub(crate) fn assumed_zone(column: &Column, profile: &Profile) -> Option<String>
     ))
 }
 
+/// A note if a column of timestamps cannot keep all digits of its values.
+pub(crate) fn rounded_time(column: &Column, profile: &Profile) -> Option<String> {
+    let (line, text) = profile.with_nanoseconds.first.as_ref().filter(|_| column.kind.is_timestamp())?;
+    Some(format!("line {line}, column {}: {} was rounded to microseconds (see --text)", column.name, shown(text)))
+}
+
 /// A note with the first of the values, and what has become of it.
 fn was_read(values: &Tally, column: &Column, flags: &str) -> Option<String> {
     let (line, text) = values.first.as_ref()?;

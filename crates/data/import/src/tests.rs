@@ -360,3 +360,12 @@ fn only_titles_are_skipped_above_the_names_of_a_table() {
         assert_eq!(read(&format!("{above}name,city\ncy,x\n")), "name text|city text\ncy|x");
     }
 }
+
+#[test]
+fn rounded_nanoseconds_get_a_note() {
+    let file = "at\n2025-02-17 10:00:00.123456000Z\n17.02.2025 10:00:00.1234567Z\n";
+    let note = "line 3, column at: \"17.02.2025 10:00:00.1234567Z\" was rounded to microseconds (see --text)";
+    assert_eq!(notes(file, None), note);
+    assert_eq!(notes(file, Some(&[column("at", Kind::TimestampTz)])), note);
+    assert_eq!(notes(file, Some(&[column("at", Kind::Text)])), "");
+}

@@ -78,7 +78,8 @@ impl Dump {
     pub fn notes(&self) -> Vec<String> {
         let zone =
             self.assumes_utc.then(|| "the dump names no time zone, so its timestamps were read as UTC".to_owned());
-        self.tables.iter().flat_map(DumpTable::notes).chain(zone).collect()
+        let rounded = self.tables.iter().flat_map(DumpTable::rounding_notes);
+        self.tables.iter().flat_map(DumpTable::notes).chain(rounded).chain(zone).collect()
     }
 
     fn encoding(&self) -> &'static Encoding {

@@ -246,6 +246,18 @@ impl DumpTable {
         notes
     }
 
+    /// A note for each column of timestamps that cannot keep all digits of its values.
+    pub(super) fn rounding_notes(&self) -> Vec<String> {
+        let is_timestamp = |name: &str, ty: &ColumnType| match &self.existing {
+            Some(existing) => existing.iter().any(|it| it.name.to_lowercase() == name && it.kind.is_timestamp()),
+            None => ty.sql.starts_with("timestamp"),
+        };
+        self.columns()
+            .filter(|(column, contents, ty)| contents.has_nanoseconds && is_timestamp(&column.name, ty))
+            .map(|(column, ..)| format!("column {}.{} was rounded to microseconds", self.name, column.name))
+            .collect()
+    }
+
     pub(super) fn defaults(&self) -> Vec<Step> {
         let scope = self.scope();
         let step = |(column, _, ty): (&ColumnDefinition, &Contents, ColumnType)| {

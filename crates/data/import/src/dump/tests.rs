@@ -236,3 +236,10 @@ fn a_generated_column_gets_a_note_unless_it_has_only_integers() {
         assert!(read.contains("column t.a was computed by PostgreSQL's rules") && !read.contains("t.b"), "{read}");
     }
 }
+
+#[test]
+fn rounded_nanoseconds_get_a_note() {
+    let dump = "BEGIN TRANSACTION;\nCREATE TABLE t (a DATETIME, b TEXT);
+        INSERT INTO t VALUES ('2025-02-17 10:00:00.1234567', '2025-02-17 10:00:00.1234567'); COMMIT;";
+    assert!(read(dump).ends_with("1234567\ncolumn t.a was rounded to microseconds"), "{}", read(dump));
+}
