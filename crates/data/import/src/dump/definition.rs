@@ -8,7 +8,7 @@ use sqlparser::ast::{
 };
 use sqlparser::dialect::{MySqlDialect, SQLiteDialect};
 use sqlparser::parser::Parser;
-use sqlparser::tokenizer::{Token, Tokenizer};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
 use super::types::DeclaredType;
 use crate::Dialect;
@@ -70,7 +70,8 @@ pub struct Definition {
 
 impl Definition {
     pub fn tokenize(text: &str, dialect: Dialect) -> Result<Definition, String> {
-        let mut tokens = Tokenizer::new(grammar(dialect), text).tokenize().map_err(|error| error.message)?;
+        let located = Tokenizer::new(grammar(dialect), text).tokenize_with_location().map_err(|error| error.message)?;
+        let mut tokens: Vec<Token> = located.into_iter().map(|token| with_integer_decoded(token, dialect)).collect();
         tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
         // Under MySQL's mode ANSI_QUOTES, double quotes enclose names. The name of the object shows the mode.
         let has_ansi_quotes = tokens.windows(2).any(|pair| {
@@ -303,6 +304,18 @@ fn grammar(dialect: Dialect) -> &'static dyn sqlparser::dialect::Dialect {
         Dialect::MySql => &MySqlDialect {},
         Dialect::Sqlite => &SQLiteDialect {},
     }
+}
+
+/// In SQLite, `0x31` is an integer and `x'31'` a blob. Their tokens differ only in their length.
+fn with_integer_decoded(TokenWithSpan { token, span }: TokenWithSpan, dialect: Dialect) -> Token {
+    if let Token::HexStringLiteral(digits) = &token
+        && dialect == Dialect::Sqlite
+        && span.end.column == span.start.column + ("0x".len() + digits.len()) as u64
+        && let Ok(number) = u64::from_str_radix(&digits.replace('_', ""), 16)
+    {
+        return Token::Number(number.cast_signed().to_string(), false);
+    }
+    token
 }
 
 fn is_word(token: &Token, words: &[&str]) -> bool {

@@ -243,3 +243,13 @@ fn rounded_nanoseconds_get_a_note() {
         INSERT INTO t VALUES ('2025-02-17 10:00:00.1234567', '2025-02-17 10:00:00.1234567'); COMMIT;";
     assert!(read(dump).ends_with("1234567\ncolumn t.a was rounded to microseconds"), "{}", read(dump));
 }
+
+#[test]
+fn an_integer_in_a_definition_of_sqlite_keeps_its_value() {
+    let dump = "BEGIN TRANSACTION;\nCREATE TABLE t (a INT DEFAULT 0x31 CHECK (a < 0x100), b TEXT DEFAULT x'31',
+        c TEXT DEFAULT 007); COMMIT;";
+    let read = read(dump);
+    for part in ["a SET DEFAULT E'49'", "b SET DEFAULT E'1'", "c SET DEFAULT E'7'", "CHECK ((a < 256))"] {
+        assert!(read.contains(part), "{read}");
+    }
+}

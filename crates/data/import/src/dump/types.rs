@@ -257,10 +257,11 @@ impl Form {
     }
 }
 
-/// SQLite writes the float 12.34 as 12.339999999999999857.
+/// SQLite writes the float 12.34 as 12.339999999999999857, and stores the default 007 as 7 even in a column of text.
 fn shortest(number: String) -> String {
-    match number.parse::<f64>() {
-        Ok(value) if number.parse::<i64>().is_err() => format!("{value:?}").replace("inf", "Infinity"),
+    match (number.parse::<i64>(), number.parse::<f64>()) {
+        (Ok(integer), _) => integer.to_string(),
+        (_, Ok(float)) => format!("{float:?}").replace("inf", "Infinity"),
         _ => number,
     }
 }
