@@ -11,7 +11,7 @@ use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statement;
 use super::table::{DumpTable, Step};
 use super::types::Contents;
-use super::{Dump, database_of, is_system_database, is_system_table};
+use super::{Database, Dump, is_system_table};
 use crate::error::shown;
 use crate::{Dialect, Error};
 
@@ -20,7 +20,7 @@ const PROGRAMS: [&str; 5] = ["VIEW", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"
 
 pub struct FirstPass<'a> {
     dump: &'a mut Dump,
-    database: Option<String>,
+    database: Database,
     /// What the dump has begun and must end, as a check that it is complete.
     unfinished: BTreeSet<&'static str>,
     /// The position of each table in the dump's list.
@@ -49,7 +49,7 @@ impl FirstPass<'_> {
         let is_encoding_given = dump.encoding.is_some();
         let mut pass = FirstPass {
             dump,
-            database: None,
+            database: Database::default(),
             unfinished,
             positions,
             counters,
@@ -73,9 +73,9 @@ impl FirstPass<'_> {
         let words = statement.keywords();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let understood = match words[..] {
-            ["USE", ..] => database_of(&statement).map(|name| self.database = Some(name)),
+            ["USE", ..] => Database::of(&statement).map(|database| self.enter(database)),
             ["SET", ..] => statement.keywords_of_parts().iter().try_for_each(|words| self.set(&statement, words)),
-            _ if is_system_database(self.database.as_deref()) => Some(()),
+            _ if self.database.is_system => Some(()),
             ["INSERT" | "REPLACE", ..] => return self.add_rows(Insert::parse(statement, self.dump.dialect)?),
             // These set up a replica of the dumped server.
             ["CHANGE" | "START" | "STOP" | "RESET", "MASTER" | "SLAVE" | "REPLICA" | "REPLICATION" | "ALL", ..] => {
@@ -118,6 +118,13 @@ impl FirstPass<'_> {
             )));
         }
         Ok(())
+    }
+
+    fn enter(&mut self, database: Database) {
+        if let Some(name) = database.name.as_deref().filter(|_| database.is_system) {
+            self.leave_out("system database", name);
+        }
+        self.database = database;
     }
 
     fn track(&mut self, end: &'static str, is_open: bool) -> Option<()> {
@@ -209,7 +216,7 @@ impl FirstPass<'_> {
         let text = self.decode(statement);
         let definition = Definition::tokenize(&text, self.dump.dialect).ok()?;
         for (qualifier, name) in definition.names_after(kind)? {
-            let database = qualifier.filter(|_| self.database.is_some()).or_else(|| self.database.clone());
+            let database = qualifier.filter(|_| self.database.name.is_some()).or_else(|| self.database.name.clone());
             let positions: Vec<usize> = match kind {
                 "INDEX" => return self.drop_index(&name, definition.name_after("on")),
                 "TABLE" | "TABLES" => self.positions.get(&(database, name)).copied().into_iter().collect(),
@@ -228,7 +235,7 @@ impl FirstPass<'_> {
     /// MySQL names the table too. The names of its keys are not kept, so they cannot be dropped.
     fn drop_index(&mut self, index: &str, table: Option<String>) -> Option<()> {
         if let Some(table) = table {
-            return (!self.positions.contains_key(&(self.database.clone(), table))).then_some(());
+            return (!self.positions.contains_key(&(self.database.name.clone(), table))).then_some(());
         }
         for table in self.dump.tables.iter_mut().filter_map(|table| table.definition.as_mut()) {
             table.rules.retain(|rule| !matches!(rule, Rule::Index { name: Some(name), .. } if name == index));
@@ -250,7 +257,7 @@ impl FirstPass<'_> {
     fn leave_out(&mut self, kind: &str, name: &str) {
         // Older versions of mysqldump first write a table in the place of each view.
         if kind == "view" {
-            self.positions.remove(&(self.database.clone(), name.to_owned()));
+            self.positions.remove(&(self.database.name.clone(), name.to_owned()));
         }
         let subject = format!("{kind} {name}");
         if !self.dump.left_out.iter().any(|step| step.subject == subject) {
@@ -260,7 +267,7 @@ impl FirstPass<'_> {
 
     /// A table that has no definition yet is added.
     fn position(&mut self, name: &str) -> usize {
-        let (database, tables) = (self.database.clone(), &mut self.dump.tables);
+        let (database, tables) = (self.database.name.clone(), &mut self.dump.tables);
         *self.positions.entry((database.clone(), name.to_owned())).or_insert_with(|| {
             let (name, dialect, contents) = (name.to_owned(), self.dump.dialect, Vec::new());
             tables.push(DumpTable {

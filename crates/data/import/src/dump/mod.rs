@@ -91,16 +91,22 @@ impl Dump {
     }
 }
 
-/// The database of a USE statement.
-fn database_of(statement: &Statement) -> Option<String> {
-    let name = std::str::from_utf8(statement.text.get("USE".len()..)?).ok()?;
-    let quote = if name.trim().starts_with('"') { "\"" } else { "`" };
-    Some(name.trim().trim_start_matches(quote).trim_end_matches(quote).replace(&quote.repeat(2), quote).to_lowercase())
+/// The database that the latest USE statement has named.
+#[derive(Default)]
+struct Database {
+    /// In lower case.
+    name: Option<String>,
+    /// MySQL keeps its own state in it. A user's database may have the same name in another case.
+    is_system: bool,
 }
 
-/// True for a database in which MySQL keeps its own state.
-fn is_system_database(database: Option<&str>) -> bool {
-    database.is_some_and(|name| SYSTEM_DATABASES.contains(&name))
+impl Database {
+    fn of(statement: &Statement) -> Option<Database> {
+        let name = std::str::from_utf8(statement.text.get("USE".len()..)?).ok()?.trim();
+        let quote = if name.starts_with('"') { "\"" } else { "`" };
+        let name = name.trim_start_matches(quote).trim_end_matches(quote).replace(&quote.repeat(2), quote);
+        Some(Database { name: Some(name.to_lowercase()), is_system: SYSTEM_DATABASES.contains(&name.as_str()) })
+    }
 }
 
 /// True for a table in which SQLite keeps its own state.

@@ -7,7 +7,7 @@ use super::counter::Counter;
 use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statements;
 use super::table::{Destination, DumpTable};
-use super::{Dump, database_of, is_null, is_system_database, is_system_table};
+use super::{Database, Dump, is_null, is_system_table};
 use crate::{BadRow, Error, Row};
 
 /// The table and the columns that a row has values for.
@@ -35,7 +35,7 @@ type ShapeKey = (String, Result<Vec<String>, usize>);
 pub struct DumpRows<'a> {
     dump: &'a Dump,
     statements: Statements,
-    database: Option<String>,
+    database: Database,
     /// The shapes of the current database. A dump of SQLite has a statement for each row.
     shapes: BTreeMap<ShapeKey, Arc<RowShape>>,
     /// The counters of the new tables, by [`RowShape::table`].
@@ -51,7 +51,7 @@ impl<'a> DumpRows<'a> {
             dump,
             counters,
             statements: dump.statements()?,
-            database: None,
+            database: Database::default(),
             shapes: BTreeMap::new(),
             insert: None,
         })
@@ -71,8 +71,10 @@ impl<'a> DumpRows<'a> {
             }
             let Some(statement) = self.statements.next()? else { return Ok(None) };
             match statement.keywords().first().map(String::as_str) {
-                Some("USE") => (self.database, self.shapes) = (database_of(&statement), BTreeMap::new()),
-                Some("INSERT" | "REPLACE") if !is_system_database(self.database.as_deref()) => {
+                Some("USE") => {
+                    (self.database, self.shapes) = (Database::of(&statement).unwrap_or_default(), BTreeMap::new())
+                }
+                Some("INSERT" | "REPLACE") if !self.database.is_system => {
                     let insert = Insert::parse(statement, self.dump.dialect)?;
                     self.insert = (!is_system_table(self.dump.dialect, &insert.table)).then_some((insert, None));
                 }
@@ -87,7 +89,7 @@ impl<'a> DumpRows<'a> {
             return Ok(shape.clone());
         }
         let unreadable = |why: String| Error::Unreadable(format!("line {}: {why}", first.line));
-        let is_named = |table: &&DumpTable| table.name == insert.table && table.database == self.database;
+        let is_named = |table: &&DumpTable| table.name == insert.table && table.database == self.database.name;
         let table = self.dump.tables.iter().find(is_named).ok_or_else(|| unreadable("it names no table".to_owned()))?;
         let mut names = key.1.clone().unwrap_or_else(|width| table.implied_columns(width));
         let width = names.len();

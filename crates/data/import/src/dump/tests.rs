@@ -253,3 +253,15 @@ fn an_integer_in_a_definition_of_sqlite_keeps_its_value() {
         assert!(read.contains(part), "{read}");
     }
 }
+
+#[test]
+fn only_the_system_databases_are_left_out() {
+    let with = |name: &str| {
+        read(format!(
+            "-- MySQL dump\nUSE a; CREATE TABLE t (a int); USE `{name}`;
+            CREATE TABLE u (a int); INSERT INTO u VALUES (1);"
+        ))
+    };
+    assert_eq!(with("sys"), "CREATE TABLE t (a integer)\nwithout system database sys");
+    assert!(with("SYS").ends_with("CREATE TABLE sys.u (a integer)\n1"), "{}", with("SYS"));
+}
