@@ -62,6 +62,23 @@ pub enum Rule {
     ForeignKey(ForeignKeyConstraint),
 }
 
+/// The name of an object as a statement has it. In MySQL, two names may differ only in case.
+pub struct SpelledName {
+    /// In lower case.
+    pub qualifier: Option<String>,
+    pub spelling: String,
+}
+
+impl SpelledName {
+    fn at_start_of(tokens: &[Token]) -> Option<SpelledName> {
+        let (qualifier, name) = match tokens {
+            [qualifier, Token::Period, name, ..] => (name_of(qualifier), name),
+            _ => (None, tokens.first()?),
+        };
+        Some(SpelledName { qualifier, spelling: spelling_of(name)?.to_owned() })
+    }
+}
+
 /// The tokens of one statement.
 pub struct Definition {
     dialect: Dialect,
@@ -92,13 +109,14 @@ impl Definition {
         self.after(keyword).map(|(name, _)| name)
     }
 
-    /// The qualifier and the name of each object that a DROP statement lists after a keyword.
-    pub fn names_after(&self, keyword: &str) -> Option<Vec<(Option<String>, String)>> {
-        let name = |tokens: &[Token]| match tokens {
-            [qualifier, Token::Period, name, ..] => Some((name_of(qualifier), name_of(name)?)),
-            _ => Some((None, name_of(tokens.first()?)?)),
-        };
-        split_list(self.tokens_after(keyword)?).0.into_iter().map(name).collect()
+    /// The object that follows a keyword.
+    pub fn object_after(&self, keyword: &str) -> Option<SpelledName> {
+        SpelledName::at_start_of(self.tokens_after(keyword)?)
+    }
+
+    /// The objects that a DROP statement lists after a keyword.
+    pub fn objects_after(&self, keyword: &str) -> Option<Vec<SpelledName>> {
+        split_list(self.tokens_after(keyword)?).0.into_iter().map(SpelledName::at_start_of).collect()
     }
 
     fn tokens_after(&self, keyword: &str) -> Option<&[Token]> {
@@ -325,9 +343,13 @@ fn is_word(token: &Token, words: &[&str]) -> bool {
 
 /// Both systems ignore the case of names, so they become lower case, which needs no quotes.
 fn name_of(token: &Token) -> Option<String> {
+    spelling_of(token).map(str::to_lowercase)
+}
+
+fn spelling_of(token: &Token) -> Option<&str> {
     match token {
-        Token::Word(word) => Some(word.value.to_lowercase()),
-        Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Some(name.to_lowercase()),
+        Token::Word(word) => Some(word.value.as_str()),
+        Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Some(name.as_str()),
         _ => None,
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use encoding_rs::{Encoding, UTF_8};
 
 use super::counter::Counter;
-use super::definition::{Definition, Rule};
+use super::definition::{Definition, Rule, SpelledName};
 use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statement;
 use super::table::{DumpTable, Step};
@@ -27,6 +27,8 @@ pub struct FirstPass<'a> {
     positions: BTreeMap<(Option<String>, String), usize>,
     /// By the position of the table.
     counters: BTreeMap<usize, Counter>,
+    /// The name of each table as its definition spells it, by its position.
+    spellings: BTreeMap<usize, String>,
     /// The positions of the tables that have rows, and of those that were dropped.
     filled: BTreeSet<usize>,
     dropped: BTreeSet<usize>,
@@ -53,6 +55,7 @@ impl FirstPass<'_> {
             unfinished,
             positions,
             counters,
+            spellings: BTreeMap::new(),
             filled: BTreeSet::new(),
             dropped: BTreeSet::new(),
             has_time_zone: false,
@@ -203,6 +206,12 @@ impl FirstPass<'_> {
                 self.dump.tables[position].definition.as_mut().map(|table| table.rules.push(index))
             }
             ("CREATE", ..) => {
+                // Older versions of mysqldump first write a table in the place of each view.
+                if kind == "view"
+                    && let Some(table) = definition.object_after("view").and_then(|view| self.find(&view))
+                {
+                    self.positions.retain(|_, position| *position != table);
+                }
                 self.leave_out(&kind, &name);
                 Some(())
             }
@@ -215,11 +224,11 @@ impl FirstPass<'_> {
     fn drop_objects(&mut self, statement: &Statement, kind: &str) -> Option<()> {
         let text = self.decode(statement);
         let definition = Definition::tokenize(&text, self.dump.dialect).ok()?;
-        for (qualifier, name) in definition.names_after(kind)? {
-            let database = qualifier.filter(|_| self.database.name.is_some()).or_else(|| self.database.name.clone());
+        for object in definition.objects_after(kind)? {
+            let name = object.spelling.to_lowercase();
             let positions: Vec<usize> = match kind {
                 "INDEX" => return self.drop_index(&name, definition.name_after("on")),
-                "TABLE" | "TABLES" => self.positions.get(&(database, name)).copied().into_iter().collect(),
+                "TABLE" | "TABLES" => self.find(&object).into_iter().collect(),
                 _ => {
                     self.positions.iter().filter(|(key, _)| key.0.as_ref() == Some(&name)).map(|(_, it)| *it).collect()
                 }
@@ -244,8 +253,10 @@ impl FirstPass<'_> {
     }
 
     fn create_table(&mut self, definition: &Definition) -> Option<()> {
+        let spelling = definition.object_after("table")?.spelling;
         let (name, definition) = definition.create_table()?;
         let position = self.position(&name);
+        self.spellings.insert(position, spelling);
         let table = &mut self.dump.tables[position];
         table.contents = vec![Contents::default(); definition.columns.len()];
         table.counter = Counter::of(&definition);
@@ -255,14 +266,18 @@ impl FirstPass<'_> {
     }
 
     fn leave_out(&mut self, kind: &str, name: &str) {
-        // Older versions of mysqldump first write a table in the place of each view.
-        if kind == "view" {
-            self.positions.remove(&(self.database.name.clone(), name.to_owned()));
-        }
         let subject = format!("{kind} {name}");
         if !self.dump.left_out.iter().any(|step| step.subject == subject) {
             self.dump.left_out.push(Step { subject, sql: None, is_required: false });
         }
+    }
+
+    /// The position of a table. In MySQL, another spelling names another object.
+    fn find(&self, object: &SpelledName) -> Option<usize> {
+        let database = self.database.name.as_ref().map(|current| object.qualifier.as_ref().unwrap_or(current).clone());
+        let position = *self.positions.get(&(database, object.spelling.to_lowercase()))?;
+        let is_same = self.spellings.get(&position).is_none_or(|spelling| *spelling == object.spelling);
+        (is_same || self.dump.dialect == Dialect::Sqlite).then_some(position)
     }
 
     /// A table that has no definition yet is added.

@@ -265,3 +265,17 @@ fn only_the_system_databases_are_left_out() {
     assert_eq!(with("sys"), "CREATE TABLE t (a integer)\nwithout system database sys");
     assert!(with("SYS").ends_with("CREATE TABLE sys.u (a integer)\n1"), "{}", with("SYS"));
 }
+
+#[test]
+fn a_view_replaces_only_the_table_of_exactly_its_name() {
+    let with =
+        |rest: &str| read(format!("-- MySQL dump\nUSE d; CREATE TABLE t (a int); CREATE TABLE U (a int); {rest};"));
+    for view in [
+        "CREATE VIEW u AS SELECT 1",
+        "DROP TABLE IF EXISTS u; CREATE VIEW u AS SELECT 1",
+        "CREATE VIEW e.U AS SELECT 1",
+    ] {
+        assert!(with(view).ends_with("CREATE TABLE u (a integer)\nwithout view u"), "{view}");
+    }
+    assert_eq!(with("CREATE VIEW U AS SELECT 1"), "CREATE TABLE t (a integer)\nwithout view u");
+}
