@@ -32,6 +32,8 @@ mod plan;
 mod profile;
 mod quoting;
 mod records;
+#[cfg(test)]
+mod round_trips;
 mod shape;
 mod source;
 mod spelling;
