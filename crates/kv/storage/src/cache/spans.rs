@@ -31,6 +31,9 @@ use crate::{Batch, Family, Operation, SUFFIX_LEN, SortedBatch};
 const SECOND_CHANCES_MAX: usize = 64;
 /// One read in this many is compared with the engine. It is prime, so that no cycle of reads escapes.
 const READS_PER_CHECK: u64 = 127;
+/// A range deletion looks up every prefix of its start, which takes quadratic time. A longer start is truncated to this length,
+/// which can only drop more leaves.
+const DELETION_START_BYTES_MAX: usize = 256;
 
 pub(super) struct SpanCache {
     pub shards: Shards,
@@ -126,6 +129,7 @@ impl SpanCache {
         if start >= end {
             return;
         }
+        let start = &start[..start.len().min(DELETION_START_BYTES_MAX)];
         let span = Span::new(start.into(), end.into());
         let mut next = Some(span.start.clone());
         while let Some(key) = next.filter(|key| *key < span.end) {

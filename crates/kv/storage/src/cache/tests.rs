@@ -138,6 +138,22 @@ fn a_cached_row_follows_its_writes_without_another_lookup() {
     }
 }
 
+#[test]
+fn a_range_deletion_may_start_at_a_long_key() {
+    for len in [1000, 16 << 20] {
+        let (cache, mut long) = (cached(&MemoryDisk::new(), SIZES[0]), key(1).to_vec());
+        long.resize(len, 7);
+        let (entry, mut batch) = ([&long[..], &[9; SUFFIX_LEN][..]].concat(), Batch::new());
+        batch.put(Family::Data, entry.clone(), "value");
+        write(&cache, &batch);
+        assert!(cache.seek_suffix(&long, [0; SUFFIX_LEN]).unwrap().is_some());
+        batch.clear();
+        batch.delete_range(Family::Data, entry, key(2));
+        write(&cache, &batch);
+        assert_eq!(cache.seek_suffix(&long, [0; SUFFIX_LEN]).unwrap(), None);
+    }
+}
+
 fn read_after_a_write_past_the_cache(sizes: (usize, usize), read: impl Fn(&CachedEngine)) {
     let cache = cached(&MemoryDisk::new(), sizes).with_checks(true);
     write(&cache, &put([1], u64::MAX, 5));
