@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catalog_store::rows;
 use env::{Env, Knobs, Os};
-use keyspace::{Key, Span, TableId, table_span};
+use keyspace::{IndexId, Key, Span, TableId, table_span};
 use node::{Cluster, ClusterOptions, Disk, Listeners, ListenersConfig, NodeConfig};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply};
 use txn::{ScanSpec, TxnClient, TxnOptions};
@@ -123,6 +123,33 @@ async fn dropped_spans_are_cleared_during_splits_and_node_failures() {
     assert_eq!(rows_and_versions(&client, all).await, (ROWS, ROWS as u64), "nothing is left, seen or not");
     let claims = Span::point(ahead[1].claim.clone());
     assert_eq!(rows_and_versions(&client, claims).await.0, 0);
+    limited("stopping", cluster.shut_down()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn adjacent_tables_are_cleared_together_and_those_between_them_stay() {
+    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: quick() };
+    let cluster = limited("starting", Cluster::start(options)).await.unwrap();
+    let client = cluster.node(0).txn().clone();
+    // 3100 is not dropped, and 3200 loses only an index that has no rows.
+    let (tables, kept) = (3000..3600_u64, [3100, 3200]);
+    write(&client, tables.clone().map(|table| (key(table, 0), Bytes::from_static(b"row"))).collect()).await;
+    let log_entries = || {
+        let statuses = cluster.node(0).store().statuses().into_iter();
+        statuses.filter(|it| it.descriptor.id != keyspace::SYSTEM_RANGE).map(|it| it.applied).sum::<u64>()
+    };
+    let before = log_entries();
+    let note = |table: u64| {
+        (rows::dropped_key(TableId(table), (table == kept[1]).then_some(IndexId(2))), rows::dropped_value())
+    };
+    write(&client, tables.filter(|table| *table != kept[0]).map(note).collect()).await;
+
+    limited("clearing", until_forgotten(&client, rows::dropped_span)).await;
+    let entries = log_entries() - before;
+    assert!(entries < 200, "{entries}");
+    for table in kept {
+        assert_eq!(rows_and_versions(&client, table_span(TableId(table))).await, (1, 2), "{table}");
+    }
     limited("stopping", cluster.shut_down()).await;
 }
 

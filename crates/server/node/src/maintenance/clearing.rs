@@ -10,6 +10,9 @@
 //!   a later look at the span finds nothing: the row goes
 //! ```
 //!
+//! Tables with consecutive storage ids are cleared as one span, because a session can create temporary tables, or truncate,
+//! faster than a range can clear them one by one.
+//!
 //! A span that is the base of a branch waits until that branch is detached or cleared.
 //!
 //! The catalog rows are the only state. A new leader starts a span over and finds what remains. Two that clear it at
@@ -47,6 +50,9 @@ pub struct Clearing {
 const REST: u32 = 3;
 const REST_MAX: Duration = Duration::from_secs(1);
 
+/// The most tables that are cleared as one span. Their rows in the catalog stay until all of them are found empty.
+const GROUP_MAX: usize = 256;
+
 /// A row that names a table's storage, or one index in it.
 struct Note {
     key: Key,
@@ -58,6 +64,12 @@ struct Note {
 impl Note {
     fn span(&self) -> Span {
         self.index.map_or_else(|| table_span(self.storage), |index| index_span(self.storage, index))
+    }
+
+    /// True if no other storage can be between this one and `group`, whose storage ids descend.
+    fn extends(&self, group: &[Note]) -> bool {
+        let is_next = |last: &Note| last.index.is_none() && last.storage.0 == self.storage.0 + 1;
+        self.index.is_none() && group.len() < GROUP_MAX && group.last().is_some_and(is_next)
     }
 
     /// Nothing that a table still has may be cleared, whatever the row says.
@@ -111,8 +123,13 @@ impl Clearing {
             return Ok(());
         }
         let (catalog, mut result) = (self.history.sql.catalogs().latest(None).await?, Ok(()));
+        let (common, mut group) = (retention.common_threshold(), Vec::new());
         // A branch has higher storage ids than its bases, so one round can clear both.
         for note in notes.into_iter().rev() {
+            if !note.extends(&group) || bases.include(note.storage, note.index) {
+                result = self.clear_group(&group, common, &mut bases).await.and(result);
+                group.clear();
+            }
             if bases.include(note.storage, note.index) {
                 continue;
             }
@@ -120,32 +137,54 @@ impl Clearing {
                 tracing::error!(storage = %note.storage, "a table that is listed as dropped is in use, and is not cleared");
                 continue;
             }
-            // Other tables need not wait for one that fails.
-            result = self.clear_note(note, retention, &mut bases).await.and(result);
+            match self.expire(&note, retention).await {
+                Ok(true) => group.push(note),
+                Ok(false) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        self.clear_group(&group, common, &mut bases).await.and(result)
+    }
+
+    /// Returns true if the span may be cleared. If only its own threshold allows that, its ranges are raised to it.
+    async fn expire(&mut self, note: &Note, retention: &Retention) -> TxnResult<bool> {
+        if note.at > retention.common_threshold() {
+            let Some(table) = self.former_table(note).await? else { return Ok(false) };
+            let threshold = retention.table_threshold(table.database.0, table.oid.0);
+            if note.at > threshold {
+                return Ok(false);
+            }
+            self.history.raise_apart(&storage_span(note.storage), threshold).await?;
+        }
+        Ok(true)
+    }
+
+    /// After a failure it tries each table by itself, so that the others need not wait for the one that fails.
+    async fn clear_group(&self, group: &[Note], threshold: Timestamp, bases: &mut Bases) -> TxnResult<()> {
+        let outcome = self.clear_together(group, threshold, bases).await;
+        if outcome.is_ok() || group.len() == 1 {
+            return outcome;
+        }
+        let mut result = Ok(());
+        for single in group.chunks(1) {
+            result = self.clear_together(single, threshold, bases).await.and(result);
         }
         result
     }
 
-    async fn clear_note(&mut self, note: Note, retention: &Retention, bases: &mut Bases) -> TxnResult<()> {
-        let common = retention.common_threshold();
-        if note.at > common {
-            let Some(table) = self.former_table(&note).await? else { return Ok(()) };
-            let threshold = retention.table_threshold(table.database.0, table.oid.0);
-            if note.at > threshold {
-                return Ok(());
-            }
-            self.history.raise_apart(&storage_span(note.storage), threshold).await?;
+    async fn clear_together(&self, group: &[Note], threshold: Timestamp, bases: &mut Bases) -> TxnResult<()> {
+        let (Some(highest), Some(lowest)) = (group.first(), group.last()) else { return Ok(()) };
+        let span = Span::new(lowest.span().start, highest.span().end);
+        let versions = self.clear(&span, threshold).await?;
+        for note in group {
+            bases.unlink(&self.history.txn, note.storage, note.index).await?;
         }
-        let cleared = self.clear(&note.span(), common).await?;
-        bases.unlink(&self.history.txn, note.storage, note.index).await?;
-        match cleared {
-            0 => {
-                self.let_merge(&note.span()).await?;
-                self.forget(note.key).await?;
-            }
-            versions => tracing::info!(storage = %note.storage, versions, "a dropped table was cleared"),
+        if versions > 0 {
+            tracing::info!(storage = %lowest.storage, tables = group.len(), versions, "dropped tables were cleared");
+            return Ok(());
         }
-        Ok(())
+        self.let_merge(&span).await?;
+        self.forget(group).await
     }
 
     /// The table that had the storage, if that is known and the span is worth ranges of its own.
@@ -243,9 +282,11 @@ impl Clearing {
         Ok(())
     }
 
-    async fn forget(&self, note: Key) -> TxnResult<()> {
+    async fn forget(&self, notes: &[Note]) -> TxnResult<()> {
         let txn = self.history.txn.begin(TxnOptions::default()).await?;
-        txn.put(note, None, true)?;
+        for note in notes {
+            txn.put(note.key.clone(), None, true)?;
+        }
         txn.commit().await.map(drop)
     }
 
