@@ -337,18 +337,20 @@ impl NodeModel<'_> {
         waits && !self.takes_leaders(learner.node) && self.place_for(entry).is_some()
     }
 
+    /// True if the voter is live, undamaged and caught up.
+    fn is_healthy(&self, entry: &Entry, leader: NodeId, voter: &ReplicaDescriptor) -> bool {
+        let is_close = voter.node == leader || entry.caught_up.contains(&voter.replica);
+        is_close && self.is_live(voter.node) && !entry.damaged.contains(&voter.replica)
+    }
+
     /// Removes the damaged replicas in one change, if all other voters are healthy. Several voters are removed only if they
     /// are a minority.
     fn remove_damaged(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor]) -> Step {
         let is_damaged = |replica: &ReplicaDescriptor| entry.damaged.contains(&replica.replica);
         let followers = entry.descriptor.replicas.iter().copied().filter(|replica| replica.node != leader);
         let remove: Vec<ReplicaDescriptor> = followers.filter(is_damaged).collect();
-        let is_whole = |voter: &ReplicaDescriptor| {
-            let is_close = voter.node == leader || entry.caught_up.contains(&voter.replica);
-            is_close && self.is_live(voter.node) && !is_damaged(voter)
-        };
         let removed_voters = voters.iter().filter(|voter| remove.contains(voter)).count();
-        let is_safe = voters.iter().all(|voter| remove.contains(voter) || is_whole(voter))
+        let is_safe = voters.iter().all(|voter| remove.contains(voter) || self.is_healthy(entry, leader, voter))
             && (removed_voters <= 1 || 2 * removed_voters < voters.len());
         if remove.is_empty() || !is_safe {
             return None;
@@ -501,9 +503,11 @@ impl NodeModel<'_> {
         Some((Action::Change { promote: vec![new], remove: vec![old] }, why))
     }
 
-    /// Removes two voters at a time, after nodes have left or a table's rules ask for fewer.
+    /// Removes two voters at a time, after nodes have left or a table's rules ask for fewer. It waits until a majority of
+    /// the remaining voters is healthy.
     fn fewer_voters(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor], wanted: usize) -> Step {
         let why = format!("{} vote and {wanted} are wanted", voters.len());
+        let is_damaged = |voter: &ReplicaDescriptor| entry.damaged.contains(&voter.replica);
         let (mut stay, mut remove) = (voters.to_vec(), Vec::new());
         while stay.len() > wanted {
             let without = |leaves: &ReplicaDescriptor| {
@@ -513,7 +517,9 @@ impl NodeModel<'_> {
             let others = stay.iter().filter(|voter| voter.node != leader);
             let leaves = *others.max_by_key(|voter| {
                 let (must_drain, relief) = (self.must_drain(voter.node), self.relief(voter.node, entry.size_bytes));
-                (must_drain, !self.is_live(voter.node), Reverse(without(voter)), relief, voter.node)
+                let is_down = !self.is_live(voter.node) || is_damaged(voter);
+                let is_unhealthy = !self.is_healthy(entry, leader, voter);
+                (must_drain, is_down, is_unhealthy, Reverse(without(voter)), relief, voter.node)
             })?;
             remove.push(leaves);
             stay.retain(|voter| voter.node != leaves.node);
@@ -524,10 +530,14 @@ impl NodeModel<'_> {
             let misfit = self.topology.misfit(entry.descriptor.id, after_move(&stay, leader, node));
             (self.must_drain(node), misfit, as_only_one(node))
         };
-        let others = remove.iter().filter(|other| self.takes_leaders(other.node));
+        let others = remove.iter().filter(|other| self.takes_leaders(other.node) && !is_damaged(other));
         let best = others.min_by_key(|other| (with(other.node), other.node));
         if let Some(best) = best.filter(|best| with(best.node) < with(leader)) {
             return self.can_lead(entry, best).then_some((Action::TransferLeader { to: best.node }, why));
+        }
+        let healthy = stay.iter().filter(|voter| self.is_healthy(entry, leader, voter)).count();
+        if 2 * healthy <= stay.len() {
+            return None;
         }
         Some((Action::Change { promote: vec![], remove }, why))
     }

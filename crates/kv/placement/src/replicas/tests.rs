@@ -391,6 +391,34 @@ fn several_damaged_replicas_are_rebuilt_if_they_are_a_minority() {
     );
 }
 
+/// Range 2 has a voter on every node, and its table asks for `replicas`.
+fn with_surplus_voters(nodes: &[u64], replicas: u32) -> Cluster {
+    let mut cluster = Cluster::empty(nodes.len() as u64);
+    cluster.add_range(&nodes[..5], 0);
+    cluster.add_range(nodes, 0);
+    cluster.govern(2, Some(replicas), "", "");
+    cluster
+}
+
+/// The nodes from which the next plan removes replicas of range 2.
+fn next_removed(cluster: &Cluster) -> BTreeSet<u64> {
+    match cluster.plan().into_iter().find(|decision| decision.range == RangeId(2)).map(|decision| decision.action) {
+        Some(Action::Change { remove, .. }) => remove.iter().map(|replica| replica.node.0).collect(),
+        _ => BTreeSet::new(),
+    }
+}
+
+#[test]
+fn a_range_that_shrinks_keeps_a_healthy_majority() {
+    let mut cluster = with_surplus_voters(&[1, 2, 3, 4, 5], 3);
+    cluster.report_caught_up(RangeId(2), |replica| replica.node.0 != 2);
+    assert!(cluster.directory.note_damaged(RangeId(2), ReplicaId(2003)));
+    assert_eq!(next_removed(&cluster), BTreeSet::from([2, 3]));
+
+    cluster.modes.extend([4, 5].map(|node| (NodeId(node), NodeMode::Decommissioning)));
+    assert_eq!(next_removed(&cluster), BTreeSet::new(), "the leader would be the only healthy voter");
+}
+
 #[test]
 fn a_range_lacks_voters_until_it_is_whole() {
     let lacking = |cluster: &Cluster| lacking_voters(&cluster.situation());
