@@ -505,11 +505,16 @@ impl NodeModel<'_> {
 
     /// Removes two voters at a time, after nodes have left or a table's rules ask for fewer. It waits until a majority of
     /// the remaining voters is healthy.
+    ///
+    /// After a restart in a joint configuration, an outgoing voter knows only the nodes of the remaining ones. It may have
+    /// the longest log, so it must be a majority of the old voters together with a majority of those. That holds only if at
+    /// most two leave.
     fn fewer_voters(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor], wanted: usize) -> Step {
         let why = format!("{} vote and {wanted} are wanted", voters.len());
         let is_damaged = |voter: &ReplicaDescriptor| entry.damaged.contains(&voter.replica);
         let (mut stay, mut remove) = (voters.to_vec(), Vec::new());
-        while stay.len() > wanted {
+        let remaining = wanted.max(voters.len().saturating_sub(2) | 1);
+        while stay.len() > remaining {
             let without = |leaves: &ReplicaDescriptor| {
                 let nodes = stay.iter().map(|voter| voter.node).filter(|node| *node != leaves.node);
                 self.topology.misfit(entry.descriptor.id, nodes)
@@ -525,7 +530,7 @@ impl NodeModel<'_> {
             stay.retain(|voter| voter.node != leaves.node);
         }
         // The leader stays, unless another voter is better placed, or is to be the sole voter and is less full.
-        let as_only_one = |node: NodeId| if wanted == 1 { self.relief(node, entry.size_bytes) } else { 0 };
+        let as_only_one = |node: NodeId| if remaining == 1 { self.relief(node, entry.size_bytes) } else { 0 };
         let with = |node: NodeId| {
             let misfit = self.topology.misfit(entry.descriptor.id, after_move(&stay, leader, node));
             (self.must_drain(node), misfit, as_only_one(node))

@@ -420,6 +420,18 @@ fn a_range_that_shrinks_keeps_a_healthy_majority() {
 }
 
 #[test]
+fn voters_are_removed_two_at_a_time() {
+    let mut cluster = with_surplus_voters(&[1, 2, 3, 4, 5, 6, 7], 1);
+    assert_eq!(next_removed(&cluster).len(), 2);
+    let done = cluster.settle();
+    for voters in [7, 5, 3] {
+        let why = format!("because {voters} vote and 1 are wanted");
+        assert!(done.iter().any(|done| done.starts_with("r2: remove") && done.ends_with(&why)), "{done:?}");
+    }
+    assert_eq!(cluster.ranges[1].voters(), 1);
+}
+
+#[test]
 fn a_range_lacks_voters_until_it_is_whole() {
     let lacking = |cluster: &Cluster| lacking_voters(&cluster.situation());
     let mut cluster = Cluster::new(2, 1);
