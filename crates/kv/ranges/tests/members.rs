@@ -268,6 +268,32 @@ async fn a_replaced_voter_stays_until_its_removal_is_durable() {
     }
 }
 
+/// The joint configuration needs the first voter, so the others must remember that it has ended.
+#[tokio::test(start_paused = true)]
+async fn new_voters_survive_a_power_failure_without_the_first_one() {
+    let mut cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(1).await;
+    let client = cluster.client();
+    client.put("a", "1").await.unwrap();
+    for node in [2, 3] {
+        client.admin("a", change(vec![replica(node, 200 + node, ReplicaRole::Learner)], vec![])).await.unwrap();
+    }
+    let promote = || change([2, 3].map(|node| replica(node, 200 + node, ReplicaRole::Voter)).to_vec(), vec![]);
+    sleep(Duration::from_secs(5)).await;
+    while client.admin("a", promote()).await.is_err() {
+        sleep(Duration::from_millis(20)).await;
+    }
+    sleep(Duration::from_secs(1)).await;
+    for node in 1..=3 {
+        cluster.crash(node);
+    }
+    for node in [2, 3] {
+        cluster.start(node);
+    }
+    let put = timeout(Duration::from_secs(20), client.put("a", "2")).await;
+    assert!(put.is_ok_and(|put| put.is_ok()), "two of three voters are running");
+}
+
 /// The leader is a majority of the new voters, but cannot end the joint configuration without one of the old ones.
 #[tokio::test(start_paused = true)]
 async fn removed_voters_stay_until_the_joint_configuration_ends() {

@@ -191,9 +191,9 @@ pub struct Consensus {
     defect: Option<Defect>,
 }
 
-/// Tracks the durable commit index. It is normally written only along with other changes ([`Consensus::poll`]), so
-/// after a crash the replica may use a configuration that is one change old. When another replica relies on the latest
-/// change, the index is written on its own.
+/// Tracks the durable commit index. It is normally written only along with other changes ([`Consensus::poll`]). After a
+/// membership change it is written on its own. Otherwise a crash would bring back the previous configuration, whose quorum
+/// may need a node that has been lost since.
 struct KnownCommit {
     /// An index at or above that of the last applied membership change.
     members_since: u64,
@@ -714,6 +714,8 @@ impl Consensus {
         let members = from_conf_state(&state);
         self.raft.mut_store().set_members(members.clone());
         self.known.members_since = self.committed_index();
+        // The mutation relies on a removal that is not durable yet.
+        self.known.is_due |= !env::sabotage("leave_at_once");
         Ok(Some(members))
     }
 
