@@ -7,6 +7,7 @@ use crate::cluster::{self, Client, Cluster, replica};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Span};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
+use storage::Engine;
 use tokio::time::{sleep, timeout};
 
 const RANGE: u64 = 2;
@@ -294,13 +295,8 @@ async fn new_voters_survive_a_power_failure_without_the_first_one() {
     assert!(put.is_ok_and(|put| put.is_ok()), "two of three voters are running");
 }
 
-/// The leader is a majority of the new voters, but cannot end the joint configuration without one of the old ones.
-#[tokio::test(start_paused = true)]
-async fn removed_voters_stay_until_the_joint_configuration_ends() {
-    let cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
-    client.put("a", "1").await.unwrap();
+/// Removes both followers, and leaves the range in its joint configuration because appends to them are lost. Returns their nodes.
+async fn stall_removal_of_followers(cluster: &Cluster, client: &Client) -> [u64; 2] {
     let removed = others(cluster.leader("a").await);
     for node in removed {
         cluster.delay_messages_to(node, Duration::from_millis(100));
@@ -314,6 +310,36 @@ async fn removed_voters_stay_until_the_joint_configuration_ends() {
     let removal = change(vec![], removed.map(|node| ReplicaId(200 + node)).to_vec());
     let (response, ()) = tokio::join!(client.admin("a", removal), lose_later_appends);
     response.unwrap();
+    removed
+}
+
+/// The end of the joint configuration and the split commit together, so the removed replicas apply both.
+#[tokio::test(start_paused = true)]
+async fn a_removed_replica_that_applies_a_split_leaves_no_data() {
+    let cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("z", "1").await.unwrap();
+    let removed = stall_removal_of_followers(&cluster, &client).await;
+    let split = AdminRequest::Split { at: "m".into(), right: RangeId(5), right_replicas: vec![ReplicaId(500)] };
+    let deliver_appends = async {
+        sleep(Duration::from_millis(300)).await;
+        cluster.lose_appends_to(&[]);
+    };
+    let (response, ()) = tokio::join!(client.admin("a", split), deliver_appends);
+    response.unwrap();
+    let versions = |node: u64| mvcc::measure(&*cluster.calls(node).snapshot(), &Span::all()).unwrap().versions;
+    cluster::until("the deletion", || removed.iter().all(|node| versions(*node) == 0)).await;
+}
+
+/// The leader is a majority of the new voters, but cannot end the joint configuration without one of the old ones.
+#[tokio::test(start_paused = true)]
+async fn removed_voters_stay_until_the_joint_configuration_ends() {
+    let cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("a", "1").await.unwrap();
+    let removed = stall_removal_of_followers(&cluster, &client).await;
     sleep(Duration::from_secs(3)).await;
     assert!(removed.iter().all(|node| cluster.replica(*node, RANGE).is_some()), "their votes are still needed");
 

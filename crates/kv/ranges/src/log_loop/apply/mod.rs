@@ -661,15 +661,14 @@ fn apply_split(
     peer.applied.versions /= 2;
     state::put_identity(&mut changes.batch, &peer.identity);
     changes.effects.push(Effect::Described { range: peer.replica.range, index: entry.index });
-    let right_replica = place.map(|place| right_replicas[place]);
-    let has_left = right_replica.map_or(Ok(false), |replica| has_left(engine, right, replica))?;
-    if has_left {
-        // It was removed from the new range before the split was applied here.
-        mvcc::clear_span(&right_side.span, &mut changes.batch);
-    } else if let Some(place) = place {
-        let right_replica = right_replicas[place];
+    if let Some(right_replica) = place.map(|place| right_replicas[place])
+        && !has_left(engine, right, right_replica)?
+    {
         begin_right_side(engine, peer, right_side.clone(), right_replica, right_replicas, &left, changes)?;
         changes.effects.push(Effect::Split { left: peer.replica.range, right: right_side, right_replica });
+    } else {
+        // This node's replica was removed from either range before the split was applied here.
+        mvcc::clear_span(&right_side.span, &mut changes.batch);
     }
     Ok(ApplyResult::Applied)
 }
