@@ -1,7 +1,7 @@
 //! A node's reports to the system range's leader: its heartbeat, its replicas and its waits. The responses carry the
 //! peers, the ended sessions and the GC threshold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -178,13 +178,16 @@ impl Heartbeat {
         };
         // The lease starts with the attempt that is acknowledged.
         let sent = Mutex::new(env.now());
+        let backlog = Mutex::new(Vec::new());
         let ask = |versions: Versions| {
             *sent.lock() = env.now();
             // Thousands of idle ranges need not be reported twice a second.
-            let replicas = match reported.replicas.knows(leader.leader()) {
-                true => reported.replicas.news(&marks).filter_map(|range| self.store.status(range)).collect(),
-                false => self.store.statuses(),
+            let due = match reported.replicas.knows(leader.leader()) {
+                true => reported.replicas.news(&marks).collect(),
+                false => marks.iter().map(|(range, _)| *range).collect(),
             };
+            let (replicas, left_out) = reported.replicas.next_page(due, |range| self.store.status(range));
+            *backlog.lock() = left_out;
             report(versions, replicas)
         };
         let offered = offer(self.versions, self.contact.version(), self.sql.cluster_version_max());
@@ -197,6 +200,7 @@ impl Heartbeat {
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
                 reported.replicas.told(leader.leader(), marks);
+                reported.replicas.backlog = std::mem::take(&mut *backlog.lock());
                 reported.may_have_died |= nodes.len() > 1 && self.may_have_missed_death();
                 let was_silent =
                     self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2);
@@ -358,8 +362,15 @@ struct ToldReplicas {
     to: Option<NodeId>,
     /// In the order of the ranges.
     replicas: Vec<(RangeId, StatusMark)>,
+    /// The ranges that did not fit into the last heartbeat, the longest waiting first.
+    backlog: Vec<RangeId>,
     beats: u32,
 }
+
+/// The approximate size of the statuses in one heartbeat. All of a node's statuses may exceed the largest message.
+const PAGE_BYTES: usize = 4 << 20;
+/// The approximate size of a status without the bounds of its range.
+const STATUS_BYTES: usize = 128;
 
 /// The heartbeats between two full reports. The leader may have begun another term.
 const TOLD_AGAIN: u32 = 20;
@@ -372,6 +383,27 @@ impl ToldReplicas {
             told.next_if(|(other, _)| other == range).is_none_or(|(_, told)| told != mark)
         };
         marks.iter().filter(is_news).map(|(range, _)| *range)
+    }
+
+    /// Returns the statuses for the next heartbeat, and the ranges that must wait. The backlog precedes `due`, so that busy
+    /// ranges cannot starve the others.
+    fn next_page(
+        &self,
+        mut due: Vec<RangeId>,
+        status_of: impl Fn(RangeId) -> Option<ReplicaStatus>,
+    ) -> (Vec<ReplicaStatus>, Vec<RangeId>) {
+        let waiting: BTreeSet<RangeId> = self.backlog.iter().copied().collect();
+        due.retain(|range| !waiting.contains(range));
+        let mut queue = self.backlog.iter().copied().chain(due);
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        for status in queue.by_ref().filter_map(status_of) {
+            bytes += STATUS_BYTES + status.descriptor.span.start.len() + status.descriptor.span.end.len();
+            page.push(status);
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        (page, queue.collect())
     }
 
     fn knows(&self, leader: Option<NodeId>) -> bool {
@@ -420,4 +452,40 @@ pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> st
     let mut batch = Batch::new();
     batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers.list(), load_version(&*engine)?));
     env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
+}
+
+#[cfg(test)]
+mod tests {
+    use keyspace::{Epoch, Key, SPLIT_KEY_BYTES_MAX, Span};
+    use rpc::range::RangeDescriptor;
+
+    use super::*;
+
+    fn status_with_long_bounds(id: RangeId) -> ReplicaStatus {
+        let bound = |byte: u8| Key::from(vec![byte; SPLIT_KEY_BYTES_MAX]);
+        let span = Span::new(bound(1), bound(2));
+        ReplicaStatus {
+            descriptor: RangeDescriptor { id, epoch: Epoch::default(), span, replicas: Vec::new() },
+            replica: ReplicaId(1),
+            is_leader: true,
+            term: 1,
+            applied: 0,
+            size_bytes: 0,
+            keys: 0,
+            caught_up: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_large_report_is_paged_and_starves_no_range() {
+        let all: Vec<RangeId> = (1..=1000).map(RangeId).collect();
+        let (mut told, mut reported) = (ToldReplicas::default(), BTreeSet::new());
+        for _heartbeat in 0..4 {
+            let (page, backlog) = told.next_page(all.clone(), |range| Some(status_with_long_bounds(range)));
+            assert_eq!((page.len(), backlog.len()), (255, 745));
+            reported.extend(page.iter().map(|status| status.descriptor.id));
+            told.backlog = backlog;
+        }
+        assert_eq!(reported.len(), all.len());
+    }
 }
