@@ -73,3 +73,15 @@ async fn a_statement_that_times_out_names_the_job_that_it_has_started() {
     }
     panic!("no timeout was long enough");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_timeout_skips_the_remaining_splits_without_an_error() {
+    let (cluster, _observer) = slow_cluster(&["CREATE TABLE t (id int PRIMARY KEY)"]).await;
+    let ranges = || cluster.node(0).store().statuses().len();
+    let before = ranges();
+    let values: Vec<String> = (1..=1000).map(|id| format!("({id})")).collect();
+    let client = connect_with_timeout(&cluster, 400).await;
+    client.batch_execute(&format!("ALTER TABLE t SPLIT AT VALUES {}", values.join(", "))).await.unwrap();
+    let splits = ranges() - before;
+    assert!((1..500).contains(&splits), "{splits}");
+}

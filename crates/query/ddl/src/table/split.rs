@@ -9,6 +9,9 @@ use types::casts::CastContext;
 use crate::Editor;
 use crate::editor::kinds;
 
+/// The most split keys of one `SPLIT AT`. A row gives one for each shard of the primary key.
+const KEYS_MAX: usize = 10_000;
+
 /// The split keys of `SPLIT AT VALUES (…), (…)`. Each row is a prefix of the primary key.
 pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlResult<Vec<Key>> {
     let Some(primary) = table.primary().filter(|_| table.stores_rows()) else {
@@ -28,6 +31,11 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
             .zip(columns)
             .map(|(value, column)| editor.constant(value, &column.name, column.ty, CastContext::Explicit));
         keys.extend(editor.cx.host.split_keys(table, IndexId::PRIMARY, &values.collect::<SqlResult<Vec<_>>>()?)?);
+        if keys.len() > KEYS_MAX {
+            let message = format!("SPLIT AT can have at most {KEYS_MAX} split keys");
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_hint("Use several statements. Each value counts once for each shard of the primary key."));
+        }
     }
     if let Some(bytes) = keys.iter().map(|key| key.len()).find(|bytes| *bytes > SPLIT_KEY_BYTES_MAX) {
         let message = format!("split key size {bytes} exceeds maximum {SPLIT_KEY_BYTES_MAX}");

@@ -47,7 +47,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
             Box::pin(session.server.commit_statistics(statistics)).await;
         }
         if !block.after_commit.is_empty() {
-            Box::pin(after_commit::run(&session.server, block.after_commit)).await;
+            Box::pin(after_commit::run(cx, block.after_commit)).await;
         }
     } else {
         session.set_catalog(block.catalog());

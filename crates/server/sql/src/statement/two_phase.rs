@@ -43,7 +43,7 @@ pub async fn prepare(cx: &StatementContext, name: &str) -> SqlResult<&'static st
     session.state.settings(|settings| settings.end_transaction());
     transaction::release_advisory_locks(session).await;
     // A split is harmless if the transaction is rolled back.
-    after_commit::run(&session.server, block.after_commit).await;
+    after_commit::run(cx, block.after_commit).await;
     Ok("PREPARE TRANSACTION")
 }
 
