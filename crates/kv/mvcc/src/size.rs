@@ -114,7 +114,8 @@ pub fn highest_timestamp(snapshot: &dyn Snapshot) -> Result<Timestamp> {
     Ok(highest)
 }
 
-/// Where the first row of a span at or above `at` begins. Not the first row of the span; `None` if there is none.
+/// A split key for the first row of a span at or above `at`: the row's key, or a prefix of a long one. `None` if there is no
+/// such row, or if no row of the span is below that split key.
 pub fn row_at(snapshot: &dyn Snapshot, span: &Span, at: &Key) -> Result<Option<Key>> {
     let first = |from: &Key| -> Result<Option<Key>> {
         let mut iter = snapshot.iter(Family::Data, from, &entries_end(&span.end));
@@ -135,8 +136,9 @@ pub fn row_at(snapshot: &dyn Snapshot, span: &Span, at: &Key) -> Result<Option<K
     if *at >= span.end {
         return Ok(None);
     }
-    let found = first(at)?;
-    Ok(if found == first(&span.start)? { None } else { found })
+    let Some((found, lowest)) = first(at)?.zip(first(&span.start)?) else { return Ok(None) };
+    let split_key = &found[..found.len().min(SPLIT_KEY_BYTES_MAX)];
+    Ok((split_key > &lowest[..]).then(|| Key::from(split_key)))
 }
 
 /// Every n-th key with the bytes before it; n doubles whenever there are too many.

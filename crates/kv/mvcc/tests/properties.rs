@@ -287,7 +287,11 @@ fn long_keys_are_split_at_a_prefix_unless_they_share_it() {
     let middle = |shared: usize| {
         let key = |byte: u8| Key::from([vec![7; shared], vec![byte; SPLIT_KEY_BYTES_MAX]].concat());
         let model = Model::from([1, 2].map(|byte| (key(byte), BTreeMap::from([(1, Some(0))]))));
-        mvcc::measure(&*engine_of(&model).snapshot(), &Span::all()).unwrap().middle().map(|at| at.len())
+        let engine = engine_of(&model);
+        let by_size = mvcc::measure(&*engine.snapshot(), &Span::all()).unwrap().middle();
+        let by_load = mvcc::row_at(&*engine.snapshot(), &Span::all(), &key(2)).unwrap();
+        assert_eq!(by_load, by_size);
+        by_size.map(|at| at.len())
     };
     assert_eq!(middle(SPLIT_KEY_BYTES_MAX - 1), Some(SPLIT_KEY_BYTES_MAX));
     assert_eq!(middle(SPLIT_KEY_BYTES_MAX), None);
