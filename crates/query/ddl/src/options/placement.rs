@@ -6,6 +6,9 @@ use catalog::Persistence;
 use keyspace::Constraints;
 use sqlstate::{SqlError, SqlResult};
 
+/// The longest list of constraints. Placement evaluates it for every node, and quotes it for every range that violates it.
+const CONSTRAINTS_BYTES_MAX: usize = 1024;
+
 /// Validates a placement parameter. Returns false for any other name.
 pub fn check(name: &str, value: &str, persistence: Persistence) -> SqlResult<bool> {
     match name {
@@ -38,6 +41,10 @@ fn check_replicas(value: &str) -> SqlResult<()> {
 }
 
 fn check_constraints(name: &str, value: &str) -> SqlResult<()> {
+    if value.len() > CONSTRAINTS_BYTES_MAX {
+        let message = format!("value for option \"{name}\" is longer than {CONSTRAINTS_BYTES_MAX} bytes");
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
     let refused = |why: String| {
         SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for option \"{name}\": {value}"))
             .with_detail(format!("{why}."))
