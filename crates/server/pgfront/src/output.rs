@@ -29,7 +29,7 @@ pub(crate) struct SocketOutput<S> {
     /// Reused for every row and for every value, so that sending one allocates nothing.
     row: DataRow,
     value: Vec<u8>,
-    /// The number of writes so far.
+    /// The number of writes and changes of the encoding so far. Neither can be rewound.
     writes: u64,
     /// Of the portal that runs; for a simple query all text, or all binary from a BINARY cursor.
     pub formats: Formats,
@@ -181,7 +181,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn parameter(&mut self, name: &str, value: &str) -> SqlResult<()> {
-        self.transcoder.observe(name, value, &mut self.buffer);
+        if self.transcoder.observe(name, value, &mut self.buffer) {
+            self.writes += 1;
+        }
         backend::parameter_status(&mut self.buffer, name, value);
         Ok(())
     }
@@ -271,6 +273,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_change_of_the_encoding_cannot_be_rewound() {
+        let (_client, server) = tokio::io::duplex(1000);
+        let mut out = SocketOutput::new(Wire::new(server, 1000));
+        for (name, value, is_rewound) in [("TimeZone", "UTC", true), ("client_encoding", "LATIN1", false)] {
+            let mark = out.mark();
+            out.complete("SELECT 1").unwrap();
+            out.parameter(name, value).unwrap();
+            assert_eq!(out.rewind(mark), is_rewound, "{name}");
+        }
+    }
 
     /// Clients take each CopyData for one row.
     #[tokio::test]

@@ -23,16 +23,19 @@ pub(crate) struct Transcoder {
 }
 
 impl Transcoder {
-    /// Follows a reported setting. The messages in `buffer` precede the change, so they keep the old encoding.
-    pub fn observe(&mut self, name: &str, value: &str, buffer: &mut BytesMut) {
+    /// Follows a reported setting. The messages in `buffer` precede the change, so they keep the old encoding. Returns
+    /// true if the encoding has changed, in which case they have left the buffer.
+    pub fn observe(&mut self, name: &str, value: &str, buffer: &mut BytesMut) -> bool {
         if name != "client_encoding" {
-            return;
+            return false;
         }
         let converter = Encoding::named(value).and_then(|encoding| encoding.converter().ok()).unwrap_or_default();
-        if converter != self.converter {
+        let has_changed = converter != self.converter;
+        if has_changed {
             self.convert(buffer);
             self.converter = converter;
         }
+        has_changed
     }
 
     /// The bytes to write for the messages in `buffer`.
