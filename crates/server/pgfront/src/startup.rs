@@ -202,7 +202,8 @@ impl StartupPacket {
             if name.is_empty() {
                 break;
             }
-            let value = text(&mut rest)?.ok_or_else(invalid)?;
+            let value = if name == "application_name" { ascii(&mut rest) } else { text(&mut rest)? };
+            let value = value.ok_or_else(invalid)?;
             match name.as_str() {
                 "user" => out.user = object_name(value),
                 "database" => out.database = object_name(value),
@@ -233,17 +234,28 @@ fn object_name(mut name: String) -> Option<String> {
     Some(name).filter(|name| !name.is_empty())
 }
 
-/// The text up to the next NUL; `None` if there is no NUL.
+/// The bytes up to the next NUL; `None` if there is no NUL.
+fn field<'p>(rest: &mut &'p [u8]) -> Option<&'p [u8]> {
+    let packet = *rest;
+    let end = packet.iter().position(|byte| *byte == 0)?;
+    *rest = &packet[end + 1..];
+    Some(&packet[..end])
+}
+
 fn text(rest: &mut &[u8]) -> SqlResult<Option<String>> {
-    let Some(end) = rest.iter().position(|byte| *byte == 0) else { return Ok(None) };
-    let text = std::str::from_utf8(&rest[..end]).map_err(|_| {
+    let Some(bytes) = field(rest) else { return Ok(None) };
+    let text = std::str::from_utf8(bytes).map_err(|_| {
         SqlError::new(
             sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
             "invalid byte sequence for encoding \"UTF8\" in startup packet",
         )
     })?;
-    *rest = &rest[end + 1..];
     Ok(Some(text.to_owned()))
+}
+
+/// A text in any encoding, with a question mark for each byte that is not ASCII.
+fn ascii(rest: &mut &[u8]) -> Option<String> {
+    Some(field(rest)?.iter().map(|&byte| if byte.is_ascii() { char::from(byte) } else { '?' }).collect())
 }
 
 #[cfg(test)]
@@ -264,6 +276,12 @@ mod tests {
         assert_eq!(decoded.database.as_deref(), Some("shop"));
         assert_eq!(decoded.settings, [("TimeZone".to_owned(), "UTC".to_owned())]);
         assert_eq!(decoded.protocol_options, ["_pq_.x"]);
+    }
+
+    #[test]
+    fn an_application_name_may_have_any_encoding() {
+        let decoded = StartupPacket::decode(packet(b"\0\x03\0\0application_name\0caf\xe9\0\0")).unwrap();
+        assert_eq!(decoded.settings, [("application_name".to_owned(), "caf?".to_owned())]);
     }
 
     #[test]
