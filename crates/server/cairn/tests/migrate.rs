@@ -253,6 +253,25 @@ fn no_trigger_fires_for_the_copied_rows() {
 }
 
 #[test]
+fn a_run_after_an_unfinished_cut_over_changes_nothing() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    // The publication is dropped after the cut-over, which the event trigger lets fail.
+    psql(
+        &source.url,
+        "CREATE TABLE t (day date PRIMARY KEY CHECK (day <= current_date));
+         CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''not now''; END';
+         CREATE EVENT TRIGGER keep ON ddl_command_start WHEN TAG IN ('DROP PUBLICATION') EXECUTE FUNCTION refuse()",
+    );
+    let migrate = format!("cairn migrate --from {}", source.url);
+    operator.prints(&format!("! {migrate} --cut-over"), "cut over");
+    operator.fails_with(&format!("{migrate} --cut-over"), "has cut over already");
+    operator.fails_with(r#"psql -Xc "INSERT INTO t VALUES ('infinity')""#, "violates check constraint");
+    psql(&source.url_of("template1"), "ALTER DATABASE postgres RESET default_transaction_read_only");
+    psql(&source.url, "DROP EVENT TRIGGER keep");
+    operator.prints(&format!("{migrate} --cancel"), "removed the subscription");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

@@ -10,7 +10,7 @@ use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::drift::Schemas;
 use super::follow::Replication;
 use super::large_objects::LargeObjects;
-use super::peer::Peer;
+use super::peer::{DATABASE, Peer};
 use super::record::Record;
 use super::source::{RELATIONS, Table};
 use super::triggers;
@@ -40,10 +40,10 @@ pub async fn run(
     println!("{}", drift.conclusion());
     let timeout = SWITCH_TIMEOUT + start.elapsed();
     replication.get_within(LAG_MAX).await?;
-    let (start, alter) = (Instant::now(), format!("ALTER DATABASE {}", escape_identifier(source.config.database())));
-    let undo = format!("{alter} RESET default_transaction_read_only");
+    let (start, undo) = (Instant::now(), allow_writes(source));
     let stop_writes_and_switch = async {
-        source.run(&format!("{alter} SET default_transaction_read_only = on")).await?;
+        let database = escape_identifier(source.config.database());
+        source.run(&format!("ALTER DATABASE {database} SET default_transaction_read_only = on")).await?;
         let switching = switch(replication, schemas, record, &drift.source, &mut large_objects);
         let switched = tokio::time::timeout(timeout, switching).await;
         switched.map_err(|_| Failure::new("it took too long"))?
@@ -71,6 +71,28 @@ pub async fn run(
     unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
     unless_interrupted(replication.remove(record)).await?;
     unless_interrupted(checks::validate(source, replication.target)).await
+}
+
+/// Fails if an earlier run has cut over, but has not removed the subscription. Another run would drop the checks and
+/// suspend the triggers of a database that is in use, and could set its sequences back.
+pub async fn require_pending(source: &Peer, record: &Record) -> Result<(), Failure> {
+    let is_read_only = format!(
+        "SELECT 1 FROM pg_db_role_setting
+         WHERE setdatabase = {DATABASE} AND setrole = 0 AND 'default_transaction_read_only=on' = ANY (setconfig)"
+    );
+    if !record.is_cut_over || source.value(&is_read_only).await?.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "an earlier run has cut over already. To keep Cairn and remove the slot, run this command with --cancel. \
+         To go back, run this on the source: {}",
+        allow_writes(source)
+    )))
+}
+
+/// The statement that lets new sessions write to the source again.
+fn allow_writes(source: &Peer) -> String {
+    format!("ALTER DATABASE {} RESET default_transaction_read_only", escape_identifier(source.config.database()))
 }
 
 /// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.
@@ -105,6 +127,8 @@ async fn switch(
     set_sequences(replication).await?;
     checks::restore(replication.target, &Check::postponed(&replication.source.peer, record).await?).await?;
     triggers::restore(&replication.source.peer, replication.target).await?;
+    let switched = Record { is_cut_over: true, ..Record::load(replication.target).await? };
+    switched.store(replication.target).await?;
     compare::take_snapshots(replication).await
 }
 

@@ -93,10 +93,12 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             None if arguments.cancel => Err(Failure::new("no migration into this database is running")),
             Some(_) if arguments.check => Err(Failure::new("a migration into this database is running already")),
             Some(replication) => {
+                let record = Record::load(&target).await?;
+                cut_over::require_pending(&source.peer, &record).await?;
                 replication.check_source().await?;
                 let notes = [defaults::locale_notes(&source.peer).await?, source.database_notes().await?].concat();
                 notes.iter().for_each(|note| println!("note: {note}"));
-                let record = Record::load(&target).await?;
+                let record = Record { is_cut_over: false, ..record };
                 proceed(&replication, &schemas, schemas.compare(&record).await?, record, &arguments).await
             }
             None => {

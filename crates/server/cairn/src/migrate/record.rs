@@ -27,6 +27,8 @@ pub struct Record {
     pub postponed: BTreeSet<String>,
     /// The earlier replica identity of each table of the source that the migration has altered.
     pub identities: BTreeMap<String, String>,
+    /// A cut-over has let applications write to Cairn. That holds only while the source is still read-only.
+    pub is_cut_over: bool,
 }
 
 impl Record {
