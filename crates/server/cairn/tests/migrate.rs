@@ -272,6 +272,22 @@ fn a_run_after_an_unfinished_cut_over_changes_nothing() {
 }
 
 #[test]
+fn views_are_refreshed_and_checks_validated_in_the_time_zone_of_the_database() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical", "timezone=Asia/Tokyo"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE t (at timestamptz PRIMARY KEY CHECK (at::date >= '2020-01-02'));
+         INSERT INTO t VALUES ('2020-01-02 01:00'); CREATE MATERIALIZED VIEW days AS SELECT at::date FROM t",
+    );
+    let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
+    operator.prints(&migrate, "note: TimeZone is Asia/Tokyo on the source");
+    psql(url, "ALTER DATABASE cairn SET TimeZone = 'Asia/Tokyo'");
+    operator.prints(&format!("{migrate} --cut-over"), "cut over");
+    let state = "TABLE days; SELECT convalidated FROM pg_constraint WHERE conname = 't_at_check'";
+    assert_eq!(psql(url, state), "2020-01-02\nt\n");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

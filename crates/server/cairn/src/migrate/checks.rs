@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use postgres_protocol::escape::escape_literal;
 
-use super::peer::Peer;
+use super::peer::{APPLICATION_SETTINGS, Peer};
 use super::record::Record;
 use crate::verb::Failure;
 
@@ -135,8 +135,7 @@ pub async fn restore(
     target.run(&statements).await
 }
 
-/// Validates the checks that are valid only on the source. That of a child may be, although its parent's is not. Their
-/// functions may need the application's search path.
+/// Validates the checks that are valid only on the source. That of a child may be, although its parent's is not.
 pub async fn validate(source: &Peer, target: &Peer) -> Result<(), Failure> {
     let list = |condition: &str| {
         format!(
@@ -148,7 +147,7 @@ pub async fn validate(source: &Peer, target: &Peer) -> Result<(), Failure> {
     let valid: BTreeSet<[String; 2]> = source.rows(&list("convalidated")).await?.into_iter().collect();
     for [owner, name] in target.rows::<2>(&list("NOT convalidated")).await?.into_iter().filter(|it| valid.contains(it))
     {
-        let validate = format!("SET LOCAL search_path = DEFAULT; ALTER {owner} VALIDATE CONSTRAINT {name}");
+        let validate = format!("{APPLICATION_SETTINGS}; ALTER {owner} VALIDATE CONSTRAINT {name}");
         if let Err(Failure(why)) = target.run(&validate).await {
             println!("note: the check {name} of {owner} is enforced, but stays NOT VALID: {why}");
         }

@@ -10,7 +10,7 @@ use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::drift::Schemas;
 use super::follow::Replication;
 use super::large_objects::LargeObjects;
-use super::peer::{DATABASE, Peer};
+use super::peer::{APPLICATION_SETTINGS, DATABASE, Peer};
 use super::record::Record;
 use super::source::{RELATIONS, Table};
 use super::triggers;
@@ -172,7 +172,7 @@ async fn set_sequences(replication: &Replication<'_>) -> Result<(), Failure> {
 /// They are not replicated. This precedes the pause, because it may take long.
 async fn refresh_materialized_views(replication: &Replication<'_>) -> Result<(), Failure> {
     for view in shared(replication, "relkind = 'm' AND relispopulated").await? {
-        let refresh = format!("SET LOCAL search_path = DEFAULT; REFRESH MATERIALIZED VIEW {view}");
+        let refresh = format!("{APPLICATION_SETTINGS}; REFRESH MATERIALIZED VIEW {view}");
         replication.target.run(&refresh).await?;
     }
     Ok(())

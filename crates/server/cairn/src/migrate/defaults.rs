@@ -1,4 +1,4 @@
-//! The defaults that decide how an application's statements behave: the isolation level and the locale.
+//! The defaults that decide how an application's statements behave: the isolation level, the time zone and the locale.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
@@ -65,8 +65,21 @@ pub async fn copy_isolation(source: &Peer, target: &Peer, report: &mut Report) -
     Ok(())
 }
 
+/// Says how statements behave differently in Cairn. A setting may come from the source's configuration file.
+pub async fn notes(source: &Peer, target: &Peer) -> Result<Vec<String>, Failure> {
+    let query = "SELECT name, replace(reset_val, 'Etc/UTC', 'UTC') FROM pg_settings
+        WHERE name IN ('TimeZone', 'DateStyle', 'IntervalStyle', 'search_path', 'default_text_search_config') ORDER BY 1";
+    let (mut notes, in_cairn) = (locale_notes(source).await?, target.rows::<2>(query).await?);
+    for [name, value] in source.rows::<2>(query).await? {
+        if let Some([_, other]) = in_cairn.iter().find(|it| it[0] == name && it[1] != value) {
+            notes.push(format!("{name} is {value} on the source, but {other} in Cairn; set it before the cut-over"));
+        }
+    }
+    Ok(notes)
+}
+
 /// Says how text behaves differently in Cairn, where the locale that a database names has no effect.
-pub async fn locale_notes(source: &Peer) -> Result<Vec<String>, Failure> {
+async fn locale_notes(source: &Peer) -> Result<Vec<String>, Failure> {
     // The columns depend on the version of PostgreSQL.
     let query = format!(
         "SELECT d->>'datlocprovider', coalesce(d->>'datlocale', d->>'daticulocale', datcollate::text),

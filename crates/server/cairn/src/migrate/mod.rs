@@ -96,7 +96,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
                 let record = Record::load(&target).await?;
                 cut_over::require_pending(&source.peer, &record).await?;
                 replication.check_source().await?;
-                let notes = [defaults::locale_notes(&source.peer).await?, source.database_notes().await?].concat();
+                let notes = [defaults::notes(&source.peer, &target).await?, source.database_notes().await?].concat();
                 notes.iter().for_each(|note| println!("note: {note}"));
                 let record = Record { is_cut_over: false, ..record };
                 proceed(&replication, &schemas, schemas.compare(&record).await?, record, &arguments).await
@@ -116,7 +116,7 @@ async fn begin<'a>(
 ) -> Result<Option<(Replication<'a>, Record, Inventory)>, Failure> {
     let Schemas { source, target, pg_dump } = *schemas;
     let connection = arguments.node_url.clone().map_or_else(|| libpq::conninfo_for_nodes(&source.peer.config), Ok)?;
-    let mut report = Report { notes: defaults::locale_notes(&source.peer).await?, ..Report::default() };
+    let mut report = Report { notes: defaults::notes(&source.peer, target).await?, ..Report::default() };
     source.inspect(target, &mut report).await?;
     let dump = dump::read(&source.peer, pg_dump).await?;
     target.run("BEGIN").await?;

@@ -12,6 +12,11 @@ const SETTINGS: &str = "SET search_path = ''; SET TimeZone = 'UTC'; SET DateStyl
     SET default_transaction_read_only = off; SET synchronous_commit = local; \
     SET standard_conforming_strings = on";
 
+/// Undoes those of [`SETTINGS`] on which the application's expressions can depend, until the end of the transaction.
+pub const APPLICATION_SETTINGS: &str = "SET LOCAL search_path = DEFAULT; SET LOCAL TimeZone = DEFAULT; \
+    SET LOCAL DateStyle = DEFAULT; SET LOCAL IntervalStyle = DEFAULT; SET LOCAL extra_float_digits = DEFAULT; \
+    SET LOCAL bytea_output = DEFAULT; SET LOCAL lc_monetary = DEFAULT; SET LOCAL row_security = DEFAULT";
+
 /// Not every version has these settings. Compiling a query of the catalog takes longer than running it.
 const NEWER_SETTINGS: &str = "SELECT set_config(name, '0', false) FROM pg_settings
     WHERE name IN ('jit', 'idle_session_timeout', 'transaction_timeout')";
