@@ -343,6 +343,24 @@ fn a_statement_finishes_after_the_end_of_the_input() {
 }
 
 #[test]
+fn an_abandoned_commit_ends_the_session_before_the_next_sync() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    let created = wire.query(
+        "create table t (a int primary key);
+         create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(100000); return null; end';
+         create constraint trigger slow after insert on t initially deferred for each row execute function slow()",
+    );
+    assert_eq!(created.state(), "");
+    // The Flush leaves the commit to the Sync.
+    let insert = [parse("insert into t values (1)", &[]), bind(&[], &[], &[]), execute(), message(b'H', &[])];
+    wire.send(&[insert.concat(), sync(), sync()].concat());
+    wire.finish();
+    assert_eq!(wire.exchange(&[]), "1 2 C:INSERT 0 1 E:08006 closed");
+    assert_eq!(Wire::session(&node.sql).query("table t").rows, 0);
+}
+
+#[test]
 fn an_abandoned_statement_releases_its_locks() {
     let (_folder, node) = node(&[]);
     let mut abandoned = Wire::session(&node.sql);

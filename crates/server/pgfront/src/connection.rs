@@ -327,6 +327,10 @@ where
         let result = watch(&self.front.env, self.wire, pin!(self.session.sync(&mut self.out))).await;
         if let Err(error) = result {
             backend::error(self.out.buffer(), &error);
+            // An abandoned commit has not finished its deferred checks, so no later message may complete it.
+            if error.0.severity == Severity::Fatal {
+                return Next::End;
+            }
         }
         self.ready().await
     }
