@@ -288,6 +288,19 @@ fn views_are_refreshed_and_checks_validated_in_the_time_zone_of_the_database() {
 }
 
 #[test]
+fn a_materialized_view_may_read_another_through_a_function() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE MATERIALIZED VIEW z AS TABLE t;
+         CREATE FUNCTION f() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM z';
+         CREATE MATERIALIZED VIEW a AS SELECT f()",
+    );
+    operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "cut over");
+    assert_eq!(psql(&operator.node.url, "TABLE a"), "1\n");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

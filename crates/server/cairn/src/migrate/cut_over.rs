@@ -170,10 +170,22 @@ async fn set_sequences(replication: &Replication<'_>) -> Result<(), Failure> {
 }
 
 /// They are not replicated. This precedes the pause, because it may take long.
+///
+/// A view may read a later one through a function, so those that fail are tried again as long as others succeed.
 async fn refresh_materialized_views(replication: &Replication<'_>) -> Result<(), Failure> {
-    for view in shared(replication, "relkind = 'm' AND relispopulated").await? {
-        let refresh = format!("{APPLICATION_SETTINGS}; REFRESH MATERIALIZED VIEW {view}");
-        replication.target.run(&refresh).await?;
+    let mut pending = shared(replication, "relkind = 'm' AND relispopulated").await?;
+    while !pending.is_empty() {
+        let (count, mut failures) = (pending.len(), Vec::new());
+        for view in std::mem::take(&mut pending) {
+            let refresh = format!("{APPLICATION_SETTINGS}; REFRESH MATERIALIZED VIEW {view}");
+            if let Err(Failure(why)) = replication.target.run(&refresh).await {
+                failures.push(format!("cannot refresh the materialized view {view}: {why}"));
+                pending.push(view);
+            }
+        }
+        if pending.len() == count {
+            return Err(Failure::new(failures.join("; ")));
+        }
     }
     Ok(())
 }
