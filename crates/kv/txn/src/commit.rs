@@ -80,6 +80,9 @@ const ONE_ROUND_ATTEMPTS: u32 = 3;
 /// The size limit of one request, which keeps its log entry below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
 
+/// The longest key that serves as the anchor without a search for a shorter one.
+const SHORT_ANCHOR_BYTES_MAX: usize = 1 << 10;
+
 pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
     Box::pin(async move {
         let mut commit = Commit::begin(core, false)?;
@@ -185,7 +188,8 @@ impl<'a> Commit<'a> {
         }
         let (mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");
-        let anchor = mutations[0].key.clone();
+        let first = mutations[0].key.clone();
+        let anchor = self.choose_anchor(first.clone()).await?;
         let may_skip_intents = rest.is_none() && self.core.fast_paths.are_enabled();
         if may_skip_intents && let Some(at) = self.in_one_range(mutations).await? {
             metrics.commits_one_range.inc();
@@ -194,14 +198,30 @@ impl<'a> Commit<'a> {
         }
         if may_skip_intents
             && self.attempt == 0
-            && self.may_be_colocated(&anchor)
-            && let Some(at) = self.colocated(&anchor).await?
+            && self.may_be_colocated(&first)
+            && let Some(at) = self.colocated(&first).await?
         {
             metrics.commits_colocated.inc();
             self.core.fast_paths.count(FastPath::ColocatedCommit);
             return Ok(at);
         }
         self.over_several_ranges(anchor).await
+    }
+
+    /// Returns a written key that is short, or else the shortest one, because every intent repeats the anchor (rule 8).
+    async fn choose_anchor(&self, first: Key) -> TxnResult<Key> {
+        let (mut anchor, mut rest) = (first, Some(Key::MIN));
+        while let Some(from) = rest.filter(|_| anchor.len() > SHORT_ANCHOR_BYTES_MAX) {
+            let mutations;
+            (mutations, rest) = self.batch(&from)?;
+            for Mutation { key, .. } in mutations {
+                if key.len() < anchor.len() {
+                    anchor = key;
+                }
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(anchor)
     }
 
     /// Ends the transaction once the outcome is known. Returns true if it still holds locks that no write has released.

@@ -1,7 +1,7 @@
 //! The commit of a transaction that spans several ranges or several requests.
 //!
-//! **Two rounds.** All ranges write intents in parallel (the prewrites). Then the record at the anchor, the first
-//! written key, becomes Committed, which is the commit point. The client is acknowledged. In the background the intents
+//! **Two rounds.** All ranges write intents in parallel (the prewrites). Then the record at the anchor, one of the
+//! written keys, becomes Committed, which is the commit point. The client is acknowledged. In the background the intents
 //! are resolved and the record is released for garbage collection.
 //!
 //! **One round** (parallel commit) is for few keys, with no locks to validate outside the anchor's range. The anchor's
