@@ -8,7 +8,7 @@ use std::ops::Deref;
 
 use bytes::Bytes;
 
-use crate::{IndexId, TableId, encoding};
+use crate::{IndexId, TRACKED_KEY_BYTES_MAX, TableId, encoding};
 
 /// An order-preserving byte string; cheap to clone.
 ///
@@ -272,6 +272,17 @@ impl Span {
 
     pub fn overlaps(&self, other: &Span) -> bool {
         self.start < other.end && other.start < self.end
+    }
+
+    /// A span that contains this one, and whose bounds have at most [`TRACKED_KEY_BYTES_MAX`] bytes.
+    pub fn with_short_bounds(mut self) -> Span {
+        if self.start.len() > TRACKED_KEY_BYTES_MAX {
+            self.start = Key::from(&self.start[..TRACKED_KEY_BYTES_MAX]);
+        }
+        if self.end.len() > TRACKED_KEY_BYTES_MAX {
+            self.end = Key::from(&self.end[..TRACKED_KEY_BYTES_MAX]).prefix_end();
+        }
+        self
     }
 
     /// The keys in both spans; may be empty.

@@ -44,6 +44,9 @@ pub const SYSTEM_RANGE: RangeId = RangeId(1);
 /// The longest key at which a range may begin. Range descriptors hold their bounds, and heartbeats carry descriptors.
 pub const SPLIT_KEY_BYTES_MAX: usize = 8 << 10;
 
+/// The longest key or bound that is kept exactly in a structure which limits the count of its entries and not their size.
+pub const TRACKED_KEY_BYTES_MAX: usize = 4 << 10;
+
 /// The table that holds the catalog's version key and changes key.
 pub const CATALOG_VERSION_TABLE: TableId = TableId(1);
 

@@ -1,12 +1,12 @@
 //! The read set of a SERIALIZABLE transaction.
 //!
 //! When the transaction's timestamp advances, every span is refreshed: no other transaction may have committed into it
-//! in between. Beyond [`SPANS_MAX`] spans, adjacent ones are merged. That can fail a refresh needlessly, but never
-//! hides a conflict.
+//! in between. Beyond [`SPANS_MAX`] spans, adjacent ones are merged, and a long key stands for all that share its
+//! prefix. That can fail a refresh needlessly, but never hides a conflict.
 //!
 //! The reads of the running statement are kept separate, because a restart discards them.
 
-use keyspace::{Key, Span};
+use keyspace::{Key, Span, TRACKED_KEY_BYTES_MAX};
 use smallvec::SmallVec;
 
 /// The most spans that are kept exactly.
@@ -92,6 +92,9 @@ impl ReadSet {
     }
 
     pub fn add_key(&mut self, key: &Key) {
+        if key.len() > TRACKED_KEY_BYTES_MAX {
+            return self.add_span(Span::point(key.clone()));
+        }
         if self.untracked.iter().any(|untracked| untracked.contains(key)) {
             return;
         }
@@ -109,6 +112,7 @@ impl ReadSet {
         if let Some(provisional) = &mut self.provisional {
             return provisional.add_span(span);
         }
+        let span = span.with_short_bounds();
         // The pages of one scan become one span.
         if self.reads.len() > self.statement
             && let Some(Read::Range(last)) = self.reads.last_mut()
@@ -246,6 +250,16 @@ mod tests {
         reads.add_key(&key("m"));
         reads.restart_statement();
         assert_eq!(reads.spans(), [span("a", "b"), Span::point(key("k"))]);
+    }
+
+    #[test]
+    fn long_keys_are_covered_by_short_bounds() {
+        let (mut reads, long) = (ReadSet::default(), |byte: u8| Key::from(vec![byte; 2 * TRACKED_KEY_BYTES_MAX]));
+        reads.add_key(&long(1));
+        reads.add_span(Span::new(long(3), long(5)));
+        let spans = reads.spans();
+        assert!(spans[0].contains(&long(1)) && spans[1].contains_span(&Span::new(long(3), long(5))));
+        assert!(spans.iter().all(|span| span.start.len().max(span.end.len()) <= TRACKED_KEY_BYTES_MAX));
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //! (protocol.md, rule 14).
 //!
 //! The list has every version of the range above its *horizon*, except in its *gaps*. A new leader's horizon is its low-water
-//! mark, since a version above that timestamp is applied after it was fetched. Evicted versions and sorted runs widen the gap
-//! of their index, so a busy table leaves the list useful for the other tables of the range.
+//! mark, since a version above that timestamp is applied after it was fetched. Evicted versions, long keys and sorted runs widen
+//! the gap of their index, so a busy table leaves the list useful for the other tables of the range.
 //!
 //! While a change stream follows the range, the list also keeps the versions that the stream has not read yet (rule 41). It passes
 //! the versions of indexes with cached columns on to their [`ChangedKeys`], which reach back further.
@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 
 use env::Budget;
 use env::sync::RwLock;
-use keyspace::{Block, Key, Span, Timestamp, compare_keys, index_prefix};
+use keyspace::{Block, Key, Span, TRACKED_KEY_BYTES_MAX, Timestamp, compare_keys, index_prefix};
 use mvcc::VersionHead;
 use smallvec::SmallVec;
 
@@ -158,9 +158,13 @@ impl RecentWrites {
     /// Records a version before its in-flight write or intent is removed.
     pub fn note(&self, key: &[u8], head: VersionHead) {
         let state = &mut *self.0.write();
-        let highest = state.writes.back().map_or(head.at, |last| last.highest.max(head.at));
-        state.evict(CAPACITY - 1, head.at);
-        state.writes.push_back(Write { key: SmallVec::from_slice(key), head, highest });
+        if key.len() > TRACKED_KEY_BYTES_MAX {
+            state.add_gap(key, key, head.at);
+        } else {
+            let highest = state.writes.back().map_or(head.at, |last| last.highest.max(head.at));
+            state.evict(CAPACITY - 1, head.at);
+            state.writes.push_back(Write { key: SmallVec::from_slice(key), head, highest });
+        }
         if !state.tracked.is_empty() {
             state.forward(index_prefix(key).unwrap_or_default(), [key], head.at);
         }
@@ -355,6 +359,15 @@ mod tests {
         assert!(!recent.visit_above(Timestamp(20), |_, _| {}));
         recent.note_run(&run(&["a", "c"]), Timestamp(35));
         assert_eq!((change(&recent, 34, 40), change(&recent, 35, 40)), (None, Some(None)));
+    }
+
+    #[test]
+    fn the_versions_of_a_long_key_are_left_to_the_engine() {
+        let recent = RecentWrites::default();
+        recent.begin(Timestamp(10));
+        note(&recent, &"c".repeat(TRACKED_KEY_BYTES_MAX + 1), 30);
+        assert!(recent.0.read().writes.is_empty());
+        assert_eq!((change(&recent, 29, 40), change(&recent, 30, 40)), (None, Some(None)));
     }
 
     #[test]

@@ -6,7 +6,8 @@
 //! * **Ties.** Only the reading transaction may write at exactly the read's timestamp. The reader's id is kept with the
 //!   timestamp, also on eviction (rule 13).
 //! * **Bounded size.** Entries are kept in two generations. When the young one is full, the old one is evicted and its
-//!   highest timestamp becomes the low-water mark for all keys. Eviction never lowers a result.
+//!   highest timestamp becomes the low-water mark for all keys. Eviction never lowers a result. Spans with long bounds
+//!   are widened.
 //! * **Reads in the future** are pinned. In the low-water mark, one would push every writer until the timestamps reach it.
 //! * **A new leader** does not know earlier reads, and starts with a fresh timestamp as its low-water mark (rule 15).
 //!
@@ -95,6 +96,7 @@ impl TimestampCache {
             Some(key) => self.raise_point(key, read),
             None if span.is_empty() => {}
             None => {
+                let span = span.clone().with_short_bounds();
                 let span = Span::new(Key::from(&span.start[..]), Key::from(&span.end[..]));
                 self.spans.lock().raise(|segments| segments.raise(&span, read), read);
                 fence(Ordering::SeqCst);
@@ -421,6 +423,17 @@ mod tests {
         cache.raise_point(&Key::new(buffer.slice(..50)), read);
         cache.raise(&Span::new(Key::new(buffer.slice(..50)), Key::new(buffer.slice(50..))), read);
         assert!(buffer.is_unique());
+    }
+
+    #[test]
+    fn a_span_with_long_bounds_is_widened() {
+        let (cache, long) = (TimestampCache::new(1024), |byte: u8| Key::from(vec![byte; 1 << 20]));
+        cache.raise(&Span::new(long(2), long(4).successor()), Read { at: Timestamp(10), reader: None });
+        let is_pushed = |byte: u8| cache.obstacle(&long(byte), Timestamp(10), TxnId(1)).is_some();
+        assert_eq!([1, 2, 4, 5].map(is_pushed), [false, true, true, false]);
+        let spans = cache.spans.lock();
+        let (start, segment) = spans.young.0.first_key_value().unwrap();
+        assert_eq!([start.len(), segment.end.len()], [keyspace::TRACKED_KEY_BYTES_MAX; 2]);
     }
 
     /// Compares with a list of all reads. The cache may forbid more after an eviction, but never less.
