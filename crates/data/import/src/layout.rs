@@ -1,6 +1,6 @@
 //! Finds the separator and the header of a delimited file, from its first records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::Encoding;
 
@@ -11,6 +11,10 @@ use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record,
 
 const SAMPLE_RECORDS: usize = 200;
 
+/// More lines than these are likelier a table than titles: directly above the header, and above an empty line.
+const ADJOINING_TITLES_MAX: usize = 4;
+const SEPARATE_TITLES_MAX: usize = 10;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Layout {
     pub separator: char,
@@ -18,7 +22,8 @@ pub(crate) struct Layout {
     pub names: Vec<String>,
     /// The records up to this line are titles or the header.
     pub last_skipped_line: u64,
-    pub titles: usize,
+    /// The text of each record above the header.
+    pub titles: Vec<String>,
     pub quoting: Quoting,
     /// Only a line feed ends a row. MySQL escapes the line feeds of a value, but not its carriage returns.
     pub keeps_returns: bool,
@@ -51,7 +56,7 @@ impl Layout {
         let is_for_spreadsheet = quoting == Quoting::Csv && source.has_utf8_mark()?;
         let mut layout =
             Layout { separator, quoting, keeps_returns, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
-        layout.titles = match (options.header, table) {
+        let header = match (options.header, table) {
             (Header::Absent, _) => {
                 let names = positional_names(first.cells.len(), table);
                 let quotes_everything = first.cells.len() > 1 && first.raw.contains('"');
@@ -61,12 +66,14 @@ impl Layout {
             (Header::Find, Some(table)) => header_for_table(&records, table)?,
             (Header::Find, None) => header_for_new_table(&records)?,
         };
-        if known.is_none() && records[layout.titles].cells.len() == 1 {
+        if known.is_none() && records[header].cells.len() == 1 {
             layout.separator = NO_SEPARATOR;
         } else if known.is_none() && table.is_none() {
-            check_titles(&records, layout.titles)?;
+            check_titles(&records, header)?;
         }
-        layout.read_header(&records[layout.titles]);
+        check_no_rows_above(&records, header)?;
+        layout.titles = records[..header].iter().map(|title| title.raw.clone()).collect();
+        layout.read_header(&records[header]);
         Ok(layout)
     }
 
@@ -245,6 +252,42 @@ fn check_titles(records: &[Record], header: usize) -> Result<(), Error> {
     Err(Error::Unreadable(format!(
         "line {first} may be a title, or the header of a single column; choose with --header {line} or --header {first}"
     )))
+}
+
+/// Fails if the records above the header may be narrow or sparse rows. Titles are few. Directly above the header, they are
+/// phrases, or else fill different fields, as a title and the names of groups do.
+fn check_no_rows_above(records: &[Record], header: usize) -> Result<(), Error> {
+    let line = records[header].line;
+    let is_next = |above: &Record, below: &Record| above.line + above.raw.lines().count() as u64 == below.line;
+    for block in records[..=header].chunk_by(is_next) {
+        let plain: Vec<&Record> = block.iter().filter(|it| it.line < line && !is_comment_or_label(it)).collect();
+        let shapes: Vec<Vec<usize>> = plain.iter().filter(|it| !is_phrase(it)).map(|it| filled_fields(it)).collect();
+        let may_be_rows = match block.iter().any(|record| record.line == line) {
+            true => plain.len() > ADJOINING_TITLES_MAX || shapes.iter().collect::<BTreeSet<_>>().len() < shapes.len(),
+            false => plain.len() > SEPARATE_TITLES_MAX,
+        };
+        if may_be_rows {
+            return Err(Error::Unreadable(format!(
+                "line {line} looks like the header, but the lines from {} on may be rows; {CHOOSE_HEADER}",
+                plain[0].line
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// True for `# Guests`, `Exported: today` and `Exported:,today`.
+fn is_comment_or_label(record: &Record) -> bool {
+    let first = record.cells.iter().find(|cell| !cell.is_blank());
+    first.is_some_and(|cell| cell.text.starts_with('#') || cell.text.ends_with(':') || cell.text.contains(": "))
+}
+
+fn is_phrase(record: &Record) -> bool {
+    filled(record) == 1 && record.cells.iter().any(|cell| cell.text.trim().contains(' '))
+}
+
+fn filled_fields(record: &Record) -> Vec<usize> {
+    (0..record.cells.len()).filter(|field| !record.cells[*field].is_blank()).collect()
 }
 
 fn is_data(record: &Record, records: &[Record]) -> bool {

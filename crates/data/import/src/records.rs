@@ -184,8 +184,10 @@ impl DelimitedRecords {
 
     fn into_notes(self) -> Vec<String> {
         let (line, count) = (self.layout.last_skipped_line, self.empty_rows);
-        let titles = (self.layout.titles > 0)
-            .then(|| format!("skipped the lines above the header on line {line} (see --header)"));
+        let titles = (!self.layout.titles.is_empty()).then(|| {
+            let text = shown(&self.layout.titles.join(" / "));
+            format!("skipped the lines above the header on line {line} as titles: {text} (see --header)")
+        });
         let empty = (count > 0).then(|| match self.layout.keeps_empty_rows {
             true => format!("empty rows loaded: {count}"),
             false => format!("empty rows skipped: {count} (see --keep-empty-rows)"),

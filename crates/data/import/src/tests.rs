@@ -369,3 +369,26 @@ fn rounded_nanoseconds_get_a_note() {
     assert_eq!(notes(file, Some(&[column("at", Kind::TimestampTz)])), note);
     assert_eq!(notes(file, Some(&[column("at", Kind::Text)])), "");
 }
+
+#[test]
+fn narrow_rows_above_a_wider_line_are_not_taken_for_titles() {
+    let table = ["k", "l", "m", "n", "o"].map(|name| column(name, Kind::Text));
+    let below = format!("k,l,m,n,o\n{}", "1,q,r,s,t\n".repeat(20));
+    let (phrases, separate) = ("Al Roy\n".repeat(5), "x,y\n".repeat(11) + "\n");
+    for table in [None, Some(table.as_slice())] {
+        let read = |above: &str| read_with(format!("{above}{below}").as_bytes(), &Options::default(), table);
+        for above in ["name\nal\nbo\n", "a,b\nx,y\n", "a,b,,,\nx,y,,,\n", phrases.as_str(), separate.as_str()] {
+            assert!(read(above).contains("the lines from 1 on may be rows"), "{above}: {}", read(above));
+        }
+        for above in [
+            "Guests\nWho,,Stay,,\n",
+            "Hotel Roy,,,,\nGuests of 2025,,,,\nAll rooms,,,,\n",
+            "Account,7\nYear,2025\n,,,,\n",
+            "From:,May\nTo:,June\n",
+            "#Guests\n#2025\n",
+        ] {
+            assert_eq!(read(above), read(""), "{above}");
+        }
+    }
+    assert!(notes(&format!("Guests\n2025\n\n{CLEAN}"), None).contains("line 4 as titles: \"Guests / 2025\""));
+}
