@@ -82,6 +82,16 @@ pub(crate) fn has_one_reading(text: &str) -> bool {
     }
 }
 
+/// The value for the server, unless its reading depends on the order of its parts or on today's date.
+pub(crate) fn only_reading(text: &str) -> Option<String> {
+    let Some(date) = parse(text) else { return has_one_reading(text).then(|| text.to_owned()) };
+    let may_begin_with_year = date.has_short_year && !names_month(text);
+    match date.readings {
+        [Some(day_first), Some(month_first)] if day_first != month_first => None,
+        [day_first, month_first] => day_first.or(month_first).filter(|_| !may_begin_with_year),
+    }
+}
+
 /// True for a run of digits that is not a date, such as a Unix time. The server would read it as one.
 pub(crate) fn is_number(text: &str) -> bool {
     text.parse::<u64>().is_ok() && !has_one_reading(text)

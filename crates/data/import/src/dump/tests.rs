@@ -279,3 +279,23 @@ fn a_view_replaces_only_the_table_of_exactly_its_name() {
     }
     assert_eq!(with("CREATE VIEW U AS SELECT 1"), "CREATE TABLE t (a integer)\nwithout view u");
 }
+
+#[test]
+fn a_date_must_have_only_one_reading() {
+    let existing = |value: &str| {
+        with_source(format!("INSERT INTO t VALUES ('{value}');").as_bytes(), |source| {
+            let mut dump = Dump::of(source, Dialect::Sqlite, &Options::default()).unwrap();
+            dump.tables[0].use_existing(vec![column("at", Kind::Date)]);
+            let mut rows = dump.rows().unwrap();
+            rows.next_row().unwrap().unwrap().1.ok().and_then(|mut row| row.values.remove(0))
+        })
+    };
+    for value in ["03/04/2025", "now", "01-02-03"] {
+        assert_eq!(existing(value), None, "{value}");
+        let new = read(format!("-- MySQL dump\nCREATE TABLE t (at datetime); INSERT INTO t VALUES ('{value}');"));
+        assert!(new.contains("is not a date with only one reading"), "{new}");
+    }
+    for value in ["2025-02-17", "17/02/2025", "2/17/2025", "17-FEB-25"] {
+        assert_eq!(existing(value).as_deref(), Some("2025-02-17"), "{value}");
+    }
+}

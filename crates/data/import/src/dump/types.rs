@@ -44,7 +44,7 @@ pub enum Form {
     Text,
     /// MySQL reads a hexadecimal or binary literal as an integer here.
     Number,
-    /// For an existing column of dates or timestamps, for which SQLite may have a Unix time.
+    /// A date or a timestamp. The server would guess at a Unix time, `03/04/2025` or `now`.
     Date,
     Binary,
     Bits(usize),
@@ -129,6 +129,7 @@ impl ColumnType {
             _ if dialect == Dialect::MySql && declared.name == "bit" => Form::Bits(bit_count(declared)),
             "smallint" | "integer" | "bigint" | "double precision" => Form::Number,
             name if name.starts_with("numeric") => Form::Number,
+            "date" | "timestamp" | "timestamptz" => Form::Date,
             _ => Form::Text,
         };
         ColumnType { sql, form, is_fallback, is_unknown }
@@ -243,9 +244,8 @@ impl Form {
                 .decode_without_bom_handling_and_without_replacement(&bytes)
             {
                 Some(text) if text.contains('\0') => return Err(format!("{} contains a NUL character", shown(&text))),
-                Some(text) if self == Form::Date && date::is_number(&text) => {
-                    return Err(format!("{} is not a date", shown(&text)));
-                }
+                Some(text) if self == Form::Date => date::only_reading(text.trim())
+                    .ok_or_else(|| format!("{} is not a date with only one reading, like 2024-01-31", shown(&text)))?,
                 Some(text) => text.into_owned(),
                 None => {
                     let (value, name) = (shown(&String::from_utf8_lossy(&bytes)), encoding.name());
