@@ -3,8 +3,8 @@
 //! `sqlparser` gets each column and constraint on its own, so that a clause which it does not know costs only that clause.
 
 use sqlparser::ast::{
-    AlterTableOperation, ColumnOption, Expr, ForeignKeyConstraint, Ident, IndexColumn, ObjectName, Statement,
-    TableConstraint,
+    AlterTableOperation, ColumnOption, Expr, ForeignKeyConstraint, FunctionArguments, Ident, IndexColumn, ObjectName,
+    Statement, TableConstraint,
 };
 use sqlparser::dialect::{MySqlDialect, SQLiteDialect};
 use sqlparser::parser::Parser;
@@ -267,7 +267,12 @@ impl Definition {
 impl TableDefinition {
     fn add_constraint(&mut self, constraint: TableConstraint) {
         match constraint {
-            TableConstraint::PrimaryKey(key) => self.primary_key = key.columns.iter().map(key_column).collect(),
+            TableConstraint::PrimaryKey(key) => {
+                self.primary_key = key.columns.iter().map(key_column).collect();
+                if key.columns.iter().any(|column| prefix_length(column).is_some()) {
+                    self.rules.push(Rule::index(true, key.columns));
+                }
+            }
             TableConstraint::Unique(key) => self.rules.push(Rule::index(true, key.columns)),
             TableConstraint::Index(index) => self.rules.push(Rule::index(false, index.columns)),
             TableConstraint::ForeignKey(key) => self.rules.push(Rule::ForeignKey(key)),
@@ -311,6 +316,13 @@ pub fn key_column(column: &IndexColumn) -> String {
         Expr::Function(prefix) => last_name(&prefix.name),
         other => other.to_string().trim_matches('\'').to_lowercase(),
     }
+}
+
+/// The length in a key of MySQL such as `name(10)`.
+pub fn prefix_length(column: &IndexColumn) -> Option<u32> {
+    let Expr::Function(prefix) = &column.column.expr else { return None };
+    let FunctionArguments::List(list) = &prefix.args else { return None };
+    list.args.first()?.to_string().parse().ok()
 }
 
 pub fn last_name(name: &ObjectName) -> String {

@@ -6,7 +6,7 @@ use encoding_rs::UTF_8;
 use sqlparser::ast::{Expr, ForeignKeyConstraint, Ident, IndexColumn, OrderBySort};
 
 use super::counter::Counter;
-use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name};
+use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name, prefix_length};
 use super::expression::{Operand, Scope, constant, is_integer, quote_name, quote_text};
 use super::insert::Literal;
 use super::types::{ColumnType, Contents, DeclaredType, Form};
@@ -286,8 +286,18 @@ impl DumpTable {
                 Rule::Index { name, unique, columns, predicate } => {
                     let keys = columns.iter().map(IndexColumn::to_string).collect::<Vec<_>>().join(", ");
                     let subject = format!("the {}index on ({keys})", if *unique { "unique " } else { "" });
-                    let step = self.step(&subject, self.index(name.as_deref(), *unique, columns, predicate.as_ref()));
-                    steps.push(Step { is_required: *unique && self.resolves_conflicts, ..step });
+                    let is_required = *unique && self.resolves_conflicts;
+                    let mut add = |sql: Option<String>| steps.push(Step { is_required, ..self.step(&subject, sql) });
+                    let limits_prefixes = *unique
+                        && self.dialect == Dialect::MySql
+                        && columns.iter().any(|key| prefix_length(key).is_some());
+                    // Lookups and foreign keys need an index on the whole columns, which a primary key has already.
+                    if !limits_prefixes || columns.iter().map(key_column).collect::<Vec<_>>() != table.primary_key {
+                        add(self.index(name.as_deref(), *unique, columns, predicate.as_ref()));
+                    }
+                    if limits_prefixes {
+                        add(self.prefix_index(columns));
+                    }
                 }
                 Rule::ForeignKey(_) => {}
             }
@@ -347,6 +357,17 @@ impl DumpTable {
             predicate.map_or(Some(String::new()), |it| Some(format!(" WHERE {}", self.scope().condition(it)?)))?;
         let (unique, name) = (if unique { "UNIQUE " } else { "" }, name.map(quote_name).unwrap_or_default());
         Some(format!("CREATE {unique}INDEX {name} ON {} ({keys}){condition}", self.sql_name()))
+    }
+
+    /// A unique key of MySQL such as `name(10)` forbids two values that begin alike.
+    fn prefix_index(&self, keys: &[IndexColumn]) -> Option<String> {
+        let key = |key: &IndexColumn| match prefix_length(key) {
+            Some(length) => Some(format!("substr({}, 1, {length})", quote_name(&key_column(key)))),
+            None if matches!(key.column.expr, Expr::Identifier(_)) => Some(quote_name(&key_column(key))),
+            None => self.scope().value(&key.column.expr).map(|sql| format!("({sql})")),
+        };
+        let keys = keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", ");
+        Some(format!("CREATE UNIQUE INDEX ON {} ({keys})", self.sql_name()))
     }
 
     fn foreign_key(&self, key: &ForeignKeyConstraint) -> String {

@@ -299,3 +299,13 @@ fn a_date_must_have_only_one_reading() {
         assert_eq!(existing(value).as_deref(), Some("2025-02-17"), "{value}");
     }
 }
+
+#[test]
+fn a_unique_key_on_a_prefix_keeps_the_prefixes_unique() {
+    let dump = "-- MySQL dump\nCREATE TABLE t (a text, b blob, n int, PRIMARY KEY (b(4)), UNIQUE KEY k (a(2), n));";
+    let expected = "CREATE TABLE t (a text, b bytea, n integer, PRIMARY KEY (b))
+CREATE UNIQUE INDEX ON t (substr(b, 1, 4))
+CREATE UNIQUE INDEX  ON t (a, n)
+CREATE UNIQUE INDEX ON t (substr(a, 1, 2), n)";
+    assert_eq!(read(dump), expected);
+}
