@@ -27,19 +27,48 @@ struct Splitter {
     position: Position,
 }
 
-/// With `keeps_returns`, a carriage return without a line feed is part of a value.
+/// The line breaks that end a row. MySQL escapes the line feeds of a value, but not its carriage returns.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum RowEnd {
+    #[default]
+    Any,
+    /// A carriage return is part of a value unless a line feed follows it.
+    ReturnAndLineFeed,
+    /// Every carriage return is part of a value.
+    LineFeed,
+}
+
+impl RowEnd {
+    /// For a file with backslash escapes. One row that ends with a bare line feed decides for all.
+    pub fn find(mut lines: Lines) -> Result<RowEnd, Error> {
+        let mut end = RowEnd::Any;
+        while let Some(line) = lines.next()? {
+            let Some(content) = line.strip_suffix('\n') else { continue };
+            let backslashes = content.len() - content.trim_end_matches('\\').len();
+            if !content.ends_with('\r') && backslashes.is_multiple_of(2) {
+                return Ok(RowEnd::LineFeed);
+            }
+            end = RowEnd::ReturnAndLineFeed;
+        }
+        Ok(end)
+    }
+}
+
 pub(crate) fn next_record(
     lines: &mut Lines,
     separator: char,
     quoting: Quoting,
-    keeps_returns: bool,
+    row_end: RowEnd,
 ) -> Result<Option<Record>, Error> {
     let (mut splitter, number) = (Splitter { quoting, ..Splitter::default() }, lines.number + 1);
     let push = if quoting == Quoting::Backslash { Splitter::push_escaped } else { Splitter::push };
     while let Some(line) = lines.next()?.filter(|_| splitter.record.raw.len() <= RECORD_BYTES_MAX) {
-        let content = line.trim_end_matches(['\r', '\n']);
+        let content = match line.strip_suffix('\n') {
+            Some(content) if row_end == RowEnd::LineFeed => content,
+            _ => line.trim_end_matches(['\r', '\n']),
+        };
         content.chars().for_each(|letter| push(&mut splitter, letter, separator));
-        let has_return_in_value = keeps_returns && line.ends_with('\r');
+        let has_return_in_value = row_end != RowEnd::Any && line.ends_with('\r');
         if !(has_return_in_value || matches!(splitter.position, Position::InQuotes | Position::AfterBackslash)) {
             splitter.record.raw.push_str(content);
             splitter.end_cell();

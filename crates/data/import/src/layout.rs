@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use encoding_rs::Encoding;
 
 use crate::column::{TableColumn, identifier};
+use crate::delimited::RowEnd;
 use crate::error::shown;
 use crate::quoting::{self, SEPARATORS};
 use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record, Source, date, delimited, number};
@@ -25,8 +26,7 @@ pub(crate) struct Layout {
     /// The text of each record above the header.
     pub titles: Vec<String>,
     pub quoting: Quoting,
-    /// Only a line feed ends a row. MySQL escapes the line feeds of a value, but not its carriage returns.
-    pub keeps_returns: bool,
+    pub row_end: RowEnd,
     /// The file's writer quotes all text, so quotes say nothing about a value.
     pub quotes_everything: bool,
     pub keeps_empty_rows: bool,
@@ -46,8 +46,8 @@ impl Layout {
             Header::OnLine(line) => line,
             Header::Find | Header::Absent => 1 + u64::from(declared.is_some()),
         };
-        let keeps_returns = quoting == Quoting::Backslash && source.has_line_feed()?;
-        let sample = |separator| sample(source, encoding, separator, quoting, keeps_returns, first_line);
+        let row_end = if quoting == Quoting::Backslash { RowEnd::find(source.lines(encoding)?)? } else { RowEnd::Any };
+        let sample = |separator| sample(source, encoding, separator, quoting, row_end, first_line);
         let known = options.separator.or(declared).or_else(|| separator_of_header(sample, options.header, table));
         let separator = known.map_or_else(|| likeliest_separator(sample), Ok)?;
         let records = sample(separator)?;
@@ -55,7 +55,7 @@ impl Layout {
         let keeps_empty_rows = options.keeps_empty_rows || quoting == Quoting::Backslash;
         let is_for_spreadsheet = quoting == Quoting::Csv && source.has_utf8_mark()?;
         let mut layout =
-            Layout { separator, quoting, keeps_returns, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
+            Layout { separator, quoting, row_end, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
         let header = match (options.header, table) {
             (Header::Absent, _) => {
                 let names = positional_names(first.cells.len(), table);
@@ -128,13 +128,12 @@ fn sample(
     encoding: &'static Encoding,
     separator: char,
     quoting: Quoting,
-    keeps_returns: bool,
+    row_end: RowEnd,
     first_line: u64,
 ) -> Result<Vec<Record>, Error> {
     let mut lines = source.lines(encoding)?;
     while lines.number + 1 < first_line && lines.next()?.is_some() {}
-    let records =
-        std::iter::from_fn(|| delimited::next_record(&mut lines, separator, quoting, keeps_returns).transpose());
+    let records = std::iter::from_fn(|| delimited::next_record(&mut lines, separator, quoting, row_end).transpose());
     records.filter(|record| !record.as_ref().is_ok_and(delimited::is_empty)).take(SAMPLE_RECORDS).collect()
 }
 

@@ -144,6 +144,8 @@ struct DelimitedRecords {
     /// For each field: the first value that has lost its protecting apostrophe.
     unprotected: Vec<Option<String>>,
     empty_rows: u64,
+    /// The line of the first row whose last value ends with a carriage return that is not quoted.
+    first_return: Option<u64>,
 }
 
 impl DelimitedRecords {
@@ -151,13 +153,20 @@ impl DelimitedRecords {
         while lines.number + 1 < layout.last_skipped_line && lines.next()?.is_some() {}
         let (fields, width) = (Fields::new(layout.names.clone()), layout.names.len());
         let is_literal = (0..width).map(|position| fields.is_among(&options.text_columns, position)).collect();
-        Ok(DelimitedRecords { lines, layout, is_literal, unprotected: vec![None; width], empty_rows: 0 })
+        Ok(DelimitedRecords {
+            lines,
+            layout,
+            is_literal,
+            unprotected: vec![None; width],
+            empty_rows: 0,
+            first_return: None,
+        })
     }
 
     fn next_record(&mut self) -> Result<Option<Record>, Error> {
         let layout = &self.layout;
         while let Some(record) =
-            delimited::next_record(&mut self.lines, layout.separator, layout.quoting, layout.keeps_returns)?
+            delimited::next_record(&mut self.lines, layout.separator, layout.quoting, layout.row_end)?
         {
             if record.line <= layout.last_skipped_line || layout.quoting == Quoting::Backslash && record.raw == "\\." {
                 continue;
@@ -170,6 +179,7 @@ impl DelimitedRecords {
                     continue;
                 }
             }
+            self.first_return = self.first_return.or(record.raw.ends_with('\r').then_some(record.line));
             let mut record = with_width_checked(record, &layout.names);
             for (position, cell) in record.cells.iter_mut().enumerate() {
                 if layout.is_protected(cell) && !self.is_literal[position] {
@@ -195,7 +205,9 @@ impl DelimitedRecords {
         let unprotected = self.layout.names.iter().zip(self.unprotected).filter_map(|(name, value)| {
             Some(format!("column {name}: {} was read without its first apostrophe (see --text)", value?))
         });
-        titles.into_iter().chain(empty).chain(unprotected).collect()
+        let kept_return =
+            self.first_return.map(|line| format!("line {line}: its final carriage return was read as part of a value"));
+        titles.into_iter().chain(empty).chain(kept_return).chain(unprotected).collect()
     }
 }
 

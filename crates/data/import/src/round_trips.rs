@@ -46,10 +46,9 @@ proptest! {
     #[test]
     fn the_tsv_of_mysql_is_read_back(rows in rows()) {
         let escaped = |text: &str| text.replace('\\', "\\\\").replace('\t', "\\\t").replace('\n', "\\\n");
-        // Without the last tab, a final carriage return would be taken for a part of the line break.
-        let mut file = "a\tb\t\n".to_owned();
+        let mut file = "a\tb\n".to_owned();
         for row in &rows {
-            file += &format!("{}\t\n", joined(row, "\t", "\\N", escaped));
+            file += &format!("{}\n", joined(row, "\t", "\\N", escaped));
         }
         let (separator, quoting, totals) = (Some('\t'), Some(Quoting::Backslash), Some(Totals::Load));
         let options = Options { separator, quoting, totals, ..Options::default() };

@@ -84,15 +84,6 @@ impl Source {
         Ok(self.start(3)? == "\u{feff}".as_bytes())
     }
 
-    pub(crate) fn has_line_feed(&self) -> Result<bool, Error> {
-        for byte in self.bytes()?.bytes() {
-            if byte? == b'\n' {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     /// True for the export of an empty table as JSON Lines. Other empty files are more likely the result of a failure.
     pub(crate) fn is_empty_json_lines(&self) -> bool {
         self.path.extension().is_some_and(|it| it == "jsonl" || it == "ndjson") && self.length() == 0

@@ -343,7 +343,10 @@ fn a_typed_integer_is_a_date_only_if_it_has_one_reading() {
 fn a_carriage_return_does_not_end_a_row_of_mysql() {
     let options = Options { quoting: Some(Quoting::Backslash), ..Options::default() };
     let read = |text: &str| read_with(text.as_bytes(), &options, None);
-    assert_eq!(read("a\tb\n1\tx\r\\\ny\r\n2\tz\rw\n"), "a bigint|b text\n1|x\r\ny\n2|z\rw");
+    assert_eq!(read("a\tb\n1\tx\r\\\ny\r\n2\tz\rw\n"), "a bigint|b text\n1|x\r\ny\r\n2|z\rw");
+    assert_eq!(read("a\tb\r\n1\tx\\\ny\r\n2\tz\rw\r\n"), "a bigint|b text\n1|x\ny\n2|z\rw");
+    let plan = with_source(b"a\tb\n1\tx\r\n2\ty\n", |source| Plan::of(source, &options, None).unwrap());
+    assert_eq!(plan.notes, ["line 2: its final carriage return was read as part of a value"]);
     assert_eq!(read("a\tb\r1\tx\r"), "a bigint|b text\n1|x");
     assert!(read("a\tb\n1\tx\r").contains("does not end with a line feed"));
 }
