@@ -88,7 +88,10 @@ pub struct Definition {
 impl Definition {
     pub fn tokenize(text: &str, dialect: Dialect) -> Result<Definition, String> {
         let located = Tokenizer::new(grammar(dialect), text).tokenize_with_location().map_err(|error| error.message)?;
-        let mut tokens: Vec<Token> = located.into_iter().map(|token| with_integer_decoded(token, dialect)).collect();
+        let mut tokens: Vec<Token> = match dialect {
+            Dialect::MySql => located.into_iter().map(|it| it.token).collect(),
+            Dialect::Sqlite => with_integers_decoded(located),
+        };
         tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
         // Under MySQL's mode ANSI_QUOTES, double quotes enclose names. The name of the object shows the mode.
         let has_ansi_quotes = tokens.windows(2).any(|pair| {
@@ -336,16 +339,33 @@ fn grammar(dialect: Dialect) -> &'static dyn sqlparser::dialect::Dialect {
     }
 }
 
-/// In SQLite, `0x31` is an integer and `x'31'` a blob. Their tokens differ only in their length.
-fn with_integer_decoded(TokenWithSpan { token, span }: TokenWithSpan, dialect: Dialect) -> Token {
-    if let Token::HexStringLiteral(digits) = &token
-        && dialect == Dialect::Sqlite
-        && span.end.column == span.start.column + ("0x".len() + digits.len()) as u64
-        && let Ok(number) = u64::from_str_radix(&digits.replace('_', ""), 16)
-    {
-        return Token::Number(number.cast_signed().to_string(), false);
+/// In SQLite, `0x31` and `0X31` are integers. The token of the first differs only in its length from that of the blob `x'31'`,
+/// and the second is split into a number and a word.
+fn with_integers_decoded(located: Vec<TokenWithSpan>) -> Vec<Token> {
+    let integer = |digits: &str| {
+        let number = u64::from_str_radix(&digits.replace('_', ""), 16).ok()?;
+        Some(Token::Number(number.cast_signed().to_string(), false))
+    };
+    let mut tokens: Vec<Token> = Vec::new();
+    for TokenWithSpan { token, span } in located {
+        let follows_zero = matches!(tokens.last(), Some(Token::Number(digits, _)) if digits == "0");
+        if let Token::HexStringLiteral(digits) = &token
+            && span.end.column == span.start.column + ("0x".len() + digits.len()) as u64
+            && let Some(number) = integer(digits.as_str())
+        {
+            tokens.push(number);
+        } else if let Token::Word(word) = &token
+            && follows_zero
+            && let Some(digits) = word.value.strip_prefix('X')
+            && let Some(number) = integer(digits)
+        {
+            tokens.pop();
+            tokens.push(number);
+        } else {
+            tokens.push(token);
+        }
     }
-    token
+    tokens
 }
 
 fn is_word(token: &Token, words: &[&str]) -> bool {

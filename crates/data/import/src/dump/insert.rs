@@ -168,7 +168,7 @@ impl Scanner {
         self.skip_spaces();
         match *self.rest() {
             [b'\'' | b'"', ..] => return self.string().map(Literal::Text),
-            [b'0', b'x', ..] if self.dialect == Dialect::Sqlite => {
+            [b'0', b'x' | b'X', ..] if self.dialect == Dialect::Sqlite => {
                 let number = u64::from_str_radix(&self.word()[2..], 16).ok()?;
                 return Some(Literal::Number(number.cast_signed().to_string()));
             }

@@ -309,3 +309,9 @@ CREATE UNIQUE INDEX  ON t (a, n)
 CREATE UNIQUE INDEX ON t (substr(a, 1, 2), n)";
     assert_eq!(read(dump), expected);
 }
+
+#[test]
+fn a_hexadecimal_integer_of_sqlite_may_have_a_capital() {
+    let dump = "BEGIN TRANSACTION;\nCREATE TABLE t (a INT DEFAULT 0X31); INSERT INTO t VALUES (0X1F); COMMIT;";
+    assert_eq!(read(dump), "CREATE TABLE t (a bigint)\nALTER TABLE t ALTER a SET DEFAULT E'49'\n31");
+}
