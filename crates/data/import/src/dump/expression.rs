@@ -74,7 +74,26 @@ impl Scope {
 
     /// The expression as the value of a column of that type.
     pub fn assigned(&self, expr: &Expr, sql_type: &str) -> Option<String> {
-        if sql_type == "boolean" { self.condition(expr) } else { self.value(expr) }
+        match sql_type {
+            "boolean" => self.condition(expr),
+            _ => self.value(expr).map(|sql| self.current_time_as(&sql, sql_type).unwrap_or(sql)),
+        }
+    }
+
+    /// The current time or date, where the server's own conversion would differ. Both systems write it without a fraction and
+    /// a zone, and that of SQLite is in UTC.
+    fn current_time_as(&self, sql: &str, sql_type: &str) -> Option<String> {
+        let (own_type, pattern) = match sql {
+            "CURRENT_TIMESTAMP" => ("timestamp", "YYYY-MM-DD HH24:MI:SS"),
+            "CURRENT_DATE" => ("date", "YYYY-MM-DD"),
+            _ => return None,
+        };
+        let is_utc = self.dialect == Dialect::Sqlite;
+        let now = if is_utc { "(CURRENT_TIMESTAMP AT TIME ZONE 'UTC')" } else { "CURRENT_TIMESTAMP" };
+        if sql_type == "text" || sql_type.starts_with("varchar") {
+            return Some(format!("to_char({now}, '{pattern}')"));
+        }
+        (is_utc && matches!(sql_type, "timestamp" | "date")).then(|| format!("{now}::{own_type}"))
     }
 
     pub fn is_boolean(&self, expr: &Expr) -> bool {
@@ -143,7 +162,7 @@ fn translate(expr: &Expr, scope: &Scope) -> Option<String> {
             format!("({} {op} {})", scope.widened(left)?, scope.widened(right)?)
         }
         Expr::BinaryOp { left, op: StringConcat, right } if scope.dialect == Dialect::Sqlite => {
-            concatenation(&[inner(left)?, inner(right)?])
+            concatenation(&[scope.assigned(left, "text")?, scope.assigned(right, "text")?])
         }
         Expr::BinaryOp { left, op: op @ (Eq | NotEq | Lt | LtEq | Gt | GtEq), right } => {
             format!("({} {op} {})", inner(left)?, inner(right)?)

@@ -315,3 +315,14 @@ fn a_hexadecimal_integer_of_sqlite_may_have_a_capital() {
     let dump = "BEGIN TRANSACTION;\nCREATE TABLE t (a INT DEFAULT 0X31); INSERT INTO t VALUES (0X1F); COMMIT;";
     assert_eq!(read(dump), "CREATE TABLE t (a bigint)\nALTER TABLE t ALTER a SET DEFAULT E'49'\n31");
 }
+
+#[test]
+fn the_current_time_of_sqlite_is_in_utc_and_its_text_has_whole_seconds() {
+    let dump = "BEGIN TRANSACTION;\nCREATE TABLE t (a TEXT DEFAULT current_timestamp, b TEXT DEFAULT current_date,
+        c DATETIME DEFAULT (datetime('now'))); COMMIT;";
+    let expected = "CREATE TABLE t (a text, b text, c timestamp)
+ALTER TABLE t ALTER a SET DEFAULT to_char((CURRENT_TIMESTAMP AT TIME ZONE 'UTC'), 'YYYY-MM-DD HH24:MI:SS')
+ALTER TABLE t ALTER b SET DEFAULT to_char((CURRENT_TIMESTAMP AT TIME ZONE 'UTC'), 'YYYY-MM-DD')
+ALTER TABLE t ALTER c SET DEFAULT (CURRENT_TIMESTAMP AT TIME ZONE 'UTC')::timestamp";
+    assert_eq!(read(dump), expected);
+}
