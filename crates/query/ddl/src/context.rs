@@ -87,6 +87,9 @@ pub trait DdlHost: Send + Sync {
     /// The binder's environment with the statement's parameters and variables, for a query that runs once.
     fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a>;
 
+    /// The setting `row_security`. If it is off, a query fails instead of leaving out the rows that policies hide.
+    fn row_security(&self) -> bool;
+
     /// The catalog that the statements of functions and triggers see and change.
     fn session_catalog(&self) -> Arc<Catalog>;
 

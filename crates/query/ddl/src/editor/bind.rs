@@ -1,5 +1,7 @@
 //! Binds the types, expressions and queries in a DDL statement against the catalog as changed so far.
 
+use std::sync::Arc;
+
 use catalog::{Deparser, StoredExpr, StoredQuery, TableDescriptor};
 use functions::resolve::Resolver;
 use functions::{Expr, ExprDefinitions};
@@ -129,10 +131,16 @@ impl Editor<'_> {
 
     // ---- queries ----
 
-    /// A query that runs once and is not stored.
-    pub fn bind_query(&self, query: &Query) -> SqlResult<Bound> {
+    /// A query that is not stored. It runs once if `with_data` is true, and otherwise only describes columns.
+    pub fn bind_query(&self, query: &Query, with_data: bool) -> SqlResult<Bound> {
         let environment = self.cx.host.query_environment(&self.catalog, &self.path, self.cx.source);
+        let environment = environment.with_row_security(!with_data || self.cx.host.row_security());
         bind::bind(&Statement::Query(Box::new(query.clone())), environment)
+    }
+
+    /// The stored query of a materialized view, which is about to run.
+    pub fn bind_refresh(&self, query: &Arc<StoredQuery>) -> SqlResult<Bound> {
+        bind::bind_stored_query(query, self.environment().with_row_security(self.cx.host.row_security()))
     }
 
     /// The query of a view, from its own text.

@@ -15,7 +15,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResul
     if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
     }
-    let bound = editor.bind_query(&create.query.query)?;
+    let bound = editor.bind_query(&create.query.query, create.with_data)?;
     let kind = RelationKind::Table { storage: editor.table_storage().await? };
     create_from(editor, create, destination, kind, bound).await
 }

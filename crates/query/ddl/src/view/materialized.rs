@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use catalog::{IndexState, Persistence, RelationKind, SearchPath, TableDescriptor};
-use planner::bind;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, ObjectName};
 
@@ -33,7 +32,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResul
     let storage = editor.table_storage().await?;
     let query = Arc::new(query);
     // The plan of a definition ignores row security, so it must not run.
-    let bound = if create.with_data { bind::bind_stored_query(&query, editor.environment())? } else { bound };
+    let bound = if create.with_data { editor.bind_refresh(&query)? } else { bound };
     let kind = RelationKind::MaterializedView { storage, query, populated: create.with_data };
     create_as::create_from(editor, create, destination, kind, bound).await
 }
@@ -56,7 +55,7 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
         editor.path = SearchPath::empty(old.database);
     }
     editor.path.role = Some(old.owner);
-    let query = with_data.then(|| bind::bind_stored_query(query, editor.environment())).transpose()?;
+    let query = with_data.then(|| editor.bind_refresh(query)).transpose()?;
     editor.replace_storage(&mut view).await?;
     let view = editor.save_table(view);
     match query {

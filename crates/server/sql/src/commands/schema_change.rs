@@ -421,6 +421,10 @@ impl DdlHost for Host<'_> {
         }
     }
 
+    fn row_security(&self) -> bool {
+        self.cx.state().active().row_security
+    }
+
     fn validate_routine(
         &self,
         catalog: &Catalog,
