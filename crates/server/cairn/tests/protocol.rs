@@ -309,6 +309,17 @@ fn a_binary_cursor_sends_binary_rows_unless_bind_chooses_the_format() {
 }
 
 #[test]
+fn a_cursor_does_not_inherit_the_formats_of_a_closed_portal() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("begin");
+    let binary = message(b'B', b"c\0\0\0\0\0\0\0\x01\0\x01");
+    assert_eq!(wire.exchange(&[parse("select 1", &[]), binary, sync()]), "1 2 Z:T");
+    wire.query("close c; declare c cursor for select 1094861636");
+    assert_eq!(wire.exchange(&[message(b'E', b"c\0\0\0\0\0"), sync()]), "D:1094861636 C:SELECT 1 Z:T");
+}
+
+#[test]
 fn a_refcursor_can_be_bound_in_the_binary_format() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -38,8 +38,8 @@ struct Connection<'a, S> {
     /// On a connection with `replication=database`.
     replication: Option<Replication>,
     out: SocketOutput<S>,
-    /// Result formats of open portals by name, unless they are all text.
-    formats: BTreeMap<String, Formats>,
+    /// Result formats of open portals by name, each with the portal's serial number, unless they are all text.
+    formats: BTreeMap<String, (u64, Formats)>,
     /// The length of `formats` after the last removal of closed portals.
     formats_kept: usize,
     /// An extended-protocol message failed: skip until Sync.
@@ -262,18 +262,26 @@ where
         }
         if result_formats.iter().all(|format| *format == 0) {
             self.formats.remove(&portal);
-        } else {
+        } else if let Some(serial) = self.session.portal_serial(&portal) {
             // Portals also end without a Close message, as in a rollback to a savepoint.
             if self.formats.len() > 2 * self.formats_kept {
                 self.forget_closed_portals();
             }
-            self.formats.insert(portal, Formats(result_formats));
+            self.formats.insert(portal, (serial, Formats(result_formats)));
         }
         Ok(())
     }
 
+    /// A cursor may have taken the name of a portal that has ended without a Close message.
+    fn formats_of(&self, portal: &str) -> Formats {
+        match self.formats.get(portal) {
+            Some((serial, formats)) if self.session.portal_serial(portal) == Some(*serial) => formats.clone(),
+            _ => Formats::default(),
+        }
+    }
+
     fn forget_closed_portals(&mut self) {
-        self.formats.retain(|name, _| self.session.has_portal(name));
+        self.formats.retain(|name, (serial, _)| self.session.portal_serial(name) == Some(*serial));
         self.formats_kept = self.formats.len();
     }
 
@@ -295,7 +303,7 @@ where
     async fn describe_portal(&mut self, name: &str) -> Next {
         match self.session.describe_portal(name).await {
             Ok(Some(fields)) => {
-                let formats = self.formats.get(name).cloned().unwrap_or_default();
+                let formats = self.formats_of(name);
                 backend::row_description(self.out.buffer(), fields, &formats);
                 Next::Go
             }
@@ -308,7 +316,7 @@ where
     }
 
     async fn execute(&mut self, portal: &str, rows_max: u32) -> Next {
-        self.out.formats = self.formats.get(portal).cloned().unwrap_or_default();
+        self.out.formats = self.formats_of(portal);
         self.out.expects_sync = self.wire.sync_is_next();
         if self.out.expects_sync {
             self.session.sync_follows();

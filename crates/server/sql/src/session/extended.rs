@@ -241,8 +241,9 @@ impl Session {
         self.context.statements.remove(name);
     }
 
-    pub fn has_portal(&self, name: &str) -> bool {
-        self.context.portals.contains(name)
+    /// A number that distinguishes an open portal from earlier and later ones with its name.
+    pub fn portal_serial(&self, name: &str) -> Option<u64> {
+        self.context.portals.serial(name)
     }
 
     /// Close for a portal.

@@ -151,6 +151,10 @@ impl Portals {
         self.0.lock().by_name.contains_key(name)
     }
 
+    pub fn serial(&self, name: &str) -> Option<u64> {
+        self.with(name, |portal| portal.serial)
+    }
+
     /// Creates a portal under `depth` savepoints.
     pub(crate) fn create(
         &self,
