@@ -320,6 +320,16 @@ fn a_cursor_does_not_inherit_the_formats_of_a_closed_portal() {
 }
 
 #[test]
+fn the_name_of_a_statement_is_truncated_like_an_identifier() {
+    let (_folder, node) = node(&[]);
+    let (mut wire, name) = (Wire::session(&node.sql), "s".repeat(70));
+    let prepare = message(b'P', format!("{name}\0select 1\0\0\0").as_bytes());
+    let bound = message(b'B', format!("\0{name}x\0\0\0\0\0\0\0").as_bytes());
+    assert_eq!(wire.exchange(&[prepare, bound, execute(), sync()]), "1 2 D:1 C:SELECT 1 Z:I");
+    assert_eq!(wire.query(&format!("deallocate {name}")).state(), "");
+}
+
+#[test]
 fn a_refcursor_can_be_bound_in_the_binary_format() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);

@@ -3,6 +3,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use sql::SqlError;
+use types::NAME_BYTES_MAX;
 use types::encoding::utf8_text;
 
 /// PostgreSQL's limits: the startup packet, and messages that have no reason to be long.
@@ -156,10 +157,10 @@ pub(crate) fn decode(frame: Frame) -> Result<Message, ProtocolViolation> {
     let mut body = Body(frame.body);
     let message = match frame.kind {
         b'Q' => Message::Query { text: body.string()? },
-        b'P' => Message::Parse { name: body.string()?, text: body.string()?, types: body.list(4, Body::u32)? },
+        b'P' => Message::Parse { name: body.statement_name()?, text: body.string()?, types: body.list(4, Body::u32)? },
         b'B' => Message::Bind(body.bind()?),
-        b'D' => Message::Describe { portal: body.is_portal()?, name: body.string()? },
-        b'C' => Message::Close { portal: body.is_portal()?, name: body.string()? },
+        b'D' => body.portal_or_statement().map(|(portal, name)| Message::Describe { portal, name })?,
+        b'C' => body.portal_or_statement().map(|(portal, name)| Message::Close { portal, name })?,
         b'E' => Message::Execute { portal: body.string()?, rows_max: u32::try_from(body.i32()?).unwrap_or(0) },
         b'H' => Message::Flush,
         b'S' => Message::Sync,
@@ -201,6 +202,13 @@ impl Body {
             message: error.0.message,
         };
         utf8_text(&text).map(str::to_owned).map_err(invalid)
+    }
+
+    /// It is truncated like an identifier, so that EXECUTE and DEALLOCATE find the statement.
+    fn statement_name(&mut self) -> Result<String, ProtocolViolation> {
+        let mut name = self.string()?;
+        name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
+        Ok(name)
     }
 
     fn u16(&mut self) -> Result<u16, ProtocolViolation> {
@@ -246,7 +254,7 @@ impl Body {
     }
 
     fn bind(&mut self) -> Result<Bind, ProtocolViolation> {
-        let (portal, statement) = (self.string()?, self.string()?);
+        let (portal, statement) = (self.string()?, self.statement_name()?);
         let parameter_formats = self.list(2, Body::i16)?;
         let parameters = self.list(4, Body::parameter)?;
         let result_formats = self.list(2, Body::i16)?;
@@ -260,11 +268,12 @@ impl Body {
         Ok(Bind { portal, statement, parameter_formats, parameters, result_formats })
     }
 
-    fn is_portal(&mut self) -> Result<bool, ProtocolViolation> {
+    /// True for a portal, and the name.
+    fn portal_or_statement(&mut self) -> Result<(bool, String), ProtocolViolation> {
         self.need(1)?;
         match self.0.get_u8() {
-            b'P' => Ok(true),
-            b'S' => Ok(false),
+            b'P' => Ok((true, self.string()?)),
+            b'S' => Ok((false, self.statement_name()?)),
             other => Err(ProtocolViolation::new(format!("invalid message subtype {other}"))),
         }
     }
