@@ -4,10 +4,13 @@ use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WantsClientCert, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::crypto::{
+    CryptoProvider, verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
+};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use x509_parser::x509::SubjectPublicKeyInfo;
 
 use crate::certificate::{Certificate, sha256};
 use crate::revocation::{RevocationList, is_revoked};
@@ -45,6 +48,16 @@ pub(crate) fn verify_chain(
 ) -> Result<(), rustls::Error> {
     let (parsed, algorithms) = (ParsedCertificate::try_from(certificate)?, PROVIDER.signature_verification_algorithms);
     verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms.all)
+}
+
+/// The key of a certificate that rustls cannot read, such as one of X.509 version 1. PostgreSQL's manual creates those.
+/// Only [`ServerVerifier::Any`] accepts such a certificate, because rustls cannot verify its chain.
+fn key_of_legacy_certificate<'a>(certificate: &'a CertificateDer<'_>) -> Option<SubjectPublicKeyInfo<'a>> {
+    if ParsedCertificate::try_from(certificate).is_ok() {
+        return None;
+    }
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    Some(parsed.tbs_certificate.subject_pki)
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -88,7 +101,18 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &PROVIDER.signature_verification_algorithms)
+        let supported = &PROVIDER.signature_verification_algorithms;
+        let Some(key) = key_of_legacy_certificate(certificate) else {
+            return verify_tls12_signature(message, certificate, signature, supported);
+        };
+        // A scheme of TLS 1.2 does not name the curve, so it may stand for several algorithms.
+        let is_valid = supported
+            .mapping
+            .iter()
+            .filter(|(scheme, _)| *scheme == signature.scheme)
+            .flat_map(|(_, algorithms)| algorithms.iter())
+            .any(|it| it.verify_signature(&key.subject_public_key.data, message, signature.signature()).is_ok());
+        if is_valid { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
     }
 
     fn verify_tls13_signature(
@@ -97,10 +121,64 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &PROVIDER.signature_verification_algorithms)
+        let supported = &PROVIDER.signature_verification_algorithms;
+        let Some(key) = key_of_legacy_certificate(certificate) else {
+            return verify_tls13_signature(message, certificate, signature, supported);
+        };
+        verify_tls13_signature_with_raw_key(message, &SubjectPublicKeyInfoDer::from(key.raw), signature, supported)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         PROVIDER.signature_verification_algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair};
+    use rustls::pki_types::PrivateKeyDer;
+    use rustls::sign::{CertifiedKey, SingleCertAndKey};
+    use rustls::version::{TLS12, TLS13};
+    use rustls::{ServerConfig, SupportedProtocolVersion};
+    use tokio_rustls::TlsAcceptor;
+
+    use super::*;
+    use crate::{ClientTls, Verification};
+
+    /// The change of the version invalidates the certificate's own signature, which nothing checks here.
+    fn certificate_of_version_1(key: &KeyPair) -> CertificateDer<'static> {
+        const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
+        let mut der = CertificateParams::default().self_signed(key).unwrap().der().to_vec();
+        let start = der.windows(VERSION_3.len()).position(|bytes| bytes == VERSION_3).unwrap();
+        der[start + VERSION_3.len() - 1] = 0;
+        CertificateDer::from(der)
+    }
+
+    async fn connects(
+        certificate: CertificateDer<'static>,
+        key: &KeyPair,
+        version: &'static SupportedProtocolVersion,
+    ) -> bool {
+        let key = PROVIDER.key_provider.load_private_key(PrivateKeyDer::Pkcs8(key.serialize_der().into())).unwrap();
+        let config = ServerConfig::builder_with_provider(PROVIDER.clone())
+            .with_protocol_versions(&[version])
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key))));
+        let client = ClientTls::new(&Verification::None, None, crate::ALPN_POSTGRESQL).unwrap();
+        let (server, (near, far)) = (TlsAcceptor::from(Arc::new(config)), tokio::io::duplex(64 << 10));
+        let (connected, _accepted) = tokio::join!(client.connect("db", near), server.accept(far));
+        connected.is_ok()
+    }
+
+    #[tokio::test]
+    async fn a_server_with_a_certificate_of_version_1_must_hold_its_key() {
+        let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let certificate = certificate_of_version_1(&key);
+        assert!(ParsedCertificate::try_from(&certificate).is_err());
+        for version in [&TLS12, &TLS13] {
+            assert!(connects(certificate.clone(), &key, version).await, "{version:?}");
+            assert!(!connects(certificate.clone(), &other, version).await, "{version:?}");
+        }
     }
 }
