@@ -301,6 +301,27 @@ fn a_materialized_view_may_read_another_through_a_function() {
 }
 
 #[test]
+fn the_view_of_a_former_superuser_is_noted_and_loses_no_rows() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE ROLE boss SUPERUSER; CREATE ROLE app; CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO app;
+         CREATE TABLE guarded (id int PRIMARY KEY); INSERT INTO guarded VALUES (1); ALTER TABLE guarded OWNER TO app;
+         ALTER TABLE guarded ENABLE ROW LEVEL SECURITY; GRANT SELECT ON guarded TO PUBLIC;
+         SET ROLE boss; CREATE MATERIALIZED VIEW denied AS TABLE t; CREATE MATERIALIZED VIEW hidden AS TABLE guarded",
+    );
+    let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
+    let report = operator.shell(&format!("{migrate} --check")).unwrap();
+    for note in [r#""denied": permission denied"#, r#""hidden": query would be affected"#] {
+        assert!(report.contains(note), "{report}");
+    }
+    operator.fails_with(&format!("{migrate} --cut-over"), "row-level security");
+    psql(url, "ALTER MATERIALIZED VIEW denied OWNER TO root; ALTER MATERIALIZED VIEW hidden OWNER TO root");
+    operator.prints(&format!("{migrate} --cut-over"), "cut over");
+    assert_eq!(psql(url, "TABLE hidden"), "1\n");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

@@ -10,10 +10,10 @@ use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::drift::Schemas;
 use super::follow::Replication;
 use super::large_objects::LargeObjects;
-use super::peer::{APPLICATION_SETTINGS, DATABASE, Peer};
+use super::peer::{DATABASE, Peer};
 use super::record::Record;
-use super::source::{RELATIONS, Table};
-use super::triggers;
+use super::source::{Table, shared_relations};
+use super::{triggers, views};
 use crate::verb::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -29,7 +29,8 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let source = &replication.source.peer;
     let mut large_objects = LargeObjects::copy(source, replication.target).await?;
-    refresh_materialized_views(replication).await?;
+    // This precedes the pause, because it may take long.
+    views::refresh(source, replication.target).await?;
     let start = Instant::now();
     large_objects.catch_up().await?;
     let drift = schemas.compare(record).await?;
@@ -150,42 +151,13 @@ async fn end_sessions(source: &Peer) -> Result<(), Failure> {
     }
 }
 
-/// The relations of one kind that both sides have, in the order of their creation in Cairn.
-async fn shared(replication: &Replication<'_>, condition: &str) -> Result<Vec<String>, Failure> {
-    let on_source =
-        replication.source.peer.column(&format!("SELECT sql_name FROM {RELATIONS} WHERE {condition}")).await?;
-    let local = replication.target.column(&format!("SELECT sql_name FROM {RELATIONS} ORDER BY oid")).await?;
-    let on_source: std::collections::BTreeSet<String> = on_source.into_iter().collect();
-    Ok(local.into_iter().filter(|name| on_source.contains(name)).collect())
-}
-
 async fn set_sequences(replication: &Replication<'_>) -> Result<(), Failure> {
     let read = |name: &String| format!("SELECT {}, last_value, is_called FROM {name};", escape_literal(name));
-    let reads: String = shared(replication, "relkind = 'S'").await?.iter().map(read).collect();
+    let sequences = shared_relations(&replication.source.peer, replication.target, "relkind = 'S'").await?;
+    let reads: String = sequences.iter().map(read).collect();
     let set = |[name, value, is_called]: [String; 3]| {
         format!("SELECT setval({}, '{value}', '{is_called}');", escape_literal(&name))
     };
     let settings: String = replication.source.peer.rows(&reads).await?.into_iter().map(set).collect();
     replication.target.run(&settings).await
-}
-
-/// They are not replicated. This precedes the pause, because it may take long.
-///
-/// A view may read a later one through a function, so those that fail are tried again as long as others succeed.
-async fn refresh_materialized_views(replication: &Replication<'_>) -> Result<(), Failure> {
-    let mut pending = shared(replication, "relkind = 'm' AND relispopulated").await?;
-    while !pending.is_empty() {
-        let (count, mut failures) = (pending.len(), Vec::new());
-        for view in std::mem::take(&mut pending) {
-            let refresh = format!("{APPLICATION_SETTINGS}; REFRESH MATERIALIZED VIEW {view}");
-            if let Err(Failure(why)) = replication.target.run(&refresh).await {
-                failures.push(format!("cannot refresh the materialized view {view}: {why}"));
-                pending.push(view);
-            }
-        }
-        if pending.len() == count {
-            return Err(Failure::new(failures.join("; ")));
-        }
-    }
-    Ok(())
 }

@@ -23,6 +23,7 @@ mod schema;
 mod source;
 mod triggers;
 mod unreadable;
+mod views;
 
 use std::path::PathBuf;
 
@@ -124,6 +125,7 @@ async fn begin<'a>(
     schema::restore(&dump, target, &mut report).await?;
     if report.obstacles.is_empty() {
         defaults::copy_isolation(&source.peer, target, &mut report).await?;
+        views::inspect(&source.peer, target, &mut report).await?;
     }
     report.conclude(arguments.skip_unsupported)?;
     if arguments.check {

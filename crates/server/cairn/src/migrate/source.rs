@@ -1,6 +1,6 @@
 //! The PostgreSQL database that is migrated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
@@ -204,6 +204,14 @@ impl Source {
     pub async fn position(&self) -> Result<String, Failure> {
         self.peer.value("SELECT pg_logical_emit_message(true, 'cairn migrate', '')").await
     }
+}
+
+/// The relations that both sides have and that satisfy a condition on the source, in the order of their creation in Cairn.
+pub async fn shared_relations(source: &Peer, target: &Peer, condition: &str) -> Result<Vec<String>, Failure> {
+    let on_source = source.column(&format!("SELECT sql_name FROM {RELATIONS} WHERE {condition}")).await?;
+    let local = target.column(&format!("SELECT sql_name FROM {RELATIONS} ORDER BY oid")).await?;
+    let on_source = BTreeSet::from_iter(on_source);
+    Ok(local.into_iter().filter(|name| on_source.contains(name)).collect())
 }
 
 /// Begins a transaction with statements that take table locks, without blocking the application for long.
