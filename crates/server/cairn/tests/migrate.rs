@@ -123,6 +123,8 @@ fn an_interrupted_cut_over_lets_the_source_write_again() {
     assert_eq!(psql(&source.url, "INSERT INTO t DEFAULT VALUES RETURNING id"), "1\n");
     sleeper.kill().unwrap();
     sleeper.wait().unwrap();
+    operator.prints(&format!("cairn migrate --from {} --cancel", source.url), "removed the subscription");
+    assert_eq!(psql(&source.url, "SELECT count(*) FROM pg_trigger"), "0\n");
 }
 
 #[test]
@@ -319,6 +321,23 @@ fn the_view_of_a_former_superuser_is_noted_and_loses_no_rows() {
     psql(url, "ALTER MATERIALIZED VIEW denied OWNER TO root; ALTER MATERIALIZED VIEW hidden OWNER TO root");
     operator.prints(&format!("{migrate} --cut-over"), "cut over");
     assert_eq!(psql(url, "TABLE hidden"), "1\n");
+}
+
+#[test]
+fn no_transaction_mode_lets_the_source_write_after_a_cut_over() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE rest PARTITION OF t DEFAULT",
+    );
+    operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "the schemas are equal\n");
+    for write in ["INSERT INTO t VALUES (1)", "INSERT INTO rest VALUES (1)", "DELETE FROM t", "TRUNCATE t"] {
+        operator
+            .fails_with(&format!("psql -X {} -c 'BEGIN READ WRITE; {write}; COMMIT'", source.url), "moved to Cairn");
+    }
+    assert_eq!(psql(&operator.node.url, "SELECT count(*) FROM pg_trigger"), "0\n");
+    psql(&source.url_of("template1"), "ALTER DATABASE postgres RESET default_transaction_read_only");
+    assert_eq!(psql(&source.url, "INSERT INTO t VALUES (1) RETURNING id"), "1\n");
 }
 
 #[test]

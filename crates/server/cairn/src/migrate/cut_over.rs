@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use postgres_protocol::escape::{escape_identifier, escape_literal};
+use postgres_protocol::escape::escape_literal;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::checks::{self, Check};
@@ -10,7 +10,7 @@ use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::drift::Schemas;
 use super::follow::Replication;
 use super::large_objects::LargeObjects;
-use super::peer::{DATABASE, Peer};
+use super::peer::Peer;
 use super::record::Record;
 use super::source::{Table, shared_relations};
 use super::{triggers, views};
@@ -27,10 +27,12 @@ pub async fn run(
     record: &Record,
     tables: &[Table],
 ) -> Result<(), Failure> {
-    let source = &replication.source.peer;
+    let (source, fence) = (&replication.source.peer, replication.fence());
     let mut large_objects = LargeObjects::copy(source, replication.target).await?;
     // This precedes the pause, because it may take long.
     views::refresh(source, replication.target).await?;
+    // A table that is created later has no trigger, but stops the cut-over because the schemas differ.
+    fence.install().await?;
     let start = Instant::now();
     large_objects.catch_up().await?;
     let drift = schemas.compare(record).await?;
@@ -41,10 +43,9 @@ pub async fn run(
     println!("{}", drift.conclusion());
     let timeout = SWITCH_TIMEOUT + start.elapsed();
     replication.get_within(LAG_MAX).await?;
-    let (start, undo) = (Instant::now(), allow_writes(source));
+    let (start, undo) = (Instant::now(), fence.open_statement());
     let stop_writes_and_switch = async {
-        let database = escape_identifier(source.config.database());
-        source.run(&format!("ALTER DATABASE {database} SET default_transaction_read_only = on")).await?;
+        fence.close().await?;
         let switching = switch(replication, schemas, record, &drift.source, &mut large_objects);
         let switched = tokio::time::timeout(timeout, switching).await;
         switched.map_err(|_| Failure::new("it took too long"))?
@@ -69,6 +70,7 @@ pub async fn run(
         start.elapsed().as_secs_f32()
     );
     println!("the source stays read-only until: {undo}");
+    println!("its tables keep the triggers that enforce this until: {}", fence.drop_statement());
     unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
     unless_interrupted(replication.remove(record)).await?;
     unless_interrupted(checks::validate(source, replication.target)).await
@@ -76,24 +78,15 @@ pub async fn run(
 
 /// Fails if an earlier run has cut over, but has not removed the subscription. Another run would drop the checks and
 /// suspend the triggers of a database that is in use, and could set its sequences back.
-pub async fn require_pending(source: &Peer, record: &Record) -> Result<(), Failure> {
-    let is_read_only = format!(
-        "SELECT 1 FROM pg_db_role_setting
-         WHERE setdatabase = {DATABASE} AND setrole = 0 AND 'default_transaction_read_only=on' = ANY (setconfig)"
-    );
-    if !record.is_cut_over || source.value(&is_read_only).await?.is_empty() {
+pub async fn require_pending(replication: &Replication<'_>, record: &Record) -> Result<(), Failure> {
+    if !replication.is_cut_over(record).await? {
         return Ok(());
     }
     Err(Failure::new(format!(
         "an earlier run has cut over already. To keep Cairn and remove the slot, run this command with --cancel. \
          To go back, run this on the source: {}",
-        allow_writes(source)
+        replication.fence().open_statement()
     )))
-}
-
-/// The statement that lets new sessions write to the source again.
-fn allow_writes(source: &Peer) -> String {
-    format!("ALTER DATABASE {} RESET default_transaction_read_only", escape_identifier(source.config.database()))
 }
 
 /// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.

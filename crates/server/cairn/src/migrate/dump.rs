@@ -4,9 +4,9 @@ use std::path::Path;
 
 use tokio::process::Command;
 
-use super::libpq;
 use super::peer::Peer;
 use super::record::SUBSCRIPTION;
+use super::{fence, libpq};
 use crate::verb::Failure;
 
 /// It continues as in `orders; Type: TABLE; Schema: public; Owner: shop`.
@@ -45,7 +45,7 @@ impl Entry {
     }
 }
 
-/// The schema in the order of its dependencies, without the publications of migrations.
+/// The schema in the order of its dependencies, without the publications and fences of migrations.
 pub async fn read(peer: &Peer, pg_dump: &Path) -> Result<Vec<Entry>, Failure> {
     let mut command = Command::new(pg_dump);
     // The connection string has all that the variables of libpq say about this side.
@@ -54,7 +54,7 @@ pub async fn read(peer: &Peer, pg_dump: &Path) -> Result<Vec<Entry>, Failure> {
     }
     command.envs(libpq::password(&peer.config).map(|password| ("PGPASSWORD", password))).env("PGOPTIONS", OPTIONS);
     command.args(["--schema-only", "--no-subscriptions", "--no-tablespaces", "--no-password", "--encoding=UTF8"]);
-    command.arg("--dbname").arg(libpq::conninfo(&peer.config)).kill_on_drop(true);
+    command.arg(fence::dump_option()).arg("--dbname").arg(libpq::conninfo(&peer.config)).kill_on_drop(true);
     let output = command.output().await.map_err(|error| {
         Failure::new(format!(
             "cannot run {}: {error}. Install PostgreSQL's client, or see --pg-dump",
@@ -68,6 +68,7 @@ pub async fn read(peer: &Peer, pg_dump: &Path) -> Result<Vec<Entry>, Failure> {
     let mut entries = entries(&String::from_utf8(output.stdout)?);
     let own = format!(" PUBLICATION {SUBSCRIPTION}_");
     entries.retain(|entry| !(entry.kind.starts_with("PUBLICATION") && entry.sql.contains(&own)));
+    entries.retain(|entry| !fence::is_trigger(entry));
     Ok(entries)
 }
 

@@ -7,6 +7,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use postgres_protocol::escape::escape_literal;
 
 use super::checks::{self, Check};
+use super::fence::Fence;
 use super::peer::Peer;
 use super::record::{Record, SUBSCRIPTION, of_subscription};
 use super::source::{RELATIONS, Source, Table};
@@ -23,7 +24,7 @@ const ERROR_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Replication<'a> {
     pub source: &'a Source,
     pub target: &'a Peer,
-    /// Of both the slot and the publication.
+    /// Of the slot, the publication and the fence.
     name: String,
 }
 
@@ -44,6 +45,15 @@ impl<'a> Replication<'a> {
             ))
             .await?;
         Ok(Replication { source, target, name })
+    }
+
+    pub fn fence(&self) -> Fence<'_> {
+        Fence { source: &self.source.peer, name: &self.name }
+    }
+
+    /// True if a cut-over has let applications write to Cairn, and the user has not gone back to the source.
+    pub async fn is_cut_over(&self, record: &Record) -> Result<bool, Failure> {
+        Ok(record.is_cut_over && self.fence().is_closed().await?)
     }
 
     /// Fails for another database than the one that Cairn follows.
@@ -162,6 +172,12 @@ impl<'a> Replication<'a> {
                 "the source has no slot or publication {name}, so it is not the one that Cairn follows. \
                  To cancel anyway, first run ALTER SUBSCRIPTION {SUBSCRIPTION} DISABLE"
             )));
+        }
+        if !self.is_cut_over(record).await?
+            && let Err(Failure(why)) = self.fence().remove().await
+        {
+            println!("note: the source keeps triggers that {} removes: {why}", self.fence().drop_statement());
+            self.source.peer.run("ROLLBACK").await?;
         }
         self.remove(record).await?;
         triggers::restore(&self.source.peer, self.target).await?;

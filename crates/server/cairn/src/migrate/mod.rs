@@ -9,6 +9,7 @@ mod cut_over;
 mod defaults;
 mod drift;
 mod dump;
+mod fence;
 mod follow;
 mod inventory;
 mod large_objects;
@@ -95,7 +96,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Some(_) if arguments.check => Err(Failure::new("a migration into this database is running already")),
             Some(replication) => {
                 let record = Record::load(&target).await?;
-                cut_over::require_pending(&source.peer, &record).await?;
+                cut_over::require_pending(&replication, &record).await?;
                 replication.check_source().await?;
                 let notes = [defaults::notes(&source.peer, &target).await?, source.database_notes().await?].concat();
                 notes.iter().for_each(|note| println!("note: {note}"));

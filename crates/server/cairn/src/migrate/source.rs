@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio_postgres::error::SqlState;
 
 use super::defaults::ISOLATION;
+use super::fence::EXEMPTION;
 use super::large_objects::IS_OWNED;
 use super::peer::{DATABASE, Peer};
 use super::record::SUBSCRIPTION;
@@ -73,7 +74,9 @@ impl Source {
         if config.endpoints.len() > 1 {
             return Err(Failure::new("--from must name one host, the primary server"));
         }
-        Ok(Source { peer: Peer::connect(&config, "the source").await?, unreadable: BTreeMap::new() })
+        let peer = Peer::connect(&config, "the source").await?;
+        peer.run(&format!("SET {EXEMPTION} = on")).await?;
+        Ok(Source { peer, unreadable: BTreeMap::new() })
     }
 
     pub async fn find_unreadable_values(&mut self, target: &Peer) -> Result<(), Failure> {

@@ -1,0 +1,126 @@
+//! Makes the source refuse writes after a cut-over.
+//!
+//! `default_transaction_read_only` is only a default: `BEGIN READ WRITE` overrides it, and some drivers begin every
+//! transaction that way. Each table therefore gets a trigger that refuses writes as long as the database has that default.
+//! The triggers are created before the pause, and one ALTER DATABASE, which locks no table, turns them all on or off.
+
+use postgres_protocol::escape::{escape_identifier, escape_literal};
+
+use super::dump::Entry;
+use super::peer::{DATABASE, Peer};
+use super::record::SUBSCRIPTION;
+use super::source::{RELATIONS, begin_with_locks};
+use crate::verb::Failure;
+
+/// The triggers exempt a session that turns this setting on. The migration does, because its DDL may fire event triggers
+/// that write.
+pub const EXEMPTION: &str = "cairn_migrate.allow_writes";
+
+pub struct Fence<'a> {
+    pub source: &'a Peer,
+    /// Of the triggers, and of the schema of their function.
+    pub name: &'a str,
+}
+
+impl Fence<'_> {
+    /// Creates the triggers that an earlier run has not created. They have no effect yet.
+    pub async fn install(&self) -> Result<(), Failure> {
+        let Fence { source, name } = *self;
+        let body = escape_literal(&format!(
+            "BEGIN
+                IF EXISTS ({}) AND current_setting('{EXEMPTION}', true) IS DISTINCT FROM 'on' THEN
+                    RAISE read_only_sql_transaction USING MESSAGE = 'this database is read-only, because it has moved to Cairn';
+                END IF;
+                RETURN NULL;
+            END",
+            read_only_default()
+        ));
+        // If another role has created these objects first, it must not stay able to change the function.
+        let function = format!(
+            "CREATE SCHEMA IF NOT EXISTS {name}; ALTER SCHEMA {name} OWNER TO CURRENT_USER;
+             CREATE OR REPLACE FUNCTION {name}.refuse_writes() RETURNS trigger LANGUAGE plpgsql
+                 SET search_path = pg_catalog, pg_temp AS {body};
+             ALTER FUNCTION {name}.refuse_writes() OWNER TO CURRENT_USER"
+        );
+        source.run(&function).await?;
+        for table in self.tables("NOT EXISTS").await? {
+            let trigger = format!(
+                "CREATE TRIGGER {name} BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON {table}
+                 EXECUTE FUNCTION {name}.refuse_writes()"
+            );
+            self.alter_table(trigger).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses the writes of new sessions.
+    pub async fn close(&self) -> Result<(), Failure> {
+        self.source.run(&format!("{} SET default_transaction_read_only = on", self.alter_database())).await
+    }
+
+    pub async fn is_closed(&self) -> Result<bool, Failure> {
+        Ok(!self.source.value(&read_only_default()).await?.is_empty())
+    }
+
+    /// The statement that lets new sessions write again.
+    pub fn open_statement(&self) -> String {
+        format!("{} RESET default_transaction_read_only", self.alter_database())
+    }
+
+    /// The statement that drops the triggers. It locks all tables at once.
+    pub fn drop_statement(&self) -> String {
+        format!("DROP SCHEMA {} CASCADE", self.name)
+    }
+
+    /// Undoes what an unfinished cut-over has left, if there was one.
+    pub async fn remove(&self) -> Result<(), Failure> {
+        let Fence { source, name } = *self;
+        if source.value(&format!("SELECT 1 FROM pg_namespace WHERE nspname = '{name}'")).await?.is_empty() {
+            return Ok(());
+        }
+        source.run(&self.open_statement()).await?;
+        for table in self.tables("EXISTS").await? {
+            self.alter_table(format!("DROP TRIGGER {name} ON {table}")).await?;
+        }
+        source.run(&self.drop_statement()).await
+    }
+
+    /// The tables with or without the trigger. A statement fires only the trigger of the table that it names, so
+    /// partitioned tables need one too.
+    async fn tables(&self, quantifier: &str) -> Result<Vec<String>, Failure> {
+        let query = format!(
+            "SELECT sql_name FROM {RELATIONS} WHERE relkind IN ('r', 'p')
+                 AND {quantifier} (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{}')",
+            self.name
+        );
+        self.source.column(&query).await
+    }
+
+    /// Each table has its own transaction, so that no lock is held while another is awaited.
+    async fn alter_table(&self, statement: String) -> Result<(), Failure> {
+        begin_with_locks(self.source, vec![statement]).await?;
+        self.source.run("COMMIT").await
+    }
+
+    fn alter_database(&self) -> String {
+        format!("ALTER DATABASE {}", escape_identifier(self.source.config.database()))
+    }
+}
+
+/// The option of `pg_dump` that leaves out the schema of any fence.
+pub fn dump_option() -> String {
+    format!("--exclude-schema={SUBSCRIPTION}_[0-9a-f]{{8}}")
+}
+
+/// True for a trigger of any fence.
+pub fn is_trigger(entry: &Entry) -> bool {
+    entry.sql.starts_with(&format!("CREATE TRIGGER {SUBSCRIPTION}_")) && entry.sql.contains(".refuse_writes()")
+}
+
+/// A query that returns a row if the database is read-only by default.
+fn read_only_default() -> String {
+    format!(
+        "SELECT 1 FROM pg_db_role_setting
+         WHERE setdatabase = {DATABASE} AND setrole = 0 AND 'default_transaction_read_only=on' = ANY (setconfig)"
+    )
+}
