@@ -113,6 +113,9 @@ pub struct ActiveJobs {
     /// One of the jobs is a restore.
     #[prost(bool, tag = "5")]
     pub is_restoring: bool,
+    /// When each of the jobs was created. Nodes of earlier releases leave it empty.
+    #[prost(btree_map = "uint64, uint64", tag = "6")]
+    pub created_ms: std::collections::BTreeMap<u64, u64>,
 }
 
 // ---- backup ----
@@ -127,6 +130,12 @@ pub struct PlanBackup {
     /// The name of the previous backup, if an increment is wanted.
     #[prost(string, optional, tag = "3")]
     pub parent: Option<String>,
+    /// The id of the job that made the previous backup.
+    #[prost(uint64, tag = "4")]
+    pub parent_job: u64,
+    /// When that job was created, or zero if that is unknown.
+    #[prost(uint64, tag = "5")]
+    pub parent_job_created_ms: u64,
 }
 
 /// The state of a backup in progress. It is also the content of the file `progress`.

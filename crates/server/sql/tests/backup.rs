@@ -517,6 +517,25 @@ fn only_the_latest_backup_holds_history_and_a_backup_without_history_is_full() {
 }
 
 #[test]
+fn a_cluster_that_has_lost_its_last_jobs_does_not_rely_on_their_backups() {
+    support::block_on(async {
+        for lost in [1, 2] {
+            let files = ExternalDir::in_memory();
+            let (mut original, mut recovered) = (Cluster::start(1, &files).await, Cluster::start(1, &files).await);
+            original.sleep(1).await;
+            for _ in 0..lost {
+                original.run("BACKUP TO 'file:a'").await;
+            }
+            recovered.sleep(10).await;
+            recovered.run("BACKUP TO 'file:a'").await;
+            recovered.run("BACKUP TO 'file:a'").await;
+            let kinds = recovered.backups().await;
+            assert_eq!(kinds[lost..], ["full", "incremental"]);
+        }
+    });
+}
+
+#[test]
 fn a_second_plan_of_a_job_keeps_the_history_of_the_first() {
     support::block_on(async {
         let (mut cluster, _) = two_clusters().await;

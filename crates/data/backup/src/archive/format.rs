@@ -67,6 +67,10 @@ pub struct Manifest {
     /// The cluster has taken the archive over on request, and has owned it since.
     #[prost(bool, tag = "9")]
     pub is_confirmed: bool,
+    /// A cluster that has lost its last writes uses the ids of their jobs again, and this tells such jobs apart. It is zero in
+    /// the backups of earlier releases.
+    #[prost(uint64, tag = "10")]
+    pub job_created_ms: u64,
 }
 
 /// The cluster whose backup this cluster was restored from, as a whole.

@@ -37,7 +37,9 @@ impl Driver<'_> {
     }
 
     fn is_own(&self, manifest: &Manifest, active: &ActiveJobs) -> bool {
+        let created_ms = active.created_ms.get(&manifest.job).copied().filter(|_| manifest.job_created_ms != 0);
         (manifest.cluster, manifest.job) == (active.cluster, self.lease.job)
+            && created_ms.is_none_or(|ms| ms == manifest.job_created_ms)
     }
 
     async fn run_backup(&self, options: &BackupOptions) -> SqlResult<Job> {
@@ -164,6 +166,7 @@ impl Driver<'_> {
             let full_at_ms = chain.first().map(|(_, full)| Timestamp(full.at).unix_ms());
             let extends_chain = !options.full && full_at_ms.is_some_and(|ms| active.now_ms < ms + options.full_every());
             (request.previous_at, request.parent) = (Some(previous.at), extends_chain.then(|| name.to_owned()));
+            (request.parent_job, request.parent_job_created_ms) = (previous.job, previous.job_created_ms);
         }
         self.call(Call::PlanBackup(request)).await
     }

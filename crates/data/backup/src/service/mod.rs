@@ -154,6 +154,7 @@ impl Service {
             now_ms,
             origin,
             is_restoring,
+            created_ms: jobs.iter().map(|job| (job.id, job.created_ms)).collect(),
         })
     }
 

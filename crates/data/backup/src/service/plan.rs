@@ -19,7 +19,9 @@ const PROTECTION_TTL: Duration = Duration::from_secs(48 * 3600);
 impl Service {
     pub(super) async fn plan_backup(&self, lease: Lease, request: &PlanBackup) -> SqlResult<BackupPlan> {
         let (since, at) = self.jobs.retry(|| self.protect_interval(lease, request)).await?;
-        let parent = request.parent.clone().filter(|_| since < at);
+        let is_increment = since < at && !self.has_lost_parent_job(lease, request).await?;
+        let parent = request.parent.clone().filter(|_| is_increment);
+        let job_created_ms = self.jobs.get(lease.job).await?.created_ms;
         let cluster_version = self.peers.cluster_version();
         let layers = self.layers(catalog_spans(cluster_version), since, at, parent.is_some()).await?;
         let mut ranges = self.peers.ranges().await?;
@@ -35,8 +37,22 @@ impl Service {
             files: Vec::new(),
             inherited: None,
             is_confirmed: false,
+            job_created_ms,
         };
         Ok(BackupPlan { manifest, total_bytes: tasks.iter().map(|task| task.bytes).sum(), tasks })
+    }
+
+    /// True if the cluster has lost the job that made the parent, as in a recovery. The parent may then hold rows that were lost
+    /// too, and no increment would delete them.
+    async fn has_lost_parent_job(&self, lease: Lease, request: &PlanBackup) -> SqlResult<bool> {
+        if request.parent_job_created_ms == 0 {
+            return Ok(false);
+        }
+        match self.jobs.get(request.parent_job).await {
+            // Ids are consecutive, so an earlier job is missing only because it is too old to be kept.
+            Err(error) if error.state() == sqlstate::UNDEFINED_OBJECT => Ok(request.parent_job > lease.job),
+            job => Ok(job?.created_ms != request.parent_job_created_ms),
+        }
     }
 
     /// Returns the timestamps from which and up to which the backup has history.
