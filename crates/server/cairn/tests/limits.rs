@@ -133,6 +133,17 @@ fn batches_of_large_values_end_early() {
 }
 
 #[test]
+fn the_partial_groups_of_a_range_cannot_fill_the_heap() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 4000)");
+    check(wire, "", "SET cairn.fast_paths = eager");
+    let sums: Vec<String> = (1..=1000).map(|term| format!("sum(k + {term})")).collect();
+    check(wire, "53200", &format!("SELECT {} FROM t GROUP BY k % 4000", sums.join(", ")));
+    assert_eq!(wire.query("SELECT count(*) FROM t").first.as_deref(), Some("4000"));
+}
+
+#[test]
 fn the_result_formats_of_a_portal_end_with_it() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);

@@ -78,9 +78,11 @@ impl Groups {
         let start = self.keys.len();
         self.keys.extend(keys.iter().map(|key| key.get(row)));
         let (group, is_new) = self.index.insert(&self.keys[start..]);
-        match is_new {
-            true => self.states.extend_from_slice(&self.initial),
-            false => self.keys.truncate(start),
+        if is_new {
+            interrupt::checkpoint();
+            self.states.extend_from_slice(&self.initial);
+        } else {
+            self.keys.truncate(start);
         }
         group as u32
     }
@@ -128,6 +130,8 @@ impl Groups {
     }
 
     fn state(&mut self, group: u32, number: usize) -> &mut Accumulator {
+        // An update may make the state grow.
+        interrupt::advance(1);
         &mut self.states[group as usize * self.initial.len() + number]
     }
 
@@ -135,6 +139,7 @@ impl Groups {
     pub fn put(self, out: &mut Vec<u8>) -> SqlResult<()> {
         let (width, count, mut states) = (self.index.width(), self.len(), self.states.into_iter());
         for group in 0..count {
+            interrupt::checkpoint();
             rows::put_tuple(out, &self.keys[group * width..][..width]);
             for state in states.by_ref().take(self.initial.len()) {
                 stored::put(out, &state.into_partial()?);

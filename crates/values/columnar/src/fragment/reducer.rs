@@ -1,6 +1,10 @@
 //! Runs a fragment over the blocks of one page.
+//!
+//! The groups of one block can be far larger than its rows, and no budget is charged for them. The work therefore runs in an
+//! [`interrupt::scope`], which fails with 53200 when the node runs out of memory.
 
 use functions::{Accumulator, Aggregate, Expr, SortKey};
+use interrupt::never_cancelled;
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, PushedDown, stored};
 
@@ -47,7 +51,9 @@ impl<'f> Reducer<'f> {
         for (column, filter) in &self.fragment.key_filters {
             rows = filter.select(block.columns[*column].gather(&rows)?, &rows);
         }
-        self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
+        interrupt::scope(&never_cancelled, || {
+            self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
+        })
     }
 
     fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
@@ -100,6 +106,10 @@ impl<'f> Reducer<'f> {
 
     /// The result; `None` if no row has passed the filter.
     pub fn finish(self) -> SqlResult<Option<Vec<u8>>> {
+        interrupt::scope(&never_cancelled, || self.encode())
+    }
+
+    fn encode(self) -> SqlResult<Option<Vec<u8>>> {
         let mut out = Vec::new();
         stored::put_uint(&mut out, self.passed);
         match self.state {
@@ -116,6 +126,8 @@ impl<'f> Reducer<'f> {
                 out.extend_from_slice(&tuples);
             }
         }
+        // The result is copied once more when it is sent or decoded.
+        interrupt::reserve_encoded(out.len())?;
         Ok((self.passed > 0).then_some(out))
     }
 }
