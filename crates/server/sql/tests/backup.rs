@@ -232,6 +232,22 @@ fn every_kind_of_object_comes_back_in_a_new_cluster_and_in_a_renamed_database() 
 }
 
 #[test]
+fn a_cluster_with_a_large_object_is_not_empty() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        source.run("BACKUP TO 'file:a'").await;
+        target.connect("root", "template1").await;
+        target.run("SELECT lo_from_bytea(700, 'manual')").await;
+        assert_eq!(
+            target.fails("RESTORE FROM 'file:a'").await,
+            "55000: the cluster is not empty: it has large objects in database \"template1\""
+        );
+        assert_eq!(target.run("SELECT lo_unlink(700)").await, "1");
+        target.run("RESTORE FROM 'file:a'").await;
+    });
+}
+
+#[test]
 fn a_table_is_restored_beside_the_original_or_into_another_cluster() {
     support::block_on(async {
         let (mut source, mut target) = two_clusters().await;

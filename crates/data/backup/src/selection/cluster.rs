@@ -13,9 +13,7 @@ const INITIAL_DATABASES: [&str; 4] = ["cairn", "postgres", "template0", "templat
 
 pub(super) fn select(source: &Catalog, target: &Catalog) -> SqlResult<Restored> {
     if let Some(object) = target.descriptors().find(|descriptor| !is_initial(descriptor)) {
-        let message = format!("the cluster is not empty: it has {}", describe(object));
-        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-            .with_hint("Restore into a new cluster, or restore one database or table under a new name."));
+        return Err(not_empty(&describe(object)));
     }
     let mut descriptors: Vec<Descriptor> = source.descriptors().cloned().collect();
     let mut omissions = vec!["any backup schedules, change feeds and replication slots".to_owned()];
@@ -32,6 +30,11 @@ pub(super) fn select(source: &Catalog, target: &Catalog) -> SqlResult<Restored> 
         }
     }
     Ok(Restored { descriptors, omissions, replaced: target.descriptors().cloned().collect(), ..Restored::default() })
+}
+
+pub(crate) fn not_empty(content: &str) -> SqlError {
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("the cluster is not empty: it has {content}"))
+        .with_hint("Restore into a new cluster, or restore one database or table under a new name.")
 }
 
 fn is_initial(descriptor: &Descriptor) -> bool {

@@ -4,21 +4,21 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, FIRST_USER_OID};
+use catalog::{Catalog, Descriptor, FIRST_USER_OID, LargeObject};
 use catalog_store::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
 use jobs::{Job, Lease};
 use keyspace::cluster_version::V8;
-use keyspace::{Key, TableId, Timestamp};
+use keyspace::{Key, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
-use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction, TxnClient};
+use txn::{IdKind, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient};
 use types::OBJECT_OID_MAX;
 
 use super::catalog_history::{SETTINGS_SINCE, Source};
 use super::{Service, kept_oids, origin, row_ttl, settings, statistics};
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
 use crate::relocation::{move_storage, relocations};
-use crate::selection::{Restored, highest_oid, select};
+use crate::selection::{Restored, highest_oid, not_empty, select};
 use crate::time::format_timestamp;
 
 /// The checkpoint of a restore job.
@@ -96,6 +96,9 @@ impl Service {
             }
             let checkpoint = Checkpoint::of(&update.job)?;
             let restored = checkpoint.select(source, &target, selection, self.cluster)?;
+            if selection.scope.is_cluster() {
+                require_no_large_objects(&update.txn, &target).await?;
+            }
             update.commit().await?;
             let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
             let (types, objects) = (restored.types, restored.stored_oids.objects);
@@ -151,6 +154,7 @@ impl Service {
         write_catalog(&update.txn, &restored).await?;
         if selection.scope.is_cluster() {
             self.take_over(&target, &restored).await?;
+            require_no_large_objects(&update.txn, &target).await?;
             omissions.extend(settings::restore(&update.txn, &source.settings).await?);
             origin::write(&update.txn, selection)?;
         }
@@ -183,6 +187,18 @@ impl Service {
         };
         self.jobs.retry(drop_all).await
     }
+}
+
+/// Large objects have no descriptors, so the catalog alone does not show that a cluster is empty.
+async fn require_no_large_objects(txn: &Transaction, target: &Catalog) -> SqlResult<()> {
+    for database in target.databases() {
+        let span = index_span(database.large_object_storage(), LargeObject::METADATA);
+        let mut first = txn.scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot(), span) });
+        if !first.next_page().await?.is_empty() {
+            return Err(not_empty(&format!("large objects in database \"{}\"", database.name)));
+        }
+    }
+    Ok(())
 }
 
 fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<String>) -> String {
