@@ -65,3 +65,30 @@ fn an_export_keeps_the_permissions_and_links_of_its_file_and_loses_no_column() {
     let refusal = operator.shell("cairn export a.jsonl --query 'SELECT 1 AS n, 2 AS n'").unwrap_err();
     assert!(refusal.contains("two columns are named n"), "{refusal}");
 }
+
+#[test]
+fn an_export_is_refused_while_another_writes_its_file() {
+    let script = r#"
+        cairn export a.csv --query 'SELECT pg_sleep(120)' > /dev/null 2>&1 & first=$!
+        running="SELECT 1 FROM pg_stat_activity WHERE query LIKE '%pg_sleep%' AND pid <> pg_backend_pid()"
+        while kill -0 $first && [ -z "$(psql -XAtc "$running")" ]; do sleep 0.1; done
+        cairn export a.csv --query 'SELECT 1 AS n' 2>&1 || true
+        kill -9 $first; wait $first || true
+        echo 'the rows of the killed export' >> a.csv.partial
+        cairn export a.csv --query 'SELECT 2 AS n'
+        cat a.csv*"#;
+    let output = Operator::new().shell(script).unwrap();
+    assert!(output.contains("cannot export to a.csv: another export is writing that file"), "{output}");
+    assert!(output.ends_with("exported 1 row to a.csv\nn\n2\n"), "{output}");
+}
+
+#[test]
+fn a_large_file_stays_whole_when_its_header_is_marked_for_null_rows() {
+    let query = "SELECT g AS n, repeat(md5(g::text), 30) AS t FROM generate_series(1, 3000) g UNION ALL SELECT NULL, NULL \
+        ORDER BY 1";
+    let script = format!(
+        "cairn export a.csv --query '{query}'; cairn export - --query '{query}' > b.csv; \
+         cmp <(tail -n +2 a.csv) <(tail -n +2 b.csv); head -n 2 a.csv"
+    );
+    Operator::new().prints(&script, "\"n\",t\n1,");
+}

@@ -1,13 +1,14 @@
 //! `cairn export`: the rows of a table or a query, streamed to a file.
 
 use std::fs::File;
-use std::io::{BufWriter, Seek, SeekFrom, Write};
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use futures::TryStreamExt;
 use import::{DelimitedWriter, Shape};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
+use super::partial_file::PartialFile;
 use super::{counted, quoted_name, table};
 use crate::connect::{self, Target};
 use crate::verb::Failure;
@@ -103,38 +104,21 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// The file appears only when it is complete. It keeps the permissions of the one that it replaces, and the symbolic links to it.
 async fn write_file(client: &Client, query: &str, writer: Writer, path: &Path) -> Result<u64, Failure> {
-    let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let partial = target.with_added_extension("partial");
+    let failure = |Failure(why): Failure| Failure::new(format!("cannot export to {}: {why}", path.display()));
+    let partial = PartialFile::create(path).map_err(|error| failure(error.into()))?;
     let write = async {
-        let mut file = File::create(&partial)?;
-        if let Ok(replaced) = target.metadata() {
-            file.set_permissions(replaced.permissions())?;
-        }
-        let Written { rows, null_rows_under } = write_rows(client, query, writer, &file).await?;
+        partial.inherit_permissions()?;
+        let Written { rows, null_rows_under } = write_rows(client, query, writer, &partial.file).await?;
         if let (Writer::Delimited(writer), Some(names)) = (writer, null_rows_under) {
             match writer.header_for_null_rows(&names) {
-                Some(header) => file = replace_header(&partial, &writer.header(&names), &header)?,
+                Some(header) => partial.replace_header(&writer.header(&names), &header)?,
                 None => eprintln!("{NULL_ROWS}"),
             }
         }
-        file.sync_all()?;
-        std::fs::rename(&partial, &target)?;
-        Ok(rows)
+        partial.complete()?;
+        Ok::<u64, Failure>(rows)
     };
-    write.await.map_err(|Failure(why)| {
-        let _may_not_exist = std::fs::remove_file(&partial);
-        Failure::new(format!("cannot export to {}: {why}", path.display()))
-    })
-}
-
-fn replace_header(path: &Path, old: &str, new: &str) -> std::io::Result<File> {
-    let mut rows = File::open(path)?;
-    rows.seek(SeekFrom::Start(old.len() as u64))?;
-    std::fs::remove_file(path)?;
-    let mut file = File::create_new(path)?;
-    file.set_permissions(rows.metadata()?.permissions())?;
-    file.write_all(new.as_bytes())?;
-    std::io::copy(&mut rows, &mut file).map(|_| file)
+    write.await.inspect_err(|_| partial.discard()).map_err(failure)
 }
 
 async fn write_rows(client: &Client, query: &str, writer: Writer, out: impl Write + Send) -> Result<Written, Failure> {

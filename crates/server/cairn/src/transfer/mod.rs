@@ -8,6 +8,7 @@ mod import;
 mod load;
 #[cfg(feature = "parquet")]
 mod parquet;
+mod partial_file;
 mod sequences;
 mod table;
 
