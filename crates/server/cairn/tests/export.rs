@@ -92,3 +92,15 @@ fn a_large_file_stays_whole_when_its_header_is_marked_for_null_rows() {
     );
     Operator::new().prints(&script, "\"n\",t\n1,");
 }
+
+#[test]
+fn an_export_to_an_open_descriptor_keeps_what_its_file_has() {
+    let script = "
+        send() { cairn export $1 --format csv --query \"SELECT $2 AS n\"; }
+        { echo before; send /dev/stdout 1; echo after; } > log
+        ln -s /dev/stdout link
+        send link 2 >> log
+        send /dev/fd/3 3 3>> log
+        cat log";
+    assert_eq!(Operator::new().shell(script).unwrap(), "before\nn\n1\nafter\nn\n2\nn\n3\n");
+}

@@ -21,6 +21,9 @@ const SESSION: &str = "SET DateStyle = ISO; SET IntervalStyle = postgres; SET ex
 
 const NULL_ROWS: &str = "note: some rows have only NULLs; to import them, use --keep-empty-rows";
 
+/// Linux follows no more symbolic links in one path.
+const SYMLINKS_MAX: usize = 40;
+
 /// Write a table or the result of a query to a CSV, TSV, JSON Lines or Parquet file
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("rows").args(["table", "query"]).required(true)))]
@@ -87,10 +90,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         None => syntax::without_terminator(arguments.query.as_deref().unwrap_or_default()).to_owned(),
     };
     connect::with_user_path(&arguments.target, async |client| {
-        // A pipe or a device cannot be replaced by renaming.
-        if is_stdout || path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
-            let stream: Box<dyn Write + Send> =
-                if is_stdout { Box::new(std::io::stdout()) } else { Box::new(File::create(path)?) };
+        if let Some(stream) = open_stream(path)? {
             if write_rows(client, &query, writer, stream).await?.null_rows_under.is_some() {
                 eprintln!("{NULL_ROWS}");
             }
@@ -100,6 +100,34 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         println!("exported {} to {}", counted(count, "row"), path.display());
         Ok(())
     })
+}
+
+/// Opens a destination that must not be replaced by renaming: a pipe, a device, or a file that the shell has opened.
+fn open_stream(path: &Path) -> std::io::Result<Option<Box<dyn Write + Send>>> {
+    let descriptor = descriptor_named_by(path);
+    let stream: Box<dyn Write + Send> = if path == Path::new("-") || descriptor == Some(1) {
+        Box::new(std::io::stdout())
+    } else if descriptor.is_some() {
+        Box::new(File::options().append(true).open(path)?)
+    } else if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+        Box::new(File::create(path)?)
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(stream))
+}
+
+/// The file descriptor that a path such as `/dev/stdout` or `/dev/fd/3` stands for.
+fn descriptor_named_by(path: &Path) -> Option<u32> {
+    let (descriptors, mut path) = (Path::new("/dev/fd").canonicalize().ok()?, path.to_owned());
+    for _ in 0..SYMLINKS_MAX {
+        let folder = path.parent()?;
+        if folder.canonicalize().is_ok_and(|folder| folder == descriptors) {
+            return path.file_name()?.to_str()?.parse().ok();
+        }
+        path = folder.join(path.read_link().ok()?);
+    }
+    None
 }
 
 /// The file appears only when it is complete. It keeps the permissions of the one that it replaces, and the symbolic links to it.
