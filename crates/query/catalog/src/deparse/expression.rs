@@ -501,7 +501,9 @@ pub(super) fn truth_value(value: Option<bool>) -> &'static str {
 pub(super) fn looks_like_function(expr: &Expr) -> bool {
     match expr {
         _ if let Some((form, _)) = functions::sql_json::Form::of(expr) => form.construct.is_query(),
-        Expr::Call { function, args, .. } => operator_of(*function, args).is_none(),
+        Expr::Call { function, args, .. } => {
+            operator_of(*function, args).is_none() && builtin_name(*function) != "name_subscript"
+        }
         Expr::Routine { .. } | Expr::Coalesce { .. } | Expr::NullIf { .. } | Expr::Extreme { .. } => true,
         _ => false,
     }
