@@ -52,6 +52,9 @@ impl StatementContext {
                 Some(deadline) => self.env().sleep(deadline.since(self.env().now())).await,
                 None => std::future::pending().await,
             }
+            // The timer may have fired after the work's last check. A routine that has only yielded must get to see the
+            // deadline itself, because its handler may catch the error.
+            txn::yield_now().await;
             if self.state().cancel.is_timeout_caught() {
                 std::future::pending::<()>().await;
             }
