@@ -341,6 +341,21 @@ fn no_transaction_mode_lets_the_source_write_after_a_cut_over() {
 }
 
 #[test]
+fn cancelling_a_failed_cut_over_does_not_undo_another_one() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical", "max_prepared_transactions=1"]), Operator::new());
+    let migrate = format!("cairn migrate --from {}", source.url);
+    psql(&source.url, "CREATE TABLE t (id int PRIMARY KEY)");
+    operator.prints(&migrate, "Cairn follows the source");
+    psql(&source.url, "BEGIN; PREPARE TRANSACTION 'open'");
+    operator.fails_with(&format!("{migrate} --cut-over"), "New sessions can write to the source again");
+    psql(&source.url, "ROLLBACK PREPARED 'open'");
+    psql(&operator.node.url, "CREATE DATABASE second");
+    operator.prints(&format!("PGDATABASE=second {migrate} --cut-over"), "applications can write to Cairn now");
+    operator.prints(&format!("{migrate} --cancel"), "removed the subscription");
+    assert_eq!(psql(&source.url, "SHOW default_transaction_read_only"), "on\n");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

@@ -43,6 +43,9 @@ pub async fn run(
     println!("{}", drift.conclusion());
     let timeout = SWITCH_TIMEOUT + start.elapsed();
     replication.get_within(LAG_MAX).await?;
+    if !fence.is_closed().await? {
+        record_closing(replication.target, true).await?;
+    }
     let (start, undo) = (Instant::now(), fence.open_statement());
     let stop_writes_and_switch = async {
         fence.close().await?;
@@ -52,12 +55,16 @@ pub async fn run(
     };
     if let Err(Failure(why)) = unless_interrupted(stop_writes_and_switch).await {
         // Both sides may be within the read-only transactions of their snapshots.
-        let outcome = match source.run(&format!("ROLLBACK; {undo}")).await {
-            Ok(()) => "New sessions can write to the source again".to_owned(),
-            Err(_) => format!("The source is still read-only; {undo} ends that"),
+        let is_open = source.run(&format!("ROLLBACK; {undo}")).await.is_ok();
+        let outcome = match is_open {
+            true => "New sessions can write to the source again".to_owned(),
+            false => format!("The source is still read-only; {undo} ends that"),
         };
         let suspend_triggers = async {
             replication.target.run("ROLLBACK").await?;
+            if is_open {
+                record_closing(replication.target, false).await?;
+            }
             triggers::suspend(source, replication.target).await
         };
         if !matches!(tokio::time::timeout(PAUSE_MAX, suspend_triggers).await, Ok(Ok(()))) {
@@ -87,6 +94,12 @@ pub async fn require_pending(replication: &Replication<'_>, record: &Record) -> 
          To go back, run this on the source: {}",
         replication.fence().open_statement()
     )))
+}
+
+/// Tells a later `--cancel` whether it has to make the source writable.
+async fn record_closing(target: &Peer, has_closed_source: bool) -> Result<(), Failure> {
+    let record = Record { has_closed_source, ..Record::load(target).await? };
+    record.store(target).await
 }
 
 /// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.
@@ -121,7 +134,7 @@ async fn switch(
     set_sequences(replication).await?;
     checks::restore(replication.target, &Check::postponed(&replication.source.peer, record).await?).await?;
     triggers::restore(&replication.source.peer, replication.target).await?;
-    let switched = Record { is_cut_over: true, ..Record::load(replication.target).await? };
+    let switched = Record { is_cut_over: true, has_closed_source: false, ..Record::load(replication.target).await? };
     switched.store(replication.target).await?;
     compare::take_snapshots(replication).await
 }

@@ -72,13 +72,12 @@ impl Fence<'_> {
         format!("DROP SCHEMA {} CASCADE", self.name)
     }
 
-    /// Undoes what an unfinished cut-over has left, if there was one.
+    /// Drops the triggers that an unfinished cut-over has left, if there was one.
     pub async fn remove(&self) -> Result<(), Failure> {
         let Fence { source, name } = *self;
         if source.value(&format!("SELECT 1 FROM pg_namespace WHERE nspname = '{name}'")).await?.is_empty() {
             return Ok(());
         }
-        source.run(&self.open_statement()).await?;
         for table in self.tables("EXISTS").await? {
             self.alter_table(format!("DROP TRIGGER {name} ON {table}")).await?;
         }

@@ -167,11 +167,17 @@ impl<'a> Replication<'a> {
         let name = &self.name;
         let traces = format!("{} UNION ALL SELECT 1 FROM pg_publication WHERE pubname = '{name}'", self.of_slot("1"));
         let is_enabled = self.target.value(&of_subscription("subenabled")).await? == "t";
-        if is_enabled && self.source.peer.value(&traces).await?.is_empty() {
+        let is_followed = !self.source.peer.value(&traces).await?.is_empty();
+        if is_enabled && !is_followed {
             return Err(Failure::new(format!(
                 "the source has no slot or publication {name}, so it is not the one that Cairn follows. \
                  To cancel anyway, first run ALTER SUBSCRIPTION {SUBSCRIPTION} DISABLE"
             )));
+        }
+        // The source may also be read-only by its owner's choice, or because another migration has cut over.
+        if is_followed && record.has_closed_source {
+            self.source.peer.run(&self.fence().open_statement()).await?;
+            println!("new sessions can write to the source again");
         }
         if !self.is_cut_over(record).await?
             && let Err(Failure(why)) = self.fence().remove().await

@@ -29,6 +29,8 @@ pub struct Record {
     pub identities: BTreeMap<String, String>,
     /// A cut-over has let applications write to Cairn. That holds only while the source is still read-only.
     pub is_cut_over: bool,
+    /// An unfinished cut-over has made the source read-only, and may have been unable to undo that.
+    pub has_closed_source: bool,
 }
 
 impl Record {
