@@ -356,6 +356,20 @@ fn cancelling_a_failed_cut_over_does_not_undo_another_one() {
 }
 
 #[test]
+fn the_check_names_the_privileges_that_a_cut_over_needs() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE ROLE mover LOGIN REPLICATION; ALTER DATABASE postgres OWNER TO mover;
+         CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id); GRANT SELECT ON t TO mover",
+    );
+    let check = format!("cairn migrate --from {} --check", source.url.replace("root@", "mover@"));
+    operator.fails_with(&check, "needs the TRIGGER privilege");
+    psql(&source.url, "GRANT TRIGGER ON t TO mover; REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC");
+    operator.fails_with(&check, "needs the language plpgsql");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

@@ -101,7 +101,11 @@ impl Source {
                 (current_setting('synchronous_standby_names') ~ '[*]',
                     'the source would take Cairn for a synchronous standby; replace the * in synchronous_standby_names'),
                 (EXISTS (SELECT FROM {RELATIONS} WHERE relkind = 'r' AND NOT pg_has_role(relowner, 'USAGE')),
-                    'the user of --from must be a superuser, or own all tables')
+                    'the user of --from must be a superuser, or own all tables'),
+                (EXISTS (SELECT FROM {RELATIONS} WHERE relkind IN ('r', 'p') AND NOT has_table_privilege(c.oid, 'TRIGGER')),
+                    'the user of --from needs the TRIGGER privilege on all tables, to stop their writes at the cut-over'),
+                (NOT EXISTS (SELECT FROM pg_language WHERE lanname = 'plpgsql' AND has_language_privilege(oid, 'USAGE')),
+                    'the user of --from needs the language plpgsql on the source, to stop its writes at the cut-over')
             ) AS checks (applies, problem) WHERE applies"
         );
         report.obstacles.extend(self.peer.column(&obstacles).await?);
