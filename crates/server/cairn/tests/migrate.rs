@@ -370,6 +370,25 @@ fn the_check_names_the_privileges_that_a_cut_over_needs() {
 }
 
 #[test]
+fn a_long_autovacuum_does_not_block_a_migration() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE t (id int PRIMARY KEY, padding text)
+             WITH (fillfactor = 10, autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
+         INSERT INTO t SELECT n, repeat('x', 900) FROM generate_series(1, 3000) n",
+    );
+    let set = |setting: &str| {
+        psql(&source.url, &format!("ALTER SYSTEM SET {setting}"));
+        psql(&source.url, "SELECT pg_reload_conf()");
+    };
+    set("autovacuum_naptime = 1");
+    wait_for(&source.url, "SELECT count(*) FROM pg_stat_progress_vacuum WHERE relid = 't'::regclass", "1\n");
+    set("autovacuum_naptime = 600");
+    operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "applications can write to Cairn now");
+}
+
+#[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());

@@ -9,7 +9,7 @@ use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::follow::Replication;
 use super::peer::Peer;
-use super::source::{Table, begin_with_locks};
+use super::source::{LockingStatement, Table, begin_with_locks};
 use crate::transfer::counted;
 use crate::verb::Failure;
 
@@ -21,8 +21,11 @@ pub const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 pub async fn while_source_runs(replication: &Replication<'_>, tables: &[Table]) -> Result<(), Failure> {
     let locker = replication.source.another_connection().await?;
-    let locks: Vec<String> =
-        tables.iter().map(|table| format!("LOCK TABLE ONLY {} IN SHARE MODE", table.sql_name)).collect();
+    let locks: Vec<LockingStatement<'_>> = tables
+        .iter()
+        .map(|it| it.sql_name.as_str())
+        .map(|table| LockingStatement { table, sql: format!("LOCK TABLE ONLY {table} IN SHARE MODE") })
+        .collect();
     replication.get_within(LAG_MAX).await?;
     begin_with_locks(&locker, locks).await?;
     let start = Instant::now();

@@ -9,7 +9,7 @@ use postgres_protocol::escape::{escape_identifier, escape_literal};
 use super::dump::Entry;
 use super::peer::{DATABASE, Peer};
 use super::record::SUBSCRIPTION;
-use super::source::{RELATIONS, begin_with_locks};
+use super::source::{LockingStatement, RELATIONS, begin_with_locks};
 use crate::verb::Failure;
 
 /// The triggers exempt a session that turns this setting on. The migration does, because its DDL may fire event triggers
@@ -48,7 +48,7 @@ impl Fence<'_> {
                 "CREATE TRIGGER {name} BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON {table}
                  EXECUTE FUNCTION {name}.refuse_writes()"
             );
-            self.alter_table(trigger).await?;
+            self.alter_table(&table, trigger).await?;
         }
         Ok(())
     }
@@ -79,7 +79,7 @@ impl Fence<'_> {
             return Ok(());
         }
         for table in self.tables("EXISTS").await? {
-            self.alter_table(format!("DROP TRIGGER {name} ON {table}")).await?;
+            self.alter_table(&table, format!("DROP TRIGGER {name} ON {table}")).await?;
         }
         source.run(&self.drop_statement()).await
     }
@@ -96,8 +96,8 @@ impl Fence<'_> {
     }
 
     /// Each table has its own transaction, so that no lock is held while another is awaited.
-    async fn alter_table(&self, statement: String) -> Result<(), Failure> {
-        begin_with_locks(self.source, vec![statement]).await?;
+    async fn alter_table(&self, table: &str, sql: String) -> Result<(), Failure> {
+        begin_with_locks(self.source, vec![LockingStatement { table, sql }]).await?;
         self.source.run("COMMIT").await
     }
 

@@ -43,6 +43,8 @@ const IDLE_TIMEOUT: &str = "SET LOCAL idle_in_transaction_session_timeout = '10s
 
 /// Below PostgreSQL's `deadlock_timeout`, so that the migration gives way, and not the application.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '300ms'";
+/// Above `deadlock_timeout`, after which PostgreSQL cancels an autovacuum that blocks a lock.
+const VACUUM_TIMEOUT: &str = "SET LOCAL lock_timeout = '2s'";
 const LOCK_ATTEMPTS: u32 = 60;
 const LOCK_PAUSE: Duration = Duration::from_millis(700);
 
@@ -187,7 +189,8 @@ impl Source {
     }
 
     pub async fn set_identity(&self, table: &str, identity: &str) -> Result<(), Failure> {
-        begin_with_locks(&self.peer, vec![format!("ALTER TABLE ONLY {table} REPLICA IDENTITY {identity}")]).await?;
+        let sql = format!("ALTER TABLE ONLY {table} REPLICA IDENTITY {identity}");
+        begin_with_locks(&self.peer, vec![LockingStatement { table, sql }]).await?;
         self.peer.run("COMMIT").await
     }
 
@@ -221,23 +224,38 @@ pub async fn shared_relations(source: &Peer, target: &Peer, condition: &str) -> 
     Ok(local.into_iter().filter(|name| on_source.contains(name)).collect())
 }
 
+pub struct LockingStatement<'a> {
+    /// The table that it locks, as SQL.
+    pub table: &'a str,
+    pub sql: String,
+}
+
 /// Begins a transaction with statements that take table locks, without blocking the application for long.
 ///
 /// A statement that has to wait goes first in the next attempt, which finds the order in which the application locks.
-pub async fn begin_with_locks(peer: &Peer, mut statements: Vec<String>) -> Result<(), Failure> {
+pub async fn begin_with_locks(peer: &Peer, mut statements: Vec<LockingStatement<'_>>) -> Result<(), Failure> {
     for _ in 0..LOCK_ATTEMPTS {
         peer.run(&format!("BEGIN; {LOCK_TIMEOUT}; {IDLE_TIMEOUT}")).await?;
         let Some(blocked) = first_blocked(peer, &statements).await? else { return Ok(()) };
         peer.run("ROLLBACK").await?;
         statements[..=blocked].rotate_right(1);
         tokio::time::sleep(LOCK_PAUSE).await;
+        cancel_autovacuum(peer, statements[0].table).await?;
     }
-    Err(Failure::new(format!("a long transaction on the source blocks {}; try again later", statements[0])))
+    Err(Failure::new(format!("a long transaction on the source blocks {}; try again later", statements[0].sql)))
 }
 
-async fn first_blocked(peer: &Peer, statements: &[String]) -> Result<Option<usize>, Failure> {
+/// Waits for the lock that autovacuum holds, which blocks neither reads nor writes. The next attempt shows the outcome.
+async fn cancel_autovacuum(peer: &Peer, table: &str) -> Result<(), Failure> {
+    let lock =
+        format!("BEGIN; {VACUUM_TIMEOUT}; {IDLE_TIMEOUT}; LOCK TABLE ONLY {table} IN SHARE UPDATE EXCLUSIVE MODE");
+    let _granted = peer.try_run(&lock).await;
+    peer.run("ROLLBACK").await
+}
+
+async fn first_blocked(peer: &Peer, statements: &[LockingStatement<'_>]) -> Result<Option<usize>, Failure> {
     for (position, statement) in statements.iter().enumerate() {
-        match peer.try_run(statement).await {
+        match peer.try_run(&statement.sql).await {
             Ok(()) => {}
             Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => return Ok(Some(position)),
             Err(error) => return Err(peer.failure(&error)),
