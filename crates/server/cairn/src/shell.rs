@@ -32,7 +32,7 @@ use report::Report;
 use session::Session;
 use statements::{Item, Statements};
 use tokio::runtime::Runtime;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use variables::Variables;
 
 use crate::connect::{Config, Target};
@@ -112,6 +112,8 @@ pub fn embedded(config: Config, extension: Extension, commands: &[String]) -> Re
 struct Shell {
     runtime: Runtime,
     session: Session,
+    /// Receives Ctrl-C also while no statement is running.
+    interrupt: Signal,
     config: Config,
     layout: Layout,
     extension: Option<Extension>,
@@ -142,9 +144,11 @@ impl Shell {
     fn open(config: Config) -> Result<Shell, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let session = runtime.block_on(session::connect(&config))?;
+        let interrupt = runtime.block_on(async { signal(SignalKind::interrupt()) })?;
         Ok(Shell {
             runtime,
             session,
+            interrupt,
             config,
             layout: Layout::default(),
             extension: None,
@@ -180,6 +184,7 @@ impl Shell {
     fn run_commands(&mut self, commands: &[String]) -> Result<(), Failure> {
         let mut input = Input::standard()?;
         for command in commands {
+            self.check_interrupt()?;
             match command.trim().strip_prefix('\\') {
                 Some(command) => self.backslash(command, &mut Statements::default(), &mut input),
                 None => self.run_statement(command.clone(), &mut input),
@@ -221,6 +226,12 @@ impl Shell {
             while !self.is_quitting
                 && let Some(item) = statements.next(&self.variables)
             {
+                if input.is_terminal() {
+                    // An earlier Ctrl-C was meant for something that has ended.
+                    self.take_interrupt();
+                } else {
+                    self.check_interrupt()?;
+                }
                 match item {
                     Item::Statement(statement) => self.run_statement(statement, input),
                     Item::Command(command) => self.backslash(&command, &mut statements, input),
@@ -234,7 +245,12 @@ impl Shell {
                 }
             }
         }
-        if let Some(last) = statements.take().filter(|_| !input.is_terminal() && !self.is_quitting) {
+        if input.is_terminal() {
+            return Ok(());
+        }
+        // The same Ctrl-C may have killed the writer of our input in the middle of a statement.
+        self.check_interrupt()?;
+        if let Some(last) = statements.take().filter(|_| !self.is_quitting) {
             self.run_statement(last, input);
             self.check_script()?;
         }
@@ -252,6 +268,19 @@ impl Shell {
         }
         (self.has_failed, self.abort_reason) = (false, None);
         Ok(())
+    }
+
+    /// True if Ctrl-C was pressed since the last call.
+    fn take_interrupt(&mut self) -> bool {
+        self.runtime.block_on(copy::is_interrupted(&mut self.interrupt))
+    }
+
+    /// Like [`Shell::check_script`], but also stops at a Ctrl-C that no statement has noticed.
+    fn check_interrupt(&mut self) -> Result<(), Failure> {
+        if self.take_interrupt() {
+            self.abort_reason = Some("interrupted");
+        }
+        self.check_script()
     }
 
     fn check_script(&self) -> Result<(), Failure> {

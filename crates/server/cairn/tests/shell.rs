@@ -309,6 +309,16 @@ fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
 }
 
 #[test]
+fn a_script_stops_at_ctrl_c_between_statements() {
+    let (_folder, node) = node();
+    for rest in ["\\echo ran\n", "select 'ran';\n", "select 'unfinished'", ""] {
+        let (printed, errors) = shell(&node.url, &["-At"], &format!("select 1;\n\\! kill -INT $PPID\n{rest}"));
+        assert_eq!(printed, "1\n", "{rest}");
+        assert!(errors.contains("interrupted; the remaining statements were not run"), "{rest}: {errors}");
+    }
+}
+
+#[test]
 fn commands_redirect_results_show_definitions_and_can_be_restricted() {
     let operator = Operator::new();
     let redirected =

@@ -145,7 +145,7 @@ impl Shell {
             ("timing", _) => switch(&mut self.shows_timing, "Timing", argument, is_quiet)?,
             ("watch", _) => {
                 let statement = self.current_statement(buffer, input)?;
-                self.watch(&statement, Schedule::parse(argument)?).map_err(|error| error.to_string())?;
+                self.watch(&statement, Schedule::parse(argument)?);
             }
             ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument, is_quiet)?,
             ("!", _) => run_system_command(argument)?,

@@ -65,7 +65,8 @@ fn next_data(input: &mut Input, is_binary: bool) -> Result<Option<Vec<u8>>, Stri
     }
 }
 
-async fn is_interrupted(interrupt: &mut Signal) -> bool {
+/// True if the signal has arrived. It does not wait for one.
+pub async fn is_interrupted(interrupt: &mut Signal) -> bool {
     tokio::select! {
         biased;
         _ = interrupt.recv() => true,

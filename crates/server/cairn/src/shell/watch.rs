@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
-
 use super::Shell;
 use super::input::Input;
 use super::output::Format;
@@ -36,8 +34,7 @@ impl Schedule {
 }
 
 impl Shell {
-    pub(super) fn watch(&mut self, statement: &str, Schedule { interval, count }: Schedule) -> std::io::Result<()> {
-        let mut interrupt = self.runtime.block_on(async { signal(SignalKind::interrupt()) })?;
+    pub(super) fn watch(&mut self, statement: &str, Schedule { interval, count }: Schedule) {
         let (was_paged, had_failed) = (std::mem::take(&mut self.layout.is_paged), std::mem::take(&mut self.has_failed));
         for done in 1..=count {
             if self.layout.format == Format::Table {
@@ -45,6 +42,7 @@ impl Shell {
                 println!("{now} (every {} s)", interval.as_secs_f64());
             }
             self.execute(statement, &mut Input::empty());
+            let interrupt = &mut self.interrupt;
             let pause = async { tokio::time::timeout(interval, interrupt.recv()).await };
             if self.has_failed || done == count || self.runtime.block_on(pause).is_ok() {
                 break;
@@ -52,7 +50,6 @@ impl Shell {
         }
         self.layout.is_paged = was_paged;
         self.has_failed |= had_failed;
-        Ok(())
     }
 }
 
