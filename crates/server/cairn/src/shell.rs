@@ -238,7 +238,9 @@ impl Shell {
                 }
                 if !input.is_terminal() {
                     self.check_script()?;
-                } else if self.abort_reason.is_some() && std::mem::take(&mut statements).next(&self.variables).is_some()
+                } else if self.abort_reason.is_some()
+                    && statements.has_unscanned_text()
+                    && std::mem::take(&mut statements).next(&self.variables).is_some()
                 {
                     // A pasted script arrives as one line.
                     eprintln!("The remaining statements were not run.");
@@ -250,7 +252,8 @@ impl Shell {
         }
         // The same Ctrl-C may have killed the writer of our input in the middle of a statement.
         self.check_interrupt()?;
-        if let Some(last) = statements.take().filter(|_| !self.is_quitting) {
+        // As in psql, the last statement needs no semicolon, not even before \q.
+        if let Some(last) = statements.take() {
             self.run_statement(last, input);
             self.check_script()?;
         }

@@ -299,7 +299,20 @@ fn variables_are_substituted_as_in_psql() {
 #[test]
 fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
     let (_folder, node) = node();
-    for line in [r"\if false", r"\set AUTOCOMMIT off", r"\set a 1 \\ begin;", r"select 'described' \gdesc"] {
+    for line in [
+        r"\if false",
+        r"\set AUTOCOMMIT off",
+        r"\set a 1 \\ begin;",
+        r"select 'described' \gdesc",
+        r"\ir rows.sql",
+        r"\i rows.sql -- a comment",
+        r"\cd elsewhere",
+        r"\gset",
+        r"\copy t from program 'cat rows'",
+        r"\echo 'it\'s' \\ begin;",
+        r"\echo bye \q",
+        r"\pset border 2\\ begin;",
+    ] {
         let (printed, errors) = shell(&node.url, &["-At"], &format!("select 1;\n{line}\n;select 2;"));
         assert_eq!(printed, "1\n", "{line}");
         assert!(errors.contains("the remaining statements were not run"), "{line}: {errors}");
@@ -315,6 +328,14 @@ fn a_script_stops_at_ctrl_c_between_statements() {
         let (printed, errors) = shell(&node.url, &["-At"], &format!("select 1;\n\\! kill -INT $PPID\n{rest}"));
         assert_eq!(printed, "1\n", "{rest}");
         assert!(errors.contains("interrupted; the remaining statements were not run"), "{rest}: {errors}");
+    }
+}
+
+#[test]
+fn quit_ends_a_script_as_in_psql() {
+    let (_folder, node) = node();
+    for script in ["select 1;\n\\q -- the rest is not ready\nselect 2;", "select 1\n\\q\nselect 2;"] {
+        assert_eq!(shell(&node.url, &["-At"], script), ("1\n".to_owned(), String::new()), "{script}");
     }
 }
 

@@ -14,6 +14,7 @@ use super::describe::LISTINGS;
 use super::input::{Input, path_of};
 use super::output::Format;
 use super::statements::Statements;
+use super::variables::has_further_command;
 use super::watch::Schedule;
 use super::{Shell, editor, session, syntax_help};
 use crate::verb::Failure;
@@ -76,12 +77,17 @@ impl Shell {
         if let Err(why) = self.dispatch(name, argument.trim_start(), buffer, input) {
             eprintln!("{why}");
             self.has_failed = true;
-            // Going on would run both branches of an `\if`, commit despite AUTOCOMMIT, or run the statement of a `\gdesc`.
-            if matches!(name, "if" | "set") || !(input.is_terminal() || buffer.is_empty()) {
-                self.abort_reason = self.abort_reason.or(Some("a command failed on which the script depends"));
+            // Going on would use an old value, commit despite AUTOCOMMIT, or run the statement of a `\gdesc`.
+            if matches!(name, "set" | "unset") || !(input.is_terminal() || buffer.is_empty()) {
+                self.stop_script();
             }
         }
         self.report_write_error();
+    }
+
+    /// For a command that psql would have run: without its effect, the remaining statements mean something else.
+    fn stop_script(&mut self) {
+        self.abort_reason = self.abort_reason.or(Some("a command failed on which the script depends"));
     }
 
     fn dispatch(
@@ -97,6 +103,10 @@ impl Shell {
             }
             self.restriction = None;
             return Ok(());
+        }
+        if name.contains('\\') || !matches!(name, "!" | "copy" | "set") && has_further_command(argument) {
+            self.stop_script();
+            return Err("several commands on one line need psql".to_owned());
         }
         if let Some(listing) = LISTINGS.iter().find(|listing| listing.command == name.trim_end_matches('+')) {
             return self.list(listing, argument, name.ends_with('+'));
@@ -150,8 +160,11 @@ impl Shell {
             ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument, is_quiet)?,
             ("!", _) => run_system_command(argument)?,
             ("?", "") => self.help(),
-            ("q" | "quit", "") => self.is_quitting = true,
+            ("q" | "quit", _) => self.is_quitting = true,
             _ => {
+                if !affects_only_output(name) {
+                    self.stop_script();
+                }
                 let command = format!("{name} {argument}");
                 return Err(format!("This shell does not know \\{}; psql may: {}", command.trim_end(), self.psql()));
             }
@@ -177,7 +190,10 @@ impl Shell {
             [path] if !path.starts_with('|') => {
                 Some(File::create(path_of(path)).map_err(|error| format!("cannot write {path}: {error}"))?)
             }
-            _ => return Err("\\o takes one file".to_owned()),
+            _ => {
+                self.stop_script();
+                return Err("\\o takes one file".to_owned());
+            }
         };
         self.layout.redirect(file);
         Ok(())
@@ -269,6 +285,7 @@ impl Shell {
 
     fn include(&mut self, argument: &str) -> Result<(), Failure> {
         let [path] = &self.variables.words(argument)[..] else {
+            self.stop_script();
             return Err(Failure::new("\\i takes one file"));
         };
         if self.nesting == NESTING_MAX {
@@ -288,12 +305,21 @@ impl Shell {
     }
 
     fn copy_file(&mut self, arguments: &str, input: &mut Input) -> Result<(), String> {
-        let copy = FileCopy::parse(arguments)?;
+        let copy = FileCopy::parse(arguments).inspect_err(|_| self.stop_script())?;
         let (mut file, mut output) = (copy.input()?, copy.output()?);
         let copy_to = output.as_mut().map(|output| output as &mut dyn Write);
         self.execute_with(&copy.statement, file.as_mut().unwrap_or(input), copy_to);
         Ok(())
     }
+}
+
+/// True for the commands of psql that show something or change how results look, so that a script can go on without them.
+fn affects_only_output(name: &str) -> bool {
+    const SHOWING: [&str; 11] =
+        ["conninfo", "errverbose", "list", "lo_list", "p", "print", "qecho", "sf", "sv", "warn", "z"];
+    const FORMATTING: [&str; 8] = ["a", "C", "encoding", "f", "H", "html", "pset", "T"];
+    let name = name.trim_end_matches('+');
+    name.starts_with('d') || SHOWING.contains(&name) || FORMATTING.contains(&name)
 }
 
 /// Without an argument it toggles the setting.

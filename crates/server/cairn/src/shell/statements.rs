@@ -81,6 +81,11 @@ impl Statements {
         !self.has_code && matches!(self.inside, Inside::Code)
     }
 
+    /// True if something other than space follows the last statement or command.
+    pub fn has_unscanned_text(&self) -> bool {
+        !self.text[self.seen..].trim().is_empty()
+    }
+
     /// Removes the text that has been scanned. `None` if it has no statement. An unterminated comment counts as one,
     /// so that the server reports it.
     pub fn take(&mut self) -> Option<String> {

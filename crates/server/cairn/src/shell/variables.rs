@@ -99,6 +99,20 @@ impl Variables {
     }
 }
 
+/// True if a backslash outside quotes ends the arguments of a command. psql would run what follows it.
+pub fn has_further_command(mut text: &str) -> bool {
+    while let Some(first) = text.chars().next() {
+        let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+        let rest = match first {
+            '\'' | '"' => &text[unquote(text, first).map_or(text.len(), |(length, _)| length)..],
+            _ if first == '\\' || word.contains(r"\\") => return true,
+            _ => rest,
+        };
+        text = rest.trim_start();
+    }
+    false
+}
+
 /// Splits at spaces. A word that begins with a quote extends to the closing quote. The others pass through `expand`.
 fn split_words(mut text: &str, expand: impl Fn(&str) -> String) -> Vec<String> {
     let mut words = Vec::new();
