@@ -272,6 +272,10 @@ fn variables_are_substituted_as_in_psql() {
         \set two 'select 1; select 2;'
         select :n::text as :name, :'text' as :"text", ':n', $$:n$$, :'loop', null, (array[1, 2])[1:2]; -- :two
         :two
+        \set outer 'select (array[1, 2, 3])[:n - 6:n], :''n'', :n from (select 1 as n) s'
+        :outer; :outer;
+        \set escapes '\101\x41\xg\b\f\303\251\9'
+        select :'escapes';
         \unset n
         \set database postgres
         \c :"database"

@@ -15,8 +15,8 @@ pub struct Statements {
     text: String,
     /// Bytes of `text` that were looked at.
     seen: usize,
-    /// Bytes after `seen` that are a variable's value. They are not substituted again.
-    substituted: usize,
+    /// The variables whose values are being scanned, each from within the previous one.
+    expansions: Vec<Expansion>,
     inside: Inside,
     parentheses: u32,
     /// There was something other than space and comments.
@@ -25,6 +25,13 @@ pub struct Statements {
     follows_begin: bool,
     /// Open `BEGIN ATOMIC` bodies of routines, and the CASE expressions within them. END closes both.
     blocks: u32,
+}
+
+struct Expansion {
+    /// The text that the value has replaced, such as `:name`.
+    reference: String,
+    /// Bytes of the text after the value.
+    following: usize,
 }
 
 #[derive(Default)]
@@ -44,6 +51,7 @@ enum Inside {
 impl Statements {
     /// Whole lines, with the end of each.
     pub fn push(&mut self, lines: &str) {
+        self.expansions.clear();
         self.text.push_str(lines);
     }
 
@@ -51,24 +59,17 @@ impl Statements {
     pub fn next(&mut self, variables: &Variables) -> Option<Item> {
         while self.seen < self.text.len() {
             let is_code = matches!(self.inside, Inside::Code);
-            if is_code
-                && self.substituted == 0
-                && let Some((length, value)) = variables.reference(&self.text[self.seen..])
-            {
-                self.text.replace_range(self.seen..self.seen + length, &value);
-                self.substituted = value.len();
+            if is_code && self.substitute(variables) {
                 continue;
             }
             if is_code && self.text[self.seen..].starts_with('\\') {
                 let end = self.text[self.seen..].find('\n').map_or(self.text.len(), |length| self.seen + length);
-                self.substituted = self.substituted.saturating_sub(end - self.seen);
                 return Some(Item::Command(self.text.drain(self.seen..end).skip(1).collect()));
             }
             let is_end =
                 is_code && self.parentheses == 0 && self.blocks == 0 && self.text[self.seen..].starts_with(';');
             let length = self.step();
             self.seen += length;
-            self.substituted = self.substituted.saturating_sub(length);
             if is_end && let Some(statement) = self.take() {
                 return Some(Item::Statement(statement));
             }
@@ -89,9 +90,25 @@ impl Statements {
     /// Removes the text that has been scanned. `None` if it has no statement. An unterminated comment counts as one,
     /// so that the server reports it.
     pub fn take(&mut self) -> Option<String> {
-        let (after, substituted) = (self.text.split_off(self.seen), self.substituted);
-        let before = std::mem::replace(self, Statements { text: after, substituted, ..Statements::default() });
+        let (after, expansions) = (self.text.split_off(self.seen), std::mem::take(&mut self.expansions));
+        let before = std::mem::replace(self, Statements { text: after, expansions, ..Statements::default() });
         (before.has_code || matches!(before.inside, Inside::Comment(_))).then_some(before.text)
+    }
+
+    /// Replaces the next token by its value if it is a variable. As in psql, a value may name other variables, but not
+    /// the one that it comes from.
+    fn substitute(&mut self, variables: &Variables) -> bool {
+        let remaining = self.text.len() - self.seen;
+        self.expansions.retain(|outer| outer.following < remaining);
+        let end = self.text.len() - self.expansions.last().map_or(0, |outer| outer.following);
+        let Some((length, value)) = variables.reference(&self.text[self.seen..end]) else { return false };
+        let reference = self.text[self.seen..self.seen + length].to_owned();
+        if self.expansions.iter().any(|outer| outer.reference == reference) {
+            return false;
+        }
+        self.text.replace_range(self.seen..self.seen + length, &value);
+        self.expansions.push(Expansion { reference, following: remaining - length });
+        true
     }
 
     /// Consumes the next token, and returns its length in bytes.

@@ -84,7 +84,11 @@ impl Variables {
             let (length, part) = match first {
                 '\\' => return Err("several commands on one line need psql".to_owned()),
                 '`' => return Err("commands in backquotes need psql".to_owned()),
-                '\'' | '"' => unquote(text, first).ok_or("unterminated quoted string")?,
+                '\'' | '"' => {
+                    let (length, content) = unquote(text).ok_or("unterminated quoted string")?;
+                    let content = String::from_utf8(content).ok().filter(|content| !content.contains('\0'));
+                    (length, content.ok_or("the escapes of a quoted string must yield UTF-8 text")?)
+                }
                 _ => self.reference(text).unwrap_or_else(|| (first.len_utf8(), first.to_string())),
             };
             if first.is_whitespace() {
@@ -104,7 +108,7 @@ pub fn has_further_command(mut text: &str) -> bool {
     while let Some(first) = text.chars().next() {
         let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
         let rest = match first {
-            '\'' | '"' => &text[unquote(text, first).map_or(text.len(), |(length, _)| length)..],
+            '\'' | '"' => &text[unquote(text).map_or(text.len(), |(length, _)| length)..],
             _ if first == '\\' || word.contains(r"\\") => return true,
             _ => rest,
         };
@@ -141,23 +145,39 @@ fn split_quoted(mut text: &str, quote: char) -> (String, &str) {
 }
 
 /// The length and the content of the quoted string at the start of `text`.
-fn unquote(text: &str, quote: char) -> Option<(usize, String)> {
-    let (mut characters, mut content) = (text.char_indices().skip(1).peekable(), String::new());
+fn unquote(text: &str) -> Option<(usize, Vec<u8>)> {
+    let (quote, mut rest) = text.as_bytes().split_first()?;
+    let mut content = Vec::new();
     loop {
-        let (at, character) = characters.next()?;
-        if character == quote && characters.next_if(|(_, next)| *next == quote).is_none() {
-            return Some((at + 1, content));
-        }
-        content.push(match (quote, character) {
-            ('\'', '\\') => match characters.next()?.1 {
-                'n' => '\n',
-                'r' => '\r',
-                't' => '\t',
-                other => other,
-            },
-            _ => character,
-        });
+        let (byte, length) = match rest {
+            [] => return None,
+            [first, second, ..] if first == quote && second == quote => (*quote, 2),
+            [first, after @ ..] if first == quote => return Some((text.len() - after.len(), content)),
+            [b'\\', after @ ..] if *quote == b'\'' => unescape(after).map(|(byte, length)| (byte, length + 1))?,
+            [first, ..] => (*first, 1),
+        };
+        content.push(byte);
+        rest = &rest[length..];
     }
+}
+
+/// The value and the length of the escape that follows a backslash.
+fn unescape(text: &[u8]) -> Option<(u8, usize)> {
+    let number = |start: usize, radix: u32, digits_max: usize| {
+        let digits = text[start..].iter().take(digits_max).map_while(|digit| char::from(*digit).to_digit(radix));
+        let (value, end) = digits.fold((0_u32, start), |(value, end), digit| (value * radix + digit, end + 1));
+        (value as u8, end)
+    };
+    Some(match *text.first()? {
+        b'0'..=b'7' => number(0, 8, 3),
+        b'x' if text.get(1).is_some_and(u8::is_ascii_hexdigit) => number(1, 16, 2),
+        b'b' => (0x08, 1),
+        b'f' => (0x0c, 1),
+        b'n' => (b'\n', 1),
+        b'r' => (b'\r', 1),
+        b't' => (b'\t', 1),
+        other => (other, 1),
+    })
 }
 
 fn is_of_a_name(character: char) -> bool {
