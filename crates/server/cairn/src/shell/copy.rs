@@ -109,7 +109,8 @@ impl FileCopy {
         let (path, options) = match after.strip_prefix('\'') {
             Some(quoted) => split_quoted(quoted).ok_or_else(usage)?,
             None => {
-                let (path, options) = after.split_at(after.find(char::is_whitespace).unwrap_or(after.len()));
+                let end = after.find(|character: char| character.is_whitespace() || character == ';');
+                let (path, options) = after.split_at(end.unwrap_or(after.len()));
                 (path.to_owned(), options)
             }
         };
@@ -195,6 +196,7 @@ mod tests {
             ("t to 'it''s' csv", "COPY t to STDOUT csv", "it's"),
             ("t (a, b) FROM x.txt", "COPY t (a, b) FROM STDIN", "x.txt"),
             ("(select ' to ' from t)to out csv header", "COPY (select ' to ' from t) to STDOUT csv header", "out"),
+            ("t from stdin; -- rows", "COPY t from STDIN; -- rows", "stdin"),
             ("\"from\" to out", "COPY \"from\" to STDOUT", "out"),
         ] {
             let copy = FileCopy::parse(arguments).expect("it is well formed");

@@ -160,7 +160,7 @@ impl Statements {
             self.inside = Inside::Comment(1);
             return 2;
         }
-        self.has_code |= !first.is_whitespace() && first != ';';
+        self.has_code |= !first.is_ascii_whitespace() && first != ';';
         if rest.starts_with("::") {
             return 2;
         }
@@ -188,7 +188,7 @@ impl Statements {
             self.inside = Inside::Quotes { quote: '\'', backslashes: true };
             return end + 1;
         }
-        let is = |keyword: &str| rest[..end].eq_ignore_ascii_case(keyword);
+        let is = |keyword: &str| self.parentheses == 0 && rest[..end].eq_ignore_ascii_case(keyword);
         if is("atomic") && self.follows_begin || is("case") && self.blocks > 0 {
             self.blocks += 1;
         } else if is("end") {
@@ -199,8 +199,9 @@ impl Statements {
     }
 }
 
+/// As in PostgreSQL, every character outside ASCII counts as a letter.
 fn is_of_a_word(character: char) -> bool {
-    character.is_alphanumeric() || character == '_'
+    character.is_ascii_alphanumeric() || character == '_' || !character.is_ascii()
 }
 
 /// `$$` or `$tag$`.
@@ -250,6 +251,9 @@ mod tests {
             "create rule r as on insert to t do (select 1; select 2);",
             "select a$b$ from t;",
             "create function f() returns int begin atomic select case when true then 1 end; select 2; end;",
+            "create function f() returns int begin atomic select max(t.end) from t; end;",
+            "create function f() returns int begin atomic select max(t.case) from t; end;",
+            "select $€$ ; $€$ as €$$;",
             "select 'a\n;\nb';",
         ] {
             assert_eq!(cut(text), [text]);
