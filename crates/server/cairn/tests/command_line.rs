@@ -171,10 +171,22 @@ fn a_mistake_in_the_configuration_file_is_named() {
     for (text, message) in [
         ("no-jobs = true\ncache = 128", "cairn.toml, line 2: invalid type"),
         ("authentication-timeout = 0", "--authentication-timeout must be at least 1"),
+        ("advertise-rpc = 'db1'", "\"db1\" in --advertise-rpc is not HOST:PORT"),
     ] {
         std::fs::write(&file, text).expect("the file can be written");
         fails_with(&arguments, 1, message);
     }
+}
+
+#[test]
+fn a_variable_turns_off_what_the_configuration_file_turns_on() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let file = folder.path().join("cairn.toml");
+    std::fs::write(&file, "in-memory = true\nsql-addr = '127.0.0.1:none'").expect("the file can be written");
+    let mut command = process::command();
+    command.env_clear().env("CAIRN_IN_MEMORY", "false").args(["start", "--config"]).arg(&file);
+    let message = String::from_utf8(command.output().expect("the binary runs").stderr).expect("it is text");
+    assert!(message.contains("--data is missing"), "{message}");
 }
 
 #[test]

@@ -259,7 +259,7 @@ pub struct Settings {
 impl Settings {
     pub fn resolve(arguments: Arguments, file: File) -> Result<Settings, Failure> {
         let memory = memory_plan(&arguments, &file)?;
-        let disk = match (arguments.data.or(file.data), arguments.in_memory || file.in_memory) {
+        let disk = match (arguments.data.or(file.data), is_on(arguments.in_memory, "CAIRN_IN_MEMORY", file.in_memory)) {
             (Some(data), false) => Disk::Folder(data),
             (None, true) => Disk::Memory,
             (Some(_), true) => return Err(Failure::new("--data and --in-memory exclude each other")),
@@ -273,7 +273,7 @@ impl Settings {
         let init = Init { user: arguments.init_user.or(file.init_user), scripts };
         let is_scratch = matches!(disk, Disk::Memory) && join.is_empty();
         for address in &join {
-            check_address(address)?;
+            check_address(address, "--join")?;
         }
         let defaults = ListenersConfig::default();
         let listeners = ListenersConfig {
@@ -287,6 +287,9 @@ impl Settings {
                 .map_or(defaults.authentication_timeout, Duration::from_secs),
             max_connections: arguments.max_connections.or(file.max_connections).unwrap_or(defaults.max_connections),
         };
+        if let Some(address) = &listeners.advertise_rpc {
+            check_address(address, "--advertise-rpc")?;
+        }
         if !(1..=MAX_CONNECTIONS_LIMIT).contains(&listeners.max_connections) {
             return Err(Failure::new(format!("--max-connections must be between 1 and {MAX_CONNECTIONS_LIMIT}")));
         }
@@ -313,7 +316,7 @@ impl Settings {
                 extensions: arguments.extension_dir.or(file.extension_dir),
                 socket: arguments.socket_dir.or(file.socket_dir),
             },
-            runs_jobs: !(arguments.no_jobs || file.no_jobs),
+            runs_jobs: !is_on(arguments.no_jobs, "CAIRN_NO_JOBS", file.no_jobs),
             ..defaults
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -350,7 +353,7 @@ impl Settings {
         }
         let security = SecurityConfig {
             certs: arguments.certs_dir.or(file.certs_dir).map(CertsDir::new),
-            insecure: arguments.insecure || file.insecure,
+            insecure: is_on(arguments.insecure, "CAIRN_INSECURE", file.insecure),
             host_rules: arguments.hba_file.or(file.hba_file),
         };
         if init.is_given() && (!is_scratch || security.certs.is_some() || security.host_rules.is_some()) {
@@ -376,6 +379,11 @@ impl Settings {
         let audit_log = arguments.audit_log.or(file.audit_log);
         Ok(Settings { disk, init, listeners, config, memory, knobs, security, join_token, key_source, audit_log })
     }
+}
+
+/// A flag without a value. Its variable overrides the file even if it is `false`, which clap does not tell from an absent flag.
+fn is_on(flag: bool, variable: &str, in_file: bool) -> bool {
+    flag || (in_file && std::env::var_os(variable).is_none())
 }
 
 fn check_encryption(disk: &Disk, knobs: &Knobs) -> Result<(), Failure> {
@@ -431,12 +439,12 @@ fn parse_size_or_zero(text: &str) -> Result<u64, String> {
 }
 
 /// Checks only the form. The name may not resolve yet, for example that of a container that is still starting.
-fn check_address(address: &str) -> Result<(), Failure> {
+fn check_address(address: &str, flag: &str) -> Result<(), Failure> {
     let is_well_formed = address
         .rsplit_once(':')
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0));
     match is_well_formed {
         true => Ok(()),
-        false => Err(Failure::new(format!("{address:?} in --join is not HOST:PORT"))),
+        false => Err(Failure::new(format!("{address:?} in {flag} is not HOST:PORT"))),
     }
 }
