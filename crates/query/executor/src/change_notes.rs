@@ -29,7 +29,7 @@ mod proto {
 }
 
 /// It follows all user tables, because the system range could not split as the notes grow.
-const TABLE: TableId = TableId(1 << 48);
+const TABLE: TableId = catalog::LAST_RESERVED_STORAGE;
 
 /// No sequence reaches these.
 const REWRITES: u64 = u64::MAX - 3;

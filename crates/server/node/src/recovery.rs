@@ -21,6 +21,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog::{FIRST_RESERVED_STORAGE, LAST_RESERVED_STORAGE};
 use env::Env;
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE, Span, TableId, Timestamp, encoding, table_span};
 use placement::recovery::{Survived, catch_up, known};
@@ -263,7 +264,12 @@ fn unreadable(error: codec::DecodeError) -> NodeError {
 fn highest_table(snapshot: &dyn Snapshot) -> storage::Result<u64> {
     let offset = TableId(0).for_branch();
     let of_branches = last_storage_below(snapshot, &Key::MAX)?.saturating_sub(offset.0);
-    Ok(last_storage_below(snapshot, &table_span(offset).start)?.max(of_branches))
+    // After a recovery by an older release, the allocated ids may be above the reserved ones.
+    let of_tables = match last_storage_below(snapshot, &table_span(offset).start)? {
+        last if last > LAST_RESERVED_STORAGE.0 => last,
+        _ => last_storage_below(snapshot, &table_span(FIRST_RESERVED_STORAGE).start)?,
+    };
+    Ok(of_tables.max(of_branches))
 }
 
 /// Keys begin with the storage id of their table.
@@ -333,9 +339,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_branch_counts_with_its_allocated_storage_id() {
+    fn only_allocated_storage_ids_count() {
         let engine = MemoryEngine::open(&MemoryDisk::new());
-        for (storage, highest) in [(TableId(1000), 1000), (TableId(1064).for_branch(), 1064), (TableId(1128), 1128)] {
+        let large_objects = TableId(FIRST_RESERVED_STORAGE.0 + 16_384);
+        let above_reserved = TableId(LAST_RESERVED_STORAGE.0 + 1001);
+        for (storage, highest) in [
+            (TableId(1000), 1000),
+            (TableId(1064).for_branch(), 1064),
+            (large_objects, 1064),
+            (LAST_RESERVED_STORAGE, 1064),
+            (TableId(1128), 1128),
+            (above_reserved, above_reserved.0),
+        ] {
             let (mut batch, key) = (Batch::new(), index_span(storage, IndexId::PRIMARY).start);
             mvcc::put_version(&mut batch, &key, Timestamp(2), TxnId(2), None, true);
             engine.write(&batch, Durability::Unlogged).unwrap();

@@ -8,6 +8,13 @@ use super::{Acl, BuiltinAcls, DefaultAcl};
 /// The locale of a database that was created without one.
 const DEFAULT_LOCALE: &str = "C.UTF-8";
 
+/// The storage ids from here to [`LAST_RESERVED_STORAGE`] have fixed uses, and must never be allocated. The large objects of a
+/// database are at this id plus its OID.
+pub const FIRST_RESERVED_STORAGE: TableId = TableId(1 << 47);
+
+/// The storage id of the change notes.
+pub const LAST_RESERVED_STORAGE: TableId = TableId(1 << 48);
+
 /// Names and values of the settings that new sessions start with.
 pub type StoredSettings = Vec<(String, String)>;
 
@@ -61,7 +68,7 @@ impl DatabaseDescriptor {
 
     /// The first large object of a database needs no catalog change, because the default is beyond all allocated ids.
     pub fn large_object_storage(&self) -> TableId {
-        self.large_objects.unwrap_or(TableId((1 << 47) + u64::from(self.oid.0)))
+        self.large_objects.unwrap_or(TableId(FIRST_RESERVED_STORAGE.0 + u64::from(self.oid.0)))
     }
 
     pub fn collate(&self) -> &str {
