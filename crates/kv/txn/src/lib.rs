@@ -127,7 +127,7 @@ pub use forward::{Forwarded, Forwarding, ProxyTicket};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use lease::Lease;
 pub use options::{Isolation, TxnOptions};
-pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
+pub use oracle::{CatalogTimestamp, GuardedTxn, IDS_PER_REQUEST_MAX, Oracle, SchemaGuard};
 pub use owned::AheadRows;
 pub use prepared::{NotPrepared, Preparation};
 pub use read_counts::ReadCounts;

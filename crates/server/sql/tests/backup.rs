@@ -19,8 +19,8 @@ use sql::services::job::JobsConfig;
 use sql::session::{Server, Session, Startup};
 use sql::{SqlError, SqlResult};
 use tokio::sync::watch;
-use txn::TxnClient;
 use txn::fake::FakeOracle;
+use txn::{IDS_PER_REQUEST_MAX, IdKind, TxnClient};
 
 use crate::support;
 
@@ -244,6 +244,23 @@ fn a_cluster_with_a_large_object_is_not_empty() {
         );
         assert_eq!(target.run("SELECT lo_unlink(700)").await, "1");
         target.run("RESTORE FROM 'file:a'").await;
+    });
+}
+
+#[test]
+fn a_cluster_that_has_used_millions_of_oids_is_restored() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        for _ in 0..3 {
+            source.txn.oracle().allocate_ids(IdKind::Oid, IDS_PER_REQUEST_MAX).await.unwrap();
+        }
+        source.run("CREATE TABLE earlier (a int)").await;
+        source.run("BACKUP TO 'file:a'").await;
+        target.run("RESTORE FROM 'file:a'").await;
+        target.connect("root", "cairn").await;
+        target.run("CREATE TABLE later (a int)").await;
+        let names = "SELECT relname FROM pg_class WHERE relname IN ('earlier', 'later') ORDER BY oid";
+        assert_eq!(target.run(names).await, "earlier\nlater");
     });
 }
 

@@ -11,7 +11,7 @@ use keyspace::cluster_version::V8;
 use keyspace::{Key, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
-use txn::{IdKind, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient};
+use txn::{IDS_PER_REQUEST_MAX, IdKind, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient};
 use types::OBJECT_OID_MAX;
 
 use super::catalog_history::{SETTINGS_SINCE, Source};
@@ -169,9 +169,11 @@ impl Service {
         if self.catalogs.latest(None).await?.base() != empty.base() {
             return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED));
         }
-        let last_allocated = self.txn.oracle().allocate_ids(IdKind::Oid, 1).await?;
-        let gap = u64::from(highest_oid(&restored.descriptors)).saturating_sub(last_allocated);
-        self.txn.oracle().allocate_ids(IdKind::Oid, gap as u32).await?;
+        let (highest, mut count) = (u64::from(highest_oid(&restored.descriptors)), 1);
+        while count > 0 {
+            let last_allocated = self.txn.oracle().allocate_ids(IdKind::Oid, count).await? + u64::from(count) - 1;
+            count = highest.saturating_sub(last_allocated).min(u64::from(IDS_PER_REQUEST_MAX)) as u32;
+        }
         Ok(())
     }
 

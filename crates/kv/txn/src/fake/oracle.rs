@@ -8,7 +8,7 @@ use env::{BoxFuture, Env, Mono};
 use keyspace::{Timestamp, TxnId};
 use rpc::cluster::IdKind;
 
-use crate::{CatalogTimestamp, Oracle, TxnError, TxnResult};
+use crate::{CatalogTimestamp, IDS_PER_REQUEST_MAX, Oracle, TxnError, TxnResult};
 
 /// An announced change that is not staged for this long is no longer waited for.
 const ANNOUNCEMENT: Duration = Duration::from_millis(500);
@@ -106,6 +106,9 @@ impl Oracle for FakeOracle {
 
     fn allocate_ids(&self, kind: IdKind, count: u32) -> BoxFuture<'_, TxnResult<u64>> {
         Box::pin(async move {
+            if count > IDS_PER_REQUEST_MAX {
+                return Err(TxnError::NotSupported { what: "so many ids at once".into() });
+            }
             let mut state = self.state.lock();
             let first = match kind {
                 IdKind::Storage => keyspace::FIRST_USER_TABLE.0,
