@@ -26,28 +26,34 @@ pub struct Survived {
     pub timestamps: Timestamp,
     /// The cluster version, which never decreases.
     pub version: u32,
-    /// The highest id in use of each kind.
+    /// The highest id of each kind that is known to be in use, or 0.
     pub ids: Vec<(IdKind, u64)>,
     /// The members, each with its join token.
     pub members: Vec<(u64, NodeInfo)>,
 }
 
-/// The ids to skip, because lost nodes may have used ids that no survivor knows. Node ids are known to all.
-const SPARE_IDS: u64 = 1_000;
+/// The ids to skip, because lost nodes may have used ids that no survivor knows.
+fn spare_ids(kind: IdKind) -> u64 {
+    match kind {
+        // Node ids are known to all.
+        IdKind::Node => 0,
+        IdKind::Range | IdKind::Replica => 1_000,
+        // Surviving ranges hold these where no report looks: as the ids of indexes, in enum values, and in large objects.
+        IdKind::Storage | IdKind::Oid => 1_000_000,
+    }
+}
 
 /// The metadata entries to write. `metadata` reads the current value of a key.
 pub fn catch_up(
     survived: &Survived,
     metadata: impl Fn(&str) -> Option<Bytes>,
 ) -> Result<Vec<(String, Bytes)>, DecodeError> {
-    let raised = |name: &str, to: u64| {
-        let value = metadata(name).map_or(0, |value| number(&value)).max(to);
-        (name.to_owned(), Bytes::copy_from_slice(&value.to_be_bytes()))
-    };
+    let stored = |name: &str| metadata(name).map_or(0, |value| number(&value));
+    let raised = |name: &str, to: u64| (name.to_owned(), Bytes::copy_from_slice(&stored(name).max(to).to_be_bytes()));
     let mut metadata_entries = vec![raised(BOUND, survived.timestamps.0), raised(VERSION, u64::from(survived.version))];
     for (kind, highest) in &survived.ids {
-        let spare = if *kind == IdKind::Node { 0 } else { SPARE_IDS };
-        metadata_entries.push(raised(Ids::metadata(*kind), highest + 1 + spare));
+        let name = Ids::metadata(*kind);
+        metadata_entries.push(raised(name, stored(name).max(highest + 1) + spare_ids(*kind)));
     }
     let mut registry = Registry::load(metadata(NODES), Duration::ZERO, Mono::default())?;
     for (token, info) in &survived.members {
@@ -104,20 +110,22 @@ mod tests {
         let before: BTreeMap<&str, Bytes> = BTreeMap::from([
             (BOUND, big_endian(500)),
             (Ids::metadata(IdKind::Range), big_endian(9_000)),
+            (Ids::metadata(IdKind::Oid), big_endian(20_000)),
             (NODES, registry.encode(0)),
         ]);
         let survived = Survived {
             timestamps: Timestamp(900),
             version: 2,
-            ids: vec![(IdKind::Range, 70), (IdKind::Storage, 1_200), (IdKind::Node, 3)],
+            ids: vec![(IdKind::Range, 70), (IdKind::Storage, 1_200), (IdKind::Node, 3), (IdKind::Oid, 0)],
             members: vec![(99, info(1)), (22, info(2))],
         };
         let after: BTreeMap<String, Bytes> =
             catch_up(&survived, |name| before.get(name).cloned()).unwrap().into_iter().collect();
         let now = |name: &str| number(&after[name]);
         assert_eq!((now(BOUND), now(VERSION)), (900, 2));
-        assert_eq!(now(Ids::metadata(IdKind::Range)), 9_000, "it is above already");
-        assert_eq!((now(Ids::metadata(IdKind::Storage)), now(Ids::metadata(IdKind::Node))), (2_201, 4));
+        assert_eq!(now(Ids::metadata(IdKind::Range)), 10_000, "the lost entries may have raised the stored bound");
+        assert_eq!(now(Ids::metadata(IdKind::Oid)), 1_020_000);
+        assert_eq!((now(Ids::metadata(IdKind::Storage)), now(Ids::metadata(IdKind::Node))), (1_001_201, 4));
         let registry = Registry::load(Some(after[NODES].clone()), Duration::ZERO, Mono::default()).unwrap();
         assert_eq!((registry.with_token(11), registry.with_token(22)), (Some(NodeId(1)), Some(NodeId(2))));
     }

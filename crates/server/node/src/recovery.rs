@@ -236,6 +236,7 @@ impl Stopped {
                 (IdKind::Replica, bounds.replica),
                 (IdKind::Node, bounds.node),
                 (IdKind::Storage, bounds.table),
+                (IdKind::Oid, 0),
             ],
             members: bounds.members.iter().map(|(token, place)| (token.0, info(place))).collect(),
         };
