@@ -250,6 +250,8 @@ fn no_trigger_fires_for_the_copied_rows() {
     operator.prints(&migrate, "the checksums are equal: 2 rows");
     psql(&source.url, "INSERT INTO t VALUES (3, 0)");
     operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
+    let fence = psql(&source.url, "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'cairn_migrate_%'");
+    psql(&source.url, &format!("BEGIN READ WRITE; DROP SCHEMA {} CASCADE; COMMIT", fence.trim()));
     let state = "SELECT tgrelid::regclass::text, tgname, tgenabled FROM pg_trigger ORDER BY 1, 2; TABLE t ORDER BY id";
     assert_eq!(psql(&operator.node.url, state), psql(&source.url, state));
 }
