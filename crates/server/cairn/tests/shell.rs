@@ -336,6 +336,15 @@ fn a_script_stops_at_ctrl_c_between_statements() {
 }
 
 #[test]
+fn a_quoted_backslash_within_an_argument_begins_no_command() {
+    let (_folder, node) = node();
+    for line in [r"\echo path='a\\b'", r#"\echo name="a \ b""#] {
+        let (printed, errors) = shell(&node.url, &["-At"], &format!("{line}\nselect 2;"));
+        assert!(printed.ends_with("\n2\n") && errors.is_empty(), "{line}: {printed}{errors}");
+    }
+}
+
+#[test]
 fn quit_ends_a_script_as_in_psql() {
     let (_folder, node) = node();
     for script in ["select 1;\n\\q -- the rest is not ready\nselect 2;", "select 1\n\\q\nselect 2;"] {

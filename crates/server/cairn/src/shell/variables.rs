@@ -103,16 +103,19 @@ impl Variables {
     }
 }
 
-/// True if a backslash outside quotes ends the arguments of a command. psql would run what follows it.
+/// True if a backslash outside quotes ends the arguments of a command. psql would run what follows it. A single backslash
+/// within a word does not count.
 pub fn has_further_command(mut text: &str) -> bool {
+    let mut is_within_word = false;
     while let Some(first) = text.chars().next() {
-        let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-        let rest = match first {
-            '\'' | '"' => &text[unquote(text).map_or(text.len(), |(length, _)| length)..],
-            _ if first == '\\' || word.contains(r"\\") => return true,
-            _ => rest,
+        let is_quote = matches!(first, '\'' | '"');
+        let length = match first {
+            '\\' if !is_within_word || text.starts_with(r"\\") => return true,
+            _ if is_quote => unquote(text).map_or(1, |(length, _)| length),
+            _ => first.len_utf8(),
         };
-        text = rest.trim_start();
+        is_within_word = !is_quote && !first.is_whitespace();
+        text = &text[length..];
     }
     false
 }
