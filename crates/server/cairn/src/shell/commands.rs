@@ -315,8 +315,8 @@ impl Shell {
 
 /// True for the commands of psql that show something or change how results look, so that a script can go on without them.
 fn affects_only_output(name: &str) -> bool {
-    const SHOWING: [&str; 11] =
-        ["conninfo", "errverbose", "list", "lo_list", "p", "print", "qecho", "sf", "sv", "warn", "z"];
+    const SHOWING: [&str; 12] =
+        ["conninfo", "copyright", "errverbose", "list", "lo_list", "p", "print", "qecho", "sf", "sv", "warn", "z"];
     const FORMATTING: [&str; 8] = ["a", "C", "encoding", "f", "H", "html", "pset", "T"];
     let name = name.trim_end_matches('+');
     name.starts_with('d') || SHOWING.contains(&name) || FORMATTING.contains(&name)
