@@ -179,6 +179,14 @@ fn a_mistake_in_the_configuration_file_is_named() {
 }
 
 #[test]
+fn an_empty_advertised_address_counts_as_none() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = process::Node::start(folder.path(), &["--advertise-rpc=", "--advertise-sql="]);
+    let addresses = process::psql(&node.url, "SELECT rpc_address, sql_address FROM cairn.nodes");
+    assert!(addresses.trim().split('|').all(|address| address.starts_with("127.0.0.1:")), "{addresses}");
+}
+
+#[test]
 fn a_variable_turns_off_what_the_configuration_file_turns_on() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let file = folder.path().join("cairn.toml");

@@ -280,9 +280,9 @@ impl Settings {
             sql: arguments.sql_addr.or(file.sql_addr).unwrap_or(defaults.sql),
             rpc: arguments.rpc_addr.or(file.rpc_addr).unwrap_or(defaults.rpc),
             http: arguments.http_addr.or(file.http_addr).unwrap_or(defaults.http),
-            advertise_sql: arguments.advertise_sql.or(file.advertise_sql),
-            advertise_rpc: arguments.advertise_rpc.or(file.advertise_rpc),
-            advertise_http: arguments.advertise_http.or(file.advertise_http),
+            advertise_sql: advertised(arguments.advertise_sql, file.advertise_sql),
+            advertise_rpc: advertised(arguments.advertise_rpc, file.advertise_rpc),
+            advertise_http: advertised(arguments.advertise_http, file.advertise_http),
             authentication_timeout: (arguments.authentication_timeout.or(file.authentication_timeout))
                 .map_or(defaults.authentication_timeout, Duration::from_secs),
             max_connections: arguments.max_connections.or(file.max_connections).unwrap_or(defaults.max_connections),
@@ -384,6 +384,11 @@ impl Settings {
 /// A flag without a value. Its variable overrides the file even if it is `false`, which clap does not tell from an absent flag.
 fn is_on(flag: bool, variable: &str, in_file: bool) -> bool {
     flag || (in_file && std::env::var_os(variable).is_none())
+}
+
+/// An empty address counts as none, because a template may set a variable without having a value for it.
+fn advertised(flag: Option<String>, in_file: Option<String>) -> Option<String> {
+    flag.into_iter().chain(in_file).find(|address| !address.is_empty())
 }
 
 fn check_encryption(disk: &Disk, knobs: &Knobs) -> Result<(), Failure> {
