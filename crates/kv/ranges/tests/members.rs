@@ -284,7 +284,8 @@ async fn new_voters_survive_a_power_failure_without_the_first_one() {
     while client.admin("a", promote()).await.is_err() {
         sleep(Duration::from_millis(20)).await;
     }
-    sleep(Duration::from_secs(1)).await;
+    // The change has ended by then. After a longer pause the test would also pass without the sync.
+    sleep(Duration::from_millis(50)).await;
     for node in 1..=3 {
         cluster.crash(node);
     }
