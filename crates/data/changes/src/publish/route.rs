@@ -23,7 +23,8 @@ pub(super) struct SentColumn {
 }
 
 impl Route {
-    /// `None` if no publication includes the table. If they name different ancestors, the topmost one decides.
+    /// `None` if no publication includes the table. If they name different ancestors, the topmost one decides the name, the
+    /// columns and the filters. As in PostgreSQL, a row action that only the other publications have is sent without a filter.
     pub fn new(catalog: &Catalog, publications: &[&PublicationDescriptor], table: &Table) -> SqlResult<Option<Route>> {
         let publications = publications.iter().filter(|it| it.via_root || table.stores_rows());
         let mut found: Vec<(&PublicationDescriptor, Published<'_>)> =
@@ -31,7 +32,11 @@ impl Route {
         let Some(top) = found.iter().map(|(_, published)| *published).max_by_key(|published| published.level) else {
             return Ok(None);
         };
+        let mut unfiltered: Vec<PublishedAction> = found.iter().flat_map(|(it, _)| &it.actions).copied().collect();
         found.retain(|(_, published)| published.level == top.level);
+        unfiltered.retain(|action| {
+            *action != PublishedAction::Truncate && !found.iter().any(|(it, _)| it.actions.contains(action))
+        });
         if found.iter().any(|(_, published)| !published.sent_columns().eq(top.sent_columns())) {
             let name = format!("{}.{}", catalog.schema_name(top.table.schema), top.table.name);
             let message = format!("cannot use different column lists for table \"{name}\" in different publications");
@@ -49,7 +54,7 @@ impl Route {
             filter.iter_mut().try_for_each(|filter| table.expand_virtual_columns(filter, 0))?;
             Ok((publication.actions.clone(), filter))
         };
-        let rules = found.iter().map(rule).collect::<SqlResult<_>>()?;
+        let rules = found.iter().map(rule).chain([Ok((unfiltered, None))]).collect::<SqlResult<_>>()?;
         Ok(Some(Route { target: top.table.clone(), columns: top.sent_columns().filter_map(sent).collect(), rules }))
     }
 
