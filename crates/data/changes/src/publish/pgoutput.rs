@@ -196,9 +196,9 @@ impl PgOutput {
     fn put_tuple(&self, out: &mut Vec<u8>, tag: u8, route: &Route, row: &Row, ctx: &EvalContext<'_>) -> SqlResult<()> {
         out.put_u8(tag);
         out.put_u16(route.columns.len() as u16);
-        for SentColumn { column, position, is_key } in &route.columns {
+        for SentColumn { column, position, is_in_old_row, .. } in &route.columns {
             let value = &row[*position];
-            if value.is_null() || tag == b'K' && !is_key {
+            if value.is_null() || tag != b'N' && !is_in_old_row {
                 out.put_u8(b'n');
                 continue;
             }

@@ -20,6 +20,8 @@ pub(super) struct SentColumn {
     pub position: usize,
     /// It is part of the replica identity.
     pub is_key: bool,
+    /// An old row has its value, because it is part of the replica identity of the target or of the changed table.
+    pub is_in_old_row: bool,
 }
 
 impl Route {
@@ -46,7 +48,8 @@ impl Route {
         let sent = |column: &ColumnDescriptor| {
             let (position, own) = find(&column.name)?;
             let is_key = top.table.identifies_by(column.id) || !top.table.has_identity() && table.identifies_by(own.id);
-            Some(SentColumn { column: column.clone(), position, is_key })
+            let is_in_old_row = is_key || table.identifies_by(own.id);
+            Some(SentColumn { column: column.clone(), position, is_key, is_in_old_row })
         };
         let rule = |(publication, published): &(&PublicationDescriptor, Published<'_>)| {
             let filter = published.filter.map(|it| it.over(|id| Some(find(&top.table.column(id)?.name)?.0)));
