@@ -299,6 +299,19 @@ fn a_slot_is_lost_only_if_changes_wait_for_it() {
 }
 
 #[test]
+#[ignore = "it outlasts the shortest retention, which is a minute"]
+fn an_unread_slot_waits_at_a_change_that_any_publication_sends() {
+    let source = Source::new(
+        "CREATE TABLE root (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE t PARTITION OF root DEFAULT;
+         CREATE PUBLICATION filtered FOR TABLE root WHERE (id > 10) WITH (publish_via_partition_root)",
+    );
+    source.run("ALTER SYSTEM SET cairn.change_stream_retention = '1min'");
+    source.run("INSERT INTO t VALUES (1)");
+    let status = "SELECT wal_status FROM pg_replication_slots WHERE plugin = 'pgoutput'";
+    crate::subscription::wait_for(&source.0.node.url, status, "lost\n");
+}
+
+#[test]
 fn wal2json_prints_what_the_original_does() {
     let script = include_str!("decoding/wal2json.sql");
     let printed = Operator::new().shell(&format!("psql -XAtq -v ON_ERROR_STOP=1 <<'END'\n{script}END")).unwrap();

@@ -28,14 +28,19 @@ pub(super) fn open(name: &str, database: Oid, options: &PluginOptions, style: Te
     })
 }
 
-/// A plugin that has output for every transaction that the named one may send, whatever its options.
-pub(super) fn open_widest(name: &str, catalog: &Catalog, database: Oid) -> SqlResult<Box<dyn Plugin>> {
+/// Plugins that together have output for every transaction that the named one may send, whatever its options.
+///
+/// Each publication has its own, because the filter of a partitioned table overrides the publications of its partitions.
+pub(super) fn open_widest(name: &str, catalog: &Catalog, database: Oid) -> SqlResult<Vec<Box<dyn Plugin>>> {
     let publications: Vec<_> = catalog.publications(database).into_iter().map(|it| quote_ident(&it.name)).collect();
     if name != "pgoutput" || publications.is_empty() {
-        return open("test_decoding", database, &PluginOptions::new(), TextStyle::default());
+        return Ok(vec![open("test_decoding", database, &PluginOptions::new(), TextStyle::default())?]);
     }
-    let names = publications.join(",");
-    let options = [("proto_version", "1"), ("publication_names", names.as_str()), ("messages", "on")];
-    let options = options.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).to_vec();
-    open(name, database, &options, TextStyle::default())
+    let mut plugins = Vec::new();
+    for publication in publications {
+        let options = [("proto_version", "1"), ("publication_names", publication.as_str()), ("messages", "on")];
+        let options = options.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).to_vec();
+        plugins.push(open(name, database, &options, TextStyle::default())?);
+    }
+    Ok(plugins)
 }

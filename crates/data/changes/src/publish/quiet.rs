@@ -43,7 +43,7 @@ pub(super) async fn advance(
         plugins.push(plugin_registry::open(&slot.plugin, database, &options, TextStyle::default())?);
     }
     if plugins.is_empty() {
-        plugins.push(plugin_registry::open_widest(&slot.plugin, &catalog, database)?);
+        plugins = plugin_registry::open_widest(&slot.plugin, &catalog, database)?;
     }
     let (mut until, mut has_backlog) = (settled(now), false);
     for plugin in plugins {
