@@ -54,6 +54,16 @@ impl Stream for FrameStream {
     }
 }
 
+/// Ends the stream of responses when the task that reads the connection ends, even by a panic of the service. Otherwise
+/// HTTP/2 would discard the peer's messages and still respond to its pings, so the peer would never reconnect.
+struct CloseOnDrop(Arc<Outbox>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 #[tonic::async_trait]
 impl Peer for Acceptor {
     type RequestsStream = FrameStream;
@@ -65,6 +75,7 @@ impl Peer for Acceptor {
         let (outbox, responses) = self.responses(peer);
         let shared = self.shared.clone();
         self.shared.scheduler.spawn("rpc requests", async move {
+            let _close = CloseOnDrop(outbox.clone());
             let mut closed = shared.closed();
             while let Some(batch) = next_batch(&mut closed, &mut incoming).await {
                 if let Err(error) = serve_batch(&shared, peer, &outbox, batch) {
@@ -72,8 +83,6 @@ impl Peer for Acceptor {
                     break;
                 }
             }
-            // Requests that are still running will find the outbox closed, since their caller is gone.
-            outbox.close();
         });
         Ok(tonic::Response::new(responses))
     }
@@ -84,6 +93,7 @@ impl Peer for Acceptor {
         let (outbox, responses) = self.responses(peer);
         let shared = self.shared.clone();
         self.shared.scheduler.spawn("rpc raft", async move {
+            let _close = CloseOnDrop(outbox);
             let mut closed = shared.closed();
             while let Some(batch) = next_batch(&mut closed, &mut incoming).await {
                 if let Err(error) = deliver_raft(&shared, peer.peer, batch).await {
@@ -91,7 +101,6 @@ impl Peer for Acceptor {
                     break;
                 }
             }
-            outbox.close();
         });
         Ok(tonic::Response::new(responses))
     }

@@ -238,6 +238,29 @@ async fn garbage_on_the_port_is_harmless() {
     assert!(Echo::ask(&one.network, NodeId(2), 1).await.is_ok());
 }
 
+struct Panicking;
+
+impl Service for Panicking {
+    fn call(&self, _from: NodeId, _request: Request) -> BoxFuture<'_, Response> {
+        panic!("a bug in a request's handler")
+    }
+
+    fn raft(&self, _from: NodeId, _envelopes: Vec<RaftEnvelope>) {
+        panic!("a bug in a raft message's handler")
+    }
+}
+
+#[tokio::test]
+async fn a_panic_of_the_service_ends_the_connection() {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    two.network.serve(Arc::new(Panicking));
+    let call = tokio::time::timeout(Duration::from_secs(60), Echo::ask(&one.network, NodeId(2), 1));
+    assert_eq!(call.await.expect("the call ends"), Err(unreachable(2)));
+    one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 10)]);
+    until(|| one.echo.link_changes().contains(&(NodeId(2), LinkHealth::Lossy))).await;
+}
+
 /// Notes the priority at which each request runs.
 #[derive(Default)]
 struct Priorities(env::sync::Mutex<Vec<TaskPriority>>);
