@@ -172,7 +172,10 @@ impl Security {
     fn reload_files(&self, even_if_unchanged: bool) {
         let mut known = self.file_contents.lock();
         let contents = self.config.file_contents();
-        if contents.is_empty() || (contents == *known && !even_if_unchanged) {
+        let is_new_attempt = even_if_unchanged || contents != *known;
+        // A failure can end while the contents stay the same: a file's mode is corrected, or a certificate becomes valid.
+        let previous_errors = self.reload_errors.lock().clone();
+        if contents.is_empty() || (!is_new_attempt && previous_errors.is_empty()) {
             return;
         }
         *known = contents;
@@ -183,8 +186,11 @@ impl Security {
         let mut errors = Vec::new();
         for (what, outcome) in outcomes {
             if let Err(error) = outcome {
-                tracing::error!(%error, "the previous {what} stay in use");
-                errors.push(format!("The previous {what} stay in use: {error}."));
+                let sentence = format!("The previous {what} stay in use: {error}.");
+                if is_new_attempt || !previous_errors.contains(&sentence) {
+                    tracing::error!(%error, "the previous {what} stay in use");
+                }
+                errors.push(sentence);
             }
         }
         if errors.is_empty() {

@@ -1,5 +1,7 @@
 //! Handshakes and join tokens over in-memory connections.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -126,6 +128,22 @@ async fn invalid_files_stop_a_start_but_not_a_running_node() {
     site.issue(&node(), Validity { until: unix_now() + 60 * 3600, ..Validity::days(1) });
     running.reload();
     assert_eq!(running.warnings(), ["This node's certificate expires within 3 days."]);
+}
+
+#[tokio::test]
+async fn a_failed_reload_is_retried_although_the_contents_are_unchanged() {
+    let site = Site::with_ca();
+    let running = site.start().unwrap();
+    let set_mode = |mode| std::fs::set_permissions(site.dir.node_key(), Permissions::from_mode(mode)).unwrap();
+    set_mode(0o644);
+    running.reload();
+    assert!(running.warnings()[0].contains("run chmod 600"));
+    set_mode(0o600);
+    let (timers, mut polls) = (Env::os(), 0..600);
+    while !running.warnings().is_empty() {
+        assert!(polls.next().is_some(), "the key is never loaded");
+        timers.sleep(Duration::from_millis(100)).await;
+    }
 }
 
 #[tokio::test]
