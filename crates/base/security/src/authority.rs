@@ -62,6 +62,7 @@ impl Validity {
 impl Authority {
     /// Creates a CA in `dir`. An existing CA loses its key but stays trusted, so that its certificates keep working.
     pub fn create(dir: &CertsDir, validity: Validity) -> Result<Authority> {
+        let lists: String = RevocationList::read_all(dir)?.iter().map(|list| pem("X509 CRL", &list.der)).collect();
         // Verifiers find an issuer by its name, so the name is unique.
         let mut params = parameters(&format!("Cairn CA {}", hex(&random_bytes::<4>())), validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -73,7 +74,12 @@ impl Authority {
         }
         dir.store_ca_certificates(&trusted)?;
         directory::write(&dir.ca_key(), &key.serialize_pem(), PRIVATE)?;
-        Authority::open(dir)
+        let authority = Authority::open(dir)?;
+        // With `sslcrl`, libpq refuses every certificate whose CA has no list.
+        if !lists.is_empty() {
+            dir.store_revocation_lists(&[authority.sign_revocation_list(BTreeMap::new())?, lists].concat())?;
+        }
+        Ok(authority)
     }
 
     /// The CA whose key is in `dir`.
@@ -129,6 +135,11 @@ impl Authority {
                 false => others.push_str(&pem("X509 CRL", &list.der)),
             }
         }
+        dir.store_revocation_lists(&[self.sign_revocation_list(revoked)?, others].concat())
+    }
+
+    /// Returns the list in PEM format. `revoked` has serial numbers, each with the Unix time of its revocation.
+    fn sign_revocation_list(&self, revoked: BTreeMap<Vec<u8>, i64>) -> Result<String> {
         let mut revoked_certs = Vec::new();
         for (serial, time) in revoked {
             let (serial_number, revocation_time) = (SerialNumber::from(serial), date(time)?);
@@ -147,7 +158,7 @@ impl Authority {
             revoked_certs,
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        dir.store_revocation_lists(&[list.signed_by(&self.issuer)?.pem()?, others].concat())
+        Ok(list.signed_by(&self.issuer)?.pem()?)
     }
 
     /// Issues a node certificate. Only the public key and the host names are taken from the request.

@@ -116,6 +116,20 @@ async fn a_reload_replaces_the_ca_in_two_steps() {
 }
 
 #[tokio::test]
+async fn a_new_ca_gets_a_revocation_list_if_the_old_one_has_one() {
+    let site = Site::with_ca();
+    let old = Authority::open(&site.dir).unwrap();
+    old.revoke(&site.dir, &read_certificates(&site.dir.node_certificate()).unwrap()[0]).unwrap();
+    let new = Authority::create(&site.dir, Validity::days(100)).unwrap();
+    let lists = revocation::RevocationList::read_all(&site.dir).unwrap();
+    let found = Vec::from_iter(lists.iter().map(|list| (&list.issuer, list.revoked.len())));
+    assert_eq!(found, [(&new.certificate().subject, 0), (&old.certificate().subject, 1)]);
+    site.issue(&node(), Validity::days(60));
+    let renewed = site.start().unwrap();
+    assert!(peers_connect(&renewed, &renewed).await);
+}
+
+#[tokio::test]
 async fn invalid_files_stop_a_start_but_not_a_running_node() {
     let site = Site::with_ca();
     let running = site.start().unwrap();
