@@ -73,6 +73,7 @@ impl Token {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        self.check_no_other_ca(dir)?;
         let (key, request) = node_request(hosts)?;
         // Finds an unwritable directory before the token is spent.
         let probe = dir.path().join(".writable");
@@ -96,6 +97,15 @@ impl Token {
         }
         let issued = KeyAndCertificate { key, certificate: certificates[0].pem() };
         dir.store(&Subject::Node { hosts: hosts.to_vec() }, &issued)?;
+        Ok(())
+    }
+
+    /// Fails if the cluster's ca.crt would replace the certificate of an unrelated CA whose key is in `dir`.
+    fn check_no_other_ca(&self, dir: &CertsDir) -> Result<()> {
+        let is_ours = |ca: &Certificate| sha256(&ca.der) == self.ca_fingerprint;
+        if Authority::open(dir).is_ok() && !read_certificates(&dir.ca_certificates())?.iter().any(is_ours) {
+            return Err(Error::in_file(dir.path(), "it holds another CA; name a different directory in --certs-dir"));
+        }
         Ok(())
     }
 

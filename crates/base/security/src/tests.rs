@@ -102,6 +102,15 @@ async fn expired_and_foreign_tokens_are_refused() {
 }
 
 #[tokio::test]
+async fn a_token_does_not_overwrite_another_ca() {
+    let (ours, theirs) = (Site::with_ca(), Site::with_ca());
+    let (issuer, token) = (ours.start().unwrap(), Token::issue(&ours.dir, unix_now() + 600).unwrap());
+    assert!(enrol(&token, &issuer, &theirs).await.unwrap_err().contains("holds another CA"));
+    assert!(Authority::open(&theirs.dir).is_ok());
+    assert_eq!(enrol(&token, &issuer, &ours).await, Ok(()));
+}
+
+#[tokio::test]
 async fn a_reload_replaces_the_ca_in_two_steps() {
     let site = Site::with_ca();
     let (old, rotated) = (site.start().unwrap(), site.start().unwrap());
