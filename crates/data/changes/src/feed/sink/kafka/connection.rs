@@ -5,6 +5,8 @@
 #![expect(clippy::disallowed_types, reason = "a broker is outside the cluster, and outside any simulation of it")]
 
 use std::collections::BTreeMap;
+use std::net::Shutdown;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +46,28 @@ pub(super) struct Produced {
     pub throttle: Duration,
 }
 
-pub(super) struct Connection(Messenger<BufStream<Stream<TcpStream>>>);
+pub(super) struct Connection {
+    messenger: Messenger<BufStream<Stream<TcpStream>>>,
+    _reset: ResetOnDrop,
+}
+
+/// A second handle of a socket, which discards the unsent part of a request when it is dropped. `rskafka` and the kernel
+/// would go on sending it, and the broker could store its records after the newer ones of the next connection.
+struct ResetOnDrop(std::net::TcpStream);
+
+impl ResetOnDrop {
+    fn new(socket: &TcpStream) -> std::io::Result<ResetOnDrop> {
+        socket.set_zero_linger()?;
+        Ok(ResetOnDrop(socket.as_fd().try_clone_to_owned()?.into()))
+    }
+}
+
+impl Drop for ResetOnDrop {
+    fn drop(&mut self) {
+        // This ends the task in which `rskafka` finishes a cancelled write, and which keeps the socket open.
+        let _may_be_closed = self.0.shutdown(Shutdown::Both);
+    }
+}
 
 impl Connection {
     pub async fn open(
@@ -54,6 +77,7 @@ impl Connection {
     ) -> Result<Connection, String> {
         let socket = TcpStream::connect((host.as_str(), *port)).await.map_err(text)?;
         socket.set_nodelay(true).map_err(text)?;
+        let reset = ResetOnDrop::new(&socket).map_err(text)?;
         let stream = match tls {
             None => Stream::plain(socket),
             Some(tls) => {
@@ -67,14 +91,14 @@ impl Connection {
         if let Some(login) = login {
             messenger.do_sasl(login).await.map_err(text)?;
         }
-        Ok(Connection(messenger))
+        Ok(Connection { messenger, _reset: reset })
     }
 
     /// For each topic, the leaders of its partitions. Asking for a topic creates it, if the broker allows that.
     pub async fn leaders(&self, topics: &[String]) -> Result<Vec<Vec<Option<Address>>>, String> {
         let names = topics.iter().map(|name| MetadataRequestTopic { name: String_(name.clone()) }).collect();
         let request = MetadataRequest { topics: Some(names), allow_auto_topic_creation: None };
-        let response = self.0.request(request).await.map_err(text)?;
+        let response = self.messenger.request(request).await.map_err(text)?;
         let address = |id: i32| -> Option<Address> {
             let broker = response.brokers.iter().find(|broker| broker.node_id.0 == id)?;
             Some((broker.host.0.clone(), u16::try_from(broker.port.0).ok()?))
@@ -114,7 +138,7 @@ impl Connection {
         }
         let (acks, timeout_ms) = (Int16(ACKS_ALL), Int32(REPLICATION_TIMEOUT_MS));
         let request = ProduceRequest { transactional_id: NullableString(None), acks, timeout_ms, topic_data };
-        let response = self.0.request(request).await.map_err(text)?;
+        let response = self.messenger.request(request).await.map_err(text)?;
         let mut outcomes = Vec::new();
         for (topic, partition) in sent {
             let of_topic = response.responses.iter().find(|it| it.name.0 == topic);
@@ -148,4 +172,40 @@ fn record_batch(mut records: Vec<Record>, timestamp: i64, compression: RecordBat
 
 fn text(error: impl ToString) -> String {
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The response to the first request. It lists only version 3 of Produce.
+    const API_VERSIONS: &[u8] = &[0, 0, 0, 19, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 3, 0, 3, 0, 0, 0, 0, 0, 0];
+
+    #[tokio::test]
+    async fn a_dropped_connection_does_not_finish_its_request() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+        let accept = async {
+            let mut broker = listener.accept().await.unwrap().0;
+            let size = broker.read_u32().await.unwrap() as usize;
+            broker.read_exact(&mut vec![0; size]).await.unwrap();
+            broker.write_all(API_VERSIONS).await.unwrap();
+            broker
+        };
+        let (connection, mut broker) = tokio::join!(Connection::open(&address, None, None), accept);
+        let connection = connection.unwrap();
+        // The buffers of the sockets cannot hold it.
+        let value = Some(vec![0; 32 << 20]);
+        let record = Record { key: None, value, headers: Vec::new(), timestamp_delta: 0, offset_delta: 0 };
+        let batches = Batches::from([("t".to_owned(), vec![(0, vec![record])])]);
+        let size = tokio::select! {
+            _ = connection.produce(batches, 0, RecordBatchCompression::NoCompression) => panic!("the request ended"),
+            size = broker.read_u32() => size.unwrap() as usize,
+        };
+        drop(connection);
+        assert!(broker.read_exact(&mut vec![0; size]).await.is_err());
+    }
 }
