@@ -1,6 +1,7 @@
 //! Change feeds whose destinations refuse them, and ALTER CHANGEFEED.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::cell::OnceCell;
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -80,6 +81,30 @@ fn dead_brokers_hide_neither_a_live_one_nor_its_error() {
     broker.lock().hides_topic = false;
     psql(&operator.node.url, &create);
     wait_until(|| !broker.lock().partitions[0].is_empty());
+}
+
+#[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
+fn the_login_at_one_broker_does_not_wait_for_another() {
+    let (operator, broker) = (Operator::new(), Broker::start(2, 3000));
+    let (url, address) = (&operator.node.url, broker.lock().address);
+    let silent = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    broker.lock().leaders = silent.iter().map(|leader| leader.local_addr().unwrap().port()).collect();
+    psql(url, "CREATE TABLE t (id int PRIMARY KEY)");
+    let options = "resolved = '1s', check_destination = false";
+    psql(url, &format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{address}' WITH ({options})"));
+    // An attempt that fails looks for another broker too, so the first connection must still be open when the second arrives.
+    let mut connections = silent.each_ref().map(|leader| {
+        leader.set_nonblocking(true).unwrap();
+        let accepted = OnceCell::new();
+        wait_until(|| leader.accept().is_ok_and(|(connection, _)| accepted.set(connection).is_ok()));
+        accepted.into_inner().unwrap()
+    });
+    for connection in &mut connections {
+        connection.read_exact(&mut [0; 4]).unwrap();
+        connection.set_nonblocking(true).unwrap();
+        assert_eq!(connection.read_to_end(&mut Vec::new()).unwrap_err().kind(), ErrorKind::WouldBlock);
+    }
 }
 
 #[test]

@@ -27,6 +27,8 @@ pub struct Broker {
     pub address: SocketAddr,
     /// The values of the records in each partition.
     pub partitions: Vec<Vec<Value>>,
+    /// The ports of the brokers that lead the partitions in turn. At first it is this broker alone.
+    pub leaders: Vec<u16>,
     /// The last SASL message.
     pub login: String,
     /// The metadata lacks the topic, as just after it was created.
@@ -43,6 +45,7 @@ impl Broker {
         let broker = Arc::new(Mutex::new(Broker {
             address,
             partitions,
+            leaders: vec![address.port()],
             login: String::new(),
             hides_topic: false,
             throttle_ms: 0,
@@ -86,16 +89,23 @@ impl Broker {
     }
 
     fn describe(&self, out: &mut Vec<u8>) {
-        put_ints(out, &[0, 1, 1]); // no throttling, and one broker with the id 1
-        put_string(out, "127.0.0.1");
-        put_ints(out, &[self.address.port().into(), -1, 1, 1]); // no rack and cluster id, the controller, one topic
+        let brokers = self.leaders.len() as i32;
+        put_ints(out, &[0, brokers]); // no throttling
+        for (id, port) in (0..).zip(&self.leaders) {
+            out.put_i32(id);
+            put_string(out, "127.0.0.1");
+            out.put_i32(i32::from(*port));
+            out.put_i16(-1); // no rack
+        }
+        out.put_i16(-1); // no cluster id
+        put_ints(out, &[0, 1]); // the controller, and one topic
         out.put_i16(0);
         put_string(out, if self.hides_topic { "other" } else { TOPIC });
         out.put_u8(0);
         out.put_i32(self.partitions.len() as i32);
         for partition in 0..self.partitions.len() as i32 {
             out.put_i16(0);
-            put_ints(out, &[partition, 1, 0, 0]); // its leader, and no lists of replicas
+            put_ints(out, &[partition, partition % brokers, 0, 0]); // its leader, and no lists of replicas
         }
     }
 

@@ -98,11 +98,13 @@ impl Kafka {
         opened.map_err(|why| at_broker(broker, &why))
     }
 
-    async fn connect(&self, session: &mut Session, broker: &Address) -> SqlResult<()> {
-        if !session.connections.contains_key(broker) {
-            let connection = self.open(broker).await.map_err(|why| failed(&self.name, why))?;
-            session.connections.insert(broker.clone(), connection);
-        }
+    /// Opens the missing connections concurrently, because the logins at all brokers must fit into the timeout of one batch.
+    async fn connect(&self, session: &mut Session, brokers: &[Address]) -> SqlResult<()> {
+        let mut missing: BTreeSet<Address> = brokers.iter().cloned().collect();
+        missing.retain(|broker| !session.connections.contains_key(broker));
+        let logins: Vec<_> = missing.iter().map(|broker| self.open(broker)).collect();
+        let opened = futures::future::try_join_all(logins).await.map_err(|why| failed(&self.name, why))?;
+        session.connections.extend(missing.into_iter().zip(opened));
         Ok(())
     }
 
@@ -153,9 +155,7 @@ impl Kafka {
             self.list_partitions(&mut session).await?;
         }
         let (leaders, shares): (Vec<Address>, Vec<Batches>) = self.by_leader(first, batch)?.into_iter().unzip();
-        for leader in &leaders {
-            self.connect(&mut session, leader).await?;
-        }
+        self.connect(&mut session, &leaders).await?;
         let mut requests = Vec::new();
         for (leader, share) in leaders.iter().zip(shares) {
             requests.push(session.connections[leader].produce(share, self.env.wall_ms(), self.compression));
@@ -218,10 +218,7 @@ impl Sink for Kafka {
         // A broker may advertise an address that the nodes cannot reach.
         let leaders: Vec<Address> = self.topics.values().filter_map(|it| it.first()?.leader.clone()).collect();
         let mut session = std::mem::take(&mut self.session);
-        for leader in &leaders {
-            self.connect(&mut session, leader).await?;
-        }
-        Ok(())
+        self.connect(&mut session, &leaders).await
     }
 
     fn throttle(&self) -> Option<Duration> {
