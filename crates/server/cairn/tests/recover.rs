@@ -83,7 +83,8 @@ fn a_cluster_is_recovered_from_one_node_of_three() {
     let count = ["sql", &left.url, "-c", "select count(*) from t"];
     assert!(says(&count).contains("100\n(1 row)"), "{}", says(&count));
     says(&["sql", &left.url, "-c", "create table u (a int primary key)", "-c", "insert into u values (1)"]);
-    says(&["sql", &left.url, "-c", "insert into t values (101)"]);
+    says(&["sql", &left.url, "-c", "alter table t add b int", "-c", "insert into t values (101, 77)"]);
+    assert!(says(&["sql", &left.url, "-c", "select sum(b) from t"]).contains("77\n(1 row)"));
 
     // One of the lost was not lost after all.
     let any = "127.0.0.1:0";

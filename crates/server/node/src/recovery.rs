@@ -12,6 +12,7 @@
 //!
 //! [`ranges::recovery`] changes the replicas, and [`placement::recovery`] the state of the system range.
 
+mod counters;
 mod file;
 mod plan;
 mod tables;
@@ -247,6 +248,7 @@ impl Stopped {
         for (name, value) in changed {
             state::put_metadata(batch, SYSTEM_RANGE, name.as_bytes(), value);
         }
+        counters::advance(&*snapshot, batch)?;
         Ok(())
     }
 }

@@ -8,6 +8,7 @@
 
 mod legacy;
 mod record;
+mod skip_ids;
 #[cfg(test)]
 mod tests;
 
