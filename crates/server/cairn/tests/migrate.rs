@@ -358,6 +358,21 @@ fn cancelling_a_failed_cut_over_does_not_undo_another_one() {
 }
 
 #[test]
+fn a_failed_cut_over_leaves_a_read_only_source_read_only() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical", "max_prepared_transactions=1"]), Operator::new());
+    let migrate = format!("cairn migrate --from {}", source.url);
+    psql(&source.url, "CREATE TABLE t (id int PRIMARY KEY)");
+    operator.prints(&migrate, "Cairn follows the source");
+    psql(&source.url, "BEGIN; PREPARE TRANSACTION 'open'");
+    for value in ["on", "true"] {
+        let alter = format!("ALTER DATABASE postgres SET default_transaction_read_only = {value}");
+        psql(&source.url_of("template1"), &alter);
+        operator.fails_with(&format!("{migrate} --cut-over"), &format!("read_only = {value}, as before"));
+        assert_eq!(psql(&source.url, "SHOW default_transaction_read_only"), "on\n");
+    }
+}
+
+#[test]
 fn the_check_names_the_privileges_that_a_cut_over_needs() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(

@@ -8,6 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::checks::{self, Check};
 use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::drift::Schemas;
+use super::fence::{Fence, describe_restored};
 use super::follow::Replication;
 use super::large_objects::LargeObjects;
 use super::peer::Peer;
@@ -43,10 +44,8 @@ pub async fn run(
     println!("{}", drift.conclusion());
     let timeout = SWITCH_TIMEOUT + start.elapsed();
     replication.get_within(LAG_MAX).await?;
-    if !fence.is_closed().await? {
-        record_closing(replication.target, true).await?;
-    }
-    let (start, undo) = (Instant::now(), fence.open_statement());
+    let earlier_read_only = record_closing(replication.target, &fence).await?;
+    let (start, undo) = (Instant::now(), fence.restore_statement(&earlier_read_only));
     let stop_writes_and_switch = async {
         fence.close().await?;
         let switching = switch(replication, schemas, record, &drift.source, &mut large_objects);
@@ -55,15 +54,17 @@ pub async fn run(
     };
     if let Err(Failure(why)) = unless_interrupted(stop_writes_and_switch).await {
         // Both sides may be within the read-only transactions of their snapshots.
-        let is_open = source.run(&format!("ROLLBACK; {undo}")).await.is_ok();
-        let outcome = match is_open {
-            true => "New sessions can write to the source again".to_owned(),
-            false => format!("The source is still read-only; {undo} ends that"),
+        let is_undone = source.run(&format!("ROLLBACK; {undo}")).await.is_ok();
+        let outcome = match is_undone {
+            true => describe_restored(&earlier_read_only),
+            false => format!("The source is still read-only; {undo} restores its earlier default"),
         };
         let suspend_triggers = async {
             replication.target.run("ROLLBACK").await?;
-            if is_open {
-                record_closing(replication.target, false).await?;
+            if is_undone {
+                let stored = Record::load(replication.target).await?;
+                let undone = Record { is_cut_over: false, has_closed_source: false, ..stored };
+                undone.store(replication.target).await?;
             }
             triggers::suspend(source, replication.target).await
         };
@@ -76,7 +77,7 @@ pub async fn run(
         "cut over: applications can write to Cairn now; writes stopped for {:.2} s",
         start.elapsed().as_secs_f32()
     );
-    println!("the source stays read-only until: {undo}");
+    println!("the source stays read-only until: {}", fence.open_statement());
     println!("its tables keep the triggers that enforce this until: {}", fence.drop_statement());
     unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
     unless_interrupted(replication.remove(record)).await?;
@@ -96,10 +97,16 @@ pub async fn require_pending(replication: &Replication<'_>, record: &Record) -> 
     )))
 }
 
-/// Tells a later `--cancel` whether it has to make the source writable.
-async fn record_closing(target: &Peer, has_closed_source: bool) -> Result<(), Failure> {
-    let record = Record { has_closed_source, ..Record::load(target).await? };
-    record.store(target).await
+/// Returns the source's read-only setting from before any unfinished cut-over, and records it for a later `--cancel`.
+async fn record_closing(target: &Peer, fence: &Fence<'_>) -> Result<String, Failure> {
+    let mut record = Record::load(target).await?;
+    let is_closed = fence.is_closed().await?;
+    if !(record.has_closed_source && is_closed) {
+        record.has_closed_source = !is_closed;
+        record.earlier_read_only = fence.read_only_setting().await?;
+        record.store(target).await?;
+    }
+    Ok(record.earlier_read_only)
 }
 
 /// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.

@@ -67,6 +67,23 @@ impl Fence<'_> {
         format!("{} RESET default_transaction_read_only", self.alter_database())
     }
 
+    /// The database's own `default_transaction_read_only` as it was written; empty if it has none.
+    pub async fn read_only_setting(&self) -> Result<String, Failure> {
+        let query = format!(
+            "SELECT split_part(setting, '=', 2) FROM pg_db_role_setting, unnest(setconfig) setting
+             WHERE setdatabase = {DATABASE} AND setrole = 0 AND split_part(setting, '=', 1) = 'default_transaction_read_only'"
+        );
+        self.source.value(&query).await
+    }
+
+    /// The statement that restores an earlier result of [`Fence::read_only_setting`].
+    pub fn restore_statement(&self, setting: &str) -> String {
+        if setting.is_empty() {
+            return self.open_statement();
+        }
+        format!("{} SET default_transaction_read_only = {}", self.alter_database(), escape_literal(setting))
+    }
+
     /// The statement that drops the triggers. It locks all tables at once.
     pub fn drop_statement(&self) -> String {
         format!("DROP SCHEMA {} CASCADE", self.name)
@@ -109,6 +126,14 @@ impl Fence<'_> {
 /// The option of `pg_dump` that leaves out the schema of any fence.
 pub fn dump_option() -> String {
     format!("--exclude-schema={SUBSCRIPTION}_[0-9a-f]{{8}}")
+}
+
+/// Describes the source after [`Fence::restore_statement`].
+pub fn describe_restored(setting: &str) -> String {
+    match setting {
+        "" => "New sessions can write to the source again".to_owned(),
+        _ => format!("The source has default_transaction_read_only = {setting}, as before"),
+    }
 }
 
 /// True for a trigger of any fence.

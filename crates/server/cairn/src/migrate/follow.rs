@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use postgres_protocol::escape::escape_literal;
 
 use super::checks::{self, Check};
-use super::fence::Fence;
+use super::fence::{Fence, describe_restored};
 use super::peer::Peer;
 use super::record::{Record, SUBSCRIPTION, of_subscription};
 use super::source::{RELATIONS, Source, Table};
@@ -176,8 +176,8 @@ impl<'a> Replication<'a> {
         }
         // The source may also be read-only by its owner's choice, or because another migration has cut over.
         if is_followed && record.has_closed_source {
-            self.source.peer.run(&self.fence().open_statement()).await?;
-            println!("new sessions can write to the source again");
+            self.source.peer.run(&self.fence().restore_statement(&record.earlier_read_only)).await?;
+            println!("{}", describe_restored(&record.earlier_read_only).to_lowercase());
         }
         if !self.is_cut_over(record).await?
             && let Err(Failure(why)) = self.fence().remove().await

@@ -31,6 +31,8 @@ pub struct Record {
     pub is_cut_over: bool,
     /// An unfinished cut-over has made the source read-only, and may have been unable to undo that.
     pub has_closed_source: bool,
+    /// The source's own `default_transaction_read_only` before that cut-over; empty if it had none.
+    pub earlier_read_only: String,
 }
 
 impl Record {
