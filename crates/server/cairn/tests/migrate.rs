@@ -305,6 +305,25 @@ fn a_materialized_view_may_read_another_through_a_function() {
 }
 
 #[test]
+fn a_repeated_cut_over_reads_no_earlier_refresh() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical", "max_prepared_transactions=1"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE t (id int PRIMARY KEY); CREATE FUNCTION f() RETURNS bigint LANGUAGE sql AS 'SELECT 0::bigint';
+         CREATE MATERIALIZED VIEW a AS SELECT f(); CREATE MATERIALIZED VIEW z AS TABLE t;
+         CREATE OR REPLACE FUNCTION f() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM z'",
+    );
+    let migrate = format!("cairn migrate --from {}", source.url);
+    operator.prints(&migrate, "Cairn follows the source");
+    psql(&source.url, "BEGIN; PREPARE TRANSACTION 'open'");
+    operator.fails_with(&format!("{migrate} --cut-over"), "New sessions can write to the source again");
+    psql(&source.url, "ROLLBACK PREPARED 'open'");
+    psql(&source.url, "INSERT INTO t VALUES (1)");
+    operator.prints(&format!("{migrate} --cut-over"), "applications can write to Cairn now");
+    assert_eq!(psql(&operator.node.url, "TABLE a"), "1\n");
+}
+
+#[test]
 fn the_view_of_a_former_superuser_is_noted_and_loses_no_rows() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(

@@ -56,8 +56,13 @@ pub async fn inspect(source: &Peer, target: &Peer, report: &mut Report) -> Resul
 }
 
 /// A view may read a later one through a function, so those that fail are tried again as long as others succeed.
+/// All are emptied first, so that such a view fails instead of reading the rows of an earlier cut-over.
 pub async fn refresh(source: &Peer, target: &Peer) -> Result<(), Failure> {
     let mut pending = View::list(source, target).await?;
+    for view in &pending {
+        let empty = format!("{APPLICATION_SETTINGS}; REFRESH MATERIALIZED VIEW {} WITH NO DATA", view.sql_name);
+        target.run(&empty).await.map_err(|Failure(why)| Failure::new(view.describe_failure(&why)))?;
+    }
     while !pending.is_empty() {
         let (count, mut failures) = (pending.len(), Vec::new());
         for view in std::mem::take(&mut pending) {
