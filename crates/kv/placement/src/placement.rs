@@ -15,7 +15,9 @@ use std::time::Duration;
 use env::sync::Mutex;
 use env::{BoxFuture, Env, Mono};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
-use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, ClusterState, PlacementLine, Versions, Wish};
+use rpc::cluster::{
+    ClusterReply, ClusterRequest, ClusterResponse, ClusterState, NodeMode, PlacementLine, Versions, Wish,
+};
 use rpc::retention::Hold;
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
@@ -242,7 +244,14 @@ impl Shared {
             ClusterRequest::LaggingVoters => {
                 Ok(ClusterReply::LaggingVoters { voters: self.must_lead()?.lagging_voters() })
             }
-            ClusterRequest::SetNodeMode { node, mode } => self.must_lead()?.set_mode(self, node, mode).await,
+            ClusterRequest::SetNodeMode { node, mode } => {
+                let leading = self.must_lead()?;
+                let reply = leading.set_mode(self, node, mode).await?;
+                if mode == NodeMode::Active {
+                    self.accept_new_sessions(&leading, node).await;
+                }
+                Ok(reply)
+            }
             ClusterRequest::NodeModes => Ok(ClusterReply::NodeModes { modes: self.must_lead()?.modes(self) }),
             ClusterRequest::Move { range, wish } => self.take_wish(range, wish).await,
             ClusterRequest::WallClock => Ok(ClusterReply::WallClock { unix_ms: self.env.wall_ms() }),

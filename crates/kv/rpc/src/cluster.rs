@@ -56,6 +56,8 @@ pub enum ClusterRequest {
     PlacementLog,
     /// To a node: reject new sessions for the next few seconds.
     RefuseSessions,
+    /// To a node: stop rejecting new sessions. An older node does not know it, and lets the last order expire.
+    AcceptSessions,
     /// Reports quarantined replicas of the sender, which must be replaced.
     Damaged { replicas: Vec<(RangeId, ReplicaId)> },
     /// Reports the keys requested from the sender's leaders since its last report.

@@ -409,6 +409,7 @@ fn nodes_and_ranges_can_be_listed_and_moved() {
     fails_with(&["sql", &second.url, "-c", "select 1"], 1, "the node is being drained (SQLSTATE 57P03)");
     assert!(stdout_of(&["node", "ls", url]).contains("| drained "), "{}", stdout_of(&["node", "ls", url]));
     stdout_of(&["node", "undrain", "2", url]);
+    stdout_of(&["sql", &second.url, "-c", "select 1"]);
     eventually_prints(&["node", "ls", url], " 2 ");
 
     fails_with(&["node", "decommission", "3", "--timeout", "2", url], 1, "start one more");

@@ -153,6 +153,10 @@ impl Membership {
                 let open = self.sql.refuse_sessions(self.refusal) as u64;
                 Ok(ClusterReply::SessionsRefused { open })
             }
+            ClusterRequest::AcceptSessions => {
+                self.sql.accept_sessions();
+                Ok(ClusterReply::Done)
+            }
             ClusterRequest::CollectionStep(step) => Ok(ClusterReply::CollectionStep(self.collection_steps.poll(step))),
             ClusterRequest::Traffic { after_ms } => {
                 Ok(ClusterReply::Traffic { samples: self.traffic.own_samples(after_ms) })

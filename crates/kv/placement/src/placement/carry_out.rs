@@ -41,7 +41,20 @@ impl Shared {
                 leading.note_sessions(node, open);
             }
         };
+        let _one_at_a_time = leading.session_orders.lock().await;
         futures::future::join_all(leading.refusing(self.env.now()).into_iter().map(tell)).await;
+    }
+
+    /// Tells a node that is in service again to accept sessions at once. If that fails, its refusal expires by itself.
+    pub(super) async fn accept_new_sessions(&self, leading: &Leading, node: NodeId) {
+        let tell = async {
+            let _one_at_a_time = leading.session_orders.lock().await;
+            if !leading.refusing(self.env.now()).contains(&node) {
+                let _expires_otherwise = self.ask_node(node, ClusterRequest::AcceptSessions).await;
+            }
+        };
+        // The operator's request must not time out because of a silent node.
+        let _told = self.env.timeout(self.env.knobs().rpc_timeout / 2, tell).await;
     }
 
     /// Tells a node of removals that it has missed. The peers that its replicas know may all have moved since.

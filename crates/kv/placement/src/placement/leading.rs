@@ -51,6 +51,8 @@ pub struct Leading {
     state: Mutex<State>,
     /// Serializes the changes of metadata keys, so that a later write includes the earlier ones.
     changing: tokio::sync::Mutex<()>,
+    /// Serializes the orders to refuse and to accept sessions, so that an earlier one does not arrive after a later one.
+    pub session_orders: tokio::sync::Mutex<()>,
 }
 
 struct State {
@@ -189,7 +191,12 @@ impl Leading {
             sessions: BTreeMap::new(),
             version,
         };
-        Ok(Leading { term, state: Mutex::new(state), changing: tokio::sync::Mutex::new(()) })
+        Ok(Leading {
+            term,
+            state: Mutex::new(state),
+            changing: tokio::sync::Mutex::new(()),
+            session_orders: tokio::sync::Mutex::new(()),
+        })
     }
 
     pub fn term(&self) -> u64 {

@@ -45,6 +45,7 @@ wire_enum!(ClusterRequest {
     33 => RemovedReplicas { replicas },
     34 => WallClock,
     35 => LaggingVoters,
+    36 => AcceptSessions,
     60 => Forward(request),
 });
 wire_enum!(ClusterReply {

@@ -136,6 +136,11 @@ impl Server {
         self.session_count()
     }
 
+    /// Ends the effect of [`Server::refuse_sessions`].
+    pub fn accept_sessions(&self) {
+        *self.refusing_until.lock() = None;
+    }
+
     /// Ends every session with 57P01, because the node is stopping.
     pub fn terminate_sessions(&self) {
         self.sessions.terminate_all();
