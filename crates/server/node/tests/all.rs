@@ -35,6 +35,7 @@ mod retention;
 mod round_trips;
 mod shared_requests;
 mod shuffles;
+mod split_at;
 mod sql_client;
 mod table_locks;
 mod timeouts;

@@ -49,9 +49,23 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
             if alter.concurrently {
                 return online::check_referenced_indexes(editor, &editor.table(table.oid));
             }
-            Ok(())
+            schedule_splits(editor, table.oid, &alter.actions)
         }
     }
+}
+
+/// Runs the SPLIT AT subcommands, on the storage that the others have left. They need no [`Alteration`], which reads and pins the
+/// table's rows, and so wakes all its ranges.
+fn schedule_splits(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAction]) -> SqlResult<()> {
+    for action in actions {
+        let AlterTableAction::SplitAt(rows) = action else { continue };
+        editor.cx.host.check_cancellation()?;
+        let table = editor.table(table);
+        check_applies(&table, action)?;
+        editor.lock_with_dependents(ObjectId::Relation(table.oid));
+        editor.after_commit(AfterCommit::SplitAt(split::keys(editor, &table, rows)?));
+    }
+    Ok(())
 }
 
 /// Applies a group of subcommands to a table and, unless `only` is set, to its descendants.
@@ -307,10 +321,6 @@ impl Alteration {
             }
             AlterTableAction::DetachPartition { partition, concurrently } => {
                 attach::detach(editor, &table, partition, *concurrently).await
-            }
-            AlterTableAction::SplitAt(rows) => {
-                editor.after_commit(AfterCommit::SplitAt(split::keys(editor, &table, rows)?));
-                Ok(())
             }
             other => settings::apply(editor, TableDescriptor::clone(&table), other),
         }

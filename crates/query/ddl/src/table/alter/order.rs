@@ -30,7 +30,7 @@ pub enum Step<'a> {
 /// Divides the subcommands into groups that run like consecutive statements.
 ///
 /// Unlike in PostgreSQL, ATTACH and DETACH PARTITION can be part of a list. The other subcommands reach only the partitions that
-/// stay, so they run after a partition has left and before one joins.
+/// stay, so they run after a partition has left and before one joins. SPLIT AT is in no group, because it follows them all.
 pub fn groups(actions: &[AlterTableAction]) -> Vec<Vec<&AlterTableAction>> {
     let (mut before, mut others, mut after) = (Vec::new(), Vec::new(), Vec::new());
     let mut attached: Vec<&str> = Vec::new();
@@ -44,6 +44,7 @@ pub fn groups(actions: &[AlterTableAction]) -> Vec<Vec<&AlterTableAction>> {
                 after.push(action);
             }
             AlterTableAction::DetachPartition { .. } => before.push(action),
+            AlterTableAction::SplitAt(_) => {}
             _ => others.push(action),
         }
     }
