@@ -108,6 +108,10 @@ impl Link {
         matches!(*self.state.borrow(), State::Up(_))
     }
 
+    pub fn is_backing_off(&self) -> bool {
+        matches!(*self.state.borrow(), State::BackingOff(_))
+    }
+
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
         self.pending_calls.fetch_add(1, Ordering::Relaxed);

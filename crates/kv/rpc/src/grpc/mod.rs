@@ -162,7 +162,8 @@ impl Shared {
         links.entry((to, class)).or_insert_with(|| Arc::new(Link::new(self, to, class))).clone()
     }
 
-    /// The first link that is not busy, or else the least busy one.
+    /// The first link that is not busy, or else the least busy one. If that is backing off, a link that is up takes its place. An
+    /// idle one does not, because the caller would then wait for a dead peer.
     fn link_for(self: &Arc<Self>, to: NodeId, request: &Request) -> Arc<Link> {
         if matches!(request, Request::Cluster(ClusterRequest::Timestamps { .. })) {
             return self.link(to, Class::Timestamps);
@@ -172,7 +173,11 @@ impl Shared {
         }
         let links = || (0..REQUEST_LINKS).map(|number| self.link(to, Class::Requests(number)));
         let free = links().find(|link| link.pending_calls() < PENDING_CALLS_MAX);
-        free.or_else(|| links().min_by_key(|link| link.pending_calls())).expect("there is a link")
+        let chosen = free.or_else(|| links().min_by_key(|link| link.pending_calls())).expect("there is a link");
+        if !chosen.is_backing_off() {
+            return chosen;
+        }
+        links().filter(|link| link.is_up()).min_by_key(|link| link.pending_calls()).unwrap_or(chosen)
     }
 
     /// `peer` has connected to this node, so it is up: links to it stop backing off.

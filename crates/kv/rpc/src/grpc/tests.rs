@@ -173,6 +173,22 @@ async fn a_lossy_link_is_reported_and_restored_when_the_peer_greets() {
 }
 
 #[tokio::test]
+async fn requests_avoid_a_link_that_backs_off_if_another_is_up() {
+    // Backoffs never end by themselves here.
+    let never = Scheduler::new(|_, task| drop(tokio::spawn(task)), |_| Box::pin(future::pending()));
+    let (one, two) = (start_on(never, 7, 1, "127.0.0.1:0".parse().unwrap()).await, start(7, 2).await);
+    let request = || Request::Cluster(ClusterRequest::ClusterState);
+    // The address of node 2 is unknown, so the first link fails.
+    assert_eq!(one.network.call(NodeId(2), request()).await.unwrap_err(), unreachable(2));
+    introduce(&[&one, &two]);
+    assert_eq!(one.network.call(NodeId(2), request()).await.unwrap_err(), unreachable(2));
+
+    let second = one.network.0.link(NodeId(2), Class::Requests(1));
+    second.call(request()).await.unwrap();
+    one.network.call(NodeId(2), request()).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_dead_peer_is_an_error_at_once_and_a_restarted_one_is_found_again() {
     let (one, two) = (start(7, 1).await, start(7, 2).await);
     introduce(&[&one, &two]);
