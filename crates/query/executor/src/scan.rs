@@ -18,6 +18,7 @@ mod request;
 mod skip_locked;
 mod source;
 mod vector;
+mod watched;
 
 use std::sync::Arc;
 
@@ -46,6 +47,7 @@ pub use self::pending::Consumer;
 pub use self::push_down::{fragment_over, program_over, self_contained};
 pub use self::reader::{KeyedRow, Reader};
 pub use self::skip_locked::SkipLockedScan;
+pub use self::watched::WatchedScan;
 
 pub struct Scan {
     node: PlanRef<plan::Scan>,
@@ -156,8 +158,12 @@ impl Scan {
             return Ok(State::Fragment(Box::new(scan)));
         }
         ctx.shared.host.count_reads(&self.node, 1, 0);
-        let mut reader = Reader::new(ctx, &self.node)?;
+        let reader = Reader::new(ctx, &self.node)?;
         let targets = scan_targets(ctx, &self.node, reader.index(), &[]).await?;
+        self.start_reading(ctx, reader, targets).await
+    }
+
+    async fn start_reading(&mut self, ctx: &Context, mut reader: Reader, targets: Targets) -> SqlResult<State> {
         let limit = limit_of(ctx, &self.node);
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
         let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();

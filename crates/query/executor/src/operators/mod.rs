@@ -41,7 +41,7 @@ use self::approximate_limit::ApproximateLimit;
 pub use self::fragments::{ScanFragment, fragments};
 use self::shuffle::{Adaptive, Stage};
 use crate::plan_ref::node_part;
-use crate::scan::Scan;
+use crate::scan::{Scan, WatchedScan};
 use crate::stepping::Step;
 use crate::{BoxOperator, Demand, PlanRef, Scope, write};
 
@@ -134,12 +134,19 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
 
 /// A scan filters a whole page at a time, so a filter with side effects goes into an operator that observes the demand.
 fn open_scan(scan: PlanRef<plan::Scan>, scope: &Scope, demand: &Demand, step: Step) -> BoxOperator {
-    let is_stepwise =
-        |filter: &Expr| step.is_limited() && (scope.stepping.is_change_certain() || may_run_statements(filter));
+    let is_watched =
+        step.is_limited() && scan.lock.is_none() && scan.filter.as_ref().is_some_and(WatchedScan::is_needed);
+    let is_stepwise = |filter: &Expr| {
+        step.is_limited() && (scope.stepping.is_change_certain() || may_run_statements(filter))
+            || is_watched && !WatchedScan::suits(&scan)
+    };
     match scan.try_map(|scan| scan.filter.as_ref()) {
         Some(filter) if scan.lock.is_none() && (demand.restricts(&filter) || is_stepwise(&filter)) => {
             Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan, demand)), filter, demand, step))
         }
-        _ => Box::new(Scan::for_demand(scan, demand).with_step(step).approximating(scope.approximation.clone())),
+        _ => {
+            let scan = Scan::for_demand(scan, demand).with_step(step).approximating(scope.approximation.clone());
+            if is_watched { Box::new(WatchedScan::new(scan)) } else { Box::new(scan) }
+        }
     }
 }
