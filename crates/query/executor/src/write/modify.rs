@@ -220,7 +220,7 @@ impl Modification {
         let (mut bytes, is_single) = (0, returns_single_rows(&self.node, &self.subplans));
         // Beside `set_config`, the input may compute its rows singly.
         let gathers_input = self.subplans.scope.stepping.is_change_certain()
-            && !follows_set_config(&self.node)
+            && matches!(self.node.operation, Operation::Insert(Some(_)))
             && !(is_single || self.is_row_at_a_time() || self.needs_single_rows(ctx));
         // Returning rows ends the batch of claims.
         while returned.is_empty() || !is_single && claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {

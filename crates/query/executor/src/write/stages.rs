@@ -10,9 +10,9 @@ use catalog::{
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
-use planner::plan::expression::{calls_volatile_routine, may_run_statements};
-use planner::plan::write::{Operation, inverted_classes};
-use planner::plan::{Modify, Plan};
+use planner::plan::expression::{calls_volatile_routine, may_run_statements, reads_settings};
+use planner::plan::write::{ConflictAction, Operation, inverted_classes};
+use planner::plan::{Modify, Node, Plan};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stage {
@@ -272,10 +272,20 @@ impl Stages {
     }
 }
 
-/// Whether each row is written before `set_config` runs for the next. An upsert would then need requests for each row, and
-/// clients such as PostgREST count the rows of their bulk upserts in a setting.
+/// Whether each row is written before `set_config` runs for the next. An upsert then needs requests for each row, so it
+/// does that only if its clauses read settings. A condition that itself calls `set_config` does not count: with one, clients such
+/// as PostgREST count the rows of their bulk upserts.
 pub fn follows_set_config(node: &Modify) -> bool {
-    !matches!(node.operation, Operation::Insert(Some(_)))
+    let Operation::Insert(Some(clause)) = &node.operation else { return true };
+    node.returning.iter().any(reads_settings)
+        || match &clause.action {
+            ConflictAction::DoNothing => false,
+            ConflictAction::Update { assignments, condition } => {
+                assignments.iter().any(|assignment| reads_settings(&assignment.value))
+                    || condition.as_ref().is_some_and(|it| reads_settings(it) && !may_run_statements(it))
+            }
+            ConflictAction::UpdateByQuery { query, .. } => query.plan.nodes().any(Node::reads_settings),
+        }
 }
 
 impl Stage {
