@@ -123,3 +123,26 @@ fn a_trigger_continues_after_it_has_waited_for_a_row() {
         assert_eq!(run(&mut loader, "TABLE total").await.unwrap().rows[0][0].as_deref(), Some("12"));
     });
 }
+
+#[test]
+fn a_line_is_read_under_the_settings_that_the_trigger_of_the_last_has_left() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        let schema = "SET TimeZone = 'UTC';
+            CREATE TABLE t (zone text PRIMARY KEY, at timestamptz, seen text DEFAULT current_setting('TimeZone'));
+            CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS
+              $$ BEGIN PERFORM set_config('TimeZone', NEW.zone, true); RETURN NEW; END $$;
+            CREATE TRIGGER enter BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION enter()";
+        run(&mut session, schema).await.unwrap();
+        let data = "Asia/Tokyo\t2020-01-01 12:00\nEurope/Oslo\t2020-01-01 12:00\nUTC\t2020-01-01 12:00";
+        copy_in(&mut session, "t (zone, at)", data).await.unwrap();
+        let seen = "SELECT string_agg(seen || ' ' || at::time::text, ', ' ORDER BY zone) FROM t";
+        let rows = run(&mut session, seen).await.unwrap().rows;
+        assert_eq!(rows, [[Some("UTC 12:00:00, Asia/Tokyo 03:00:00, Europe/Oslo 11:00:00".to_owned())]]);
+
+        // A duplicate precedes a later line that cannot be parsed.
+        let data = "Asia/Seoul\t\\N\nEurope/Rome\t\\N\nUTC\t\\N\nAsia/Baku\tx\n";
+        let error = copy_in(&mut session, "t (zone, at)", data).await.unwrap_err();
+        assert_eq!(error.state(), sqlstate::UNIQUE_VIOLATION);
+    });
+}

@@ -24,7 +24,7 @@ const PENDING_MAX: usize = 4 * BATCH_ROWS;
 /// It does nothing inside another batch, which takes the keys instead. If it is dropped without [`ClaimBatch::finish`], the
 /// statement must fail.
 #[derive(Default)]
-pub(super) struct ClaimBatch<'c>(Option<&'c DeferredChecks>);
+pub struct ClaimBatch<'c>(Option<&'c DeferredChecks>);
 
 impl<'c> ClaimBatch<'c> {
     pub fn open(ctx: &'c Context) -> ClaimBatch<'c> {

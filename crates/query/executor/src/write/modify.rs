@@ -189,8 +189,19 @@ impl Modification {
         Ok(Modification { node, subplans, writer, queue, stages, may_repeat_rows, is_last_write, waiting, count: 0 })
     }
 
+    /// Whether COPY must write each line before it reads the next. A default or a trigger may also change the settings under which
+    /// that line is read.
+    pub fn needs_single_lines(&self, ctx: &Context) -> bool {
+        self.node.input.may_run_statements() || self.has_insertion_trigger(ctx) || self.observes_input(ctx)
+    }
+
+    fn has_insertion_trigger(&self, ctx: &Context) -> bool {
+        self.is_row_at_a_time()
+            && has_before_row_trigger(&ctx.shared.catalog, &self.writer.root.table, TriggerEvent::Insert)
+    }
+
     /// Whether each input row must be written before the next one is computed.
-    pub fn needs_single_rows(&self, ctx: &Context) -> bool {
+    fn needs_single_rows(&self, ctx: &Context) -> bool {
         runs_statements_between_rows(&self.node) || self.observes_input(ctx)
     }
 
@@ -200,12 +211,12 @@ impl Modification {
         let mut conditions = root.checks.iter().map(|check| &check.condition).chain(root.triggers.0.iter().flatten());
         let has_observer = statement_observes_input(&self.node)
             || conditions.any(observes_sequences)
-            || self.is_row_at_a_time()
-                && has_before_row_trigger(&ctx.shared.catalog, &root.table, TriggerEvent::Insert);
+            || self.has_insertion_trigger(ctx);
         has_observer && has_volatile_input(&self.node)
     }
 
-    fn claim_batch<'c>(&self, ctx: &'c Context) -> ClaimBatch<'c> {
+    /// Lets the rows that are written until the result is finished have their unique keys checked together.
+    pub fn claim_batch<'c>(&self, ctx: &'c Context) -> ClaimBatch<'c> {
         if self.is_row_at_a_time() { ClaimBatch::open(ctx) } else { ClaimBatch::default() }
     }
 

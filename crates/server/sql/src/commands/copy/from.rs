@@ -17,6 +17,7 @@ use super::defaults::Defaults;
 use super::options::Options;
 use super::rejects::Rejects;
 use super::rows::RowReader;
+use super::single_lines::SingleLines;
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
 use crate::services::Effect;
@@ -24,7 +25,7 @@ use crate::statement::{Prepared, Request, StatementContext, runner};
 use crate::statement::{snapshot, transaction};
 use catalog::{Catalog, RelationKind, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
-use executor::{Batch, Context, PlanRef, Scope};
+use executor::{BATCH_ROWS, Batch, Context, PlanRef, Scope};
 use planner::plan::Node;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
@@ -78,50 +79,95 @@ pub async fn run(
             cx.state().note_effect(Effect::Irreversible);
         }
         let source = peer.source(cx, options.format, columns.len()).await?;
-        let mut input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
+        let input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
         let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns)
             .tolerating(marker.clone(), rejects.clone());
-        let mut batches = Batches::new(cx.env(), source, reader, cx.eval_scope());
-        let mut progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
+        let progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
         let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
-        let mut modification =
+        let modification =
             Modification::begin(&ctx, node, Subplans::new(&Scope::default(), executor::open_for)).await?;
-        let needs_single_rows = modification.needs_single_rows(&ctx);
-        loop {
-            cx.state().progress(|shown| *shown = Some(progress.clone()));
-            ctx.yield_if_due().await?;
-            let Some(ParsedLines { rows: lines, numbers }) = batches.next().await? else { break };
-            progress.bytes = batches.bytes_received;
-            let parts = if needs_single_rows { single_lines(lines) } else { vec![lines] };
-            for mut lines in parts {
-                if let Some(defaults) = &defaults {
-                    lines = Box::pin(defaults.fill(&ctx, lines)).await?;
-                }
-                let count = lines.len() as u64;
-                let rows = input.rows_of(lines).await?;
-                progress.rows += rows.len() as u64;
-                progress.rows_excluded += count - rows.len() as u64;
-                modification.write(&ctx, rows).await.map_err(|error| in_lines(error, &table, numbers.clone()))?;
-            }
+        let needs_single_lines = modification.needs_single_lines(&ctx);
+        let mut load = Load { cx, ctx: &ctx, table: &table, defaults, input, modification, progress };
+        if needs_single_lines {
+            Box::pin(load.write_single_lines(SingleLines::new(source, reader))).await?;
+        } else {
+            load.write_batches(Batches::new(cx.env(), source, reader, cx.eval_scope())).await?;
         }
         if let Some(rejects) = &rejects {
             rejects.report_total();
         }
-        modification.finish(&ctx).await
+        load.modification.finish(&ctx).await
     };
     cx.guard(work).await
 }
 
-/// One batch for each line.
-fn single_lines(lines: Batch) -> Vec<Batch> {
-    let mut batches = Vec::with_capacity(lines.len());
-    for line in lines.into_rows() {
-        let mut batch = Batch::default();
-        batch.push(line);
-        batches.push(batch);
+/// Writes parsed lines to the table.
+struct Load<'a> {
+    cx: &'a StatementContext,
+    ctx: &'a Context,
+    table: &'a Table,
+    defaults: Option<Defaults>,
+    input: Input,
+    modification: Modification,
+    progress: Progress,
+}
+
+impl Load<'_> {
+    async fn write_batches(&mut self, mut batches: Batches<'_>) -> SqlResult<()> {
+        loop {
+            self.show_progress(batches.bytes_received);
+            self.ctx.yield_if_due().await?;
+            let Some(ParsedLines { rows: lines, numbers }) = batches.next().await? else { return Ok(()) };
+            let rows = self.rows_of(lines).await?;
+            self.modification.write(self.ctx, rows).await.map_err(|error| in_lines(error, self.table, numbers))?;
+        }
     }
-    batches
+
+    /// The unique keys of a batch of lines are still checked together.
+    async fn write_single_lines(&mut self, mut lines: SingleLines<'_>) -> SqlResult<()> {
+        let (ctx, table) = (self.ctx, self.table);
+        loop {
+            self.show_progress(lines.bytes_received);
+            let (first, claims) = (lines.number() + 1, self.modification.claim_batch(ctx));
+            let outcome = self.write_in_turn(&mut lines).await;
+            let outcome = claims.finish(ctx, outcome).await;
+            let has_ended = outcome.map_err(|error| in_lines(error, table, first..=lines.number()))??;
+            if has_ended {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Writes up to a batch of lines. The inner result tells whether the data has ended. Its errors have their context already.
+    async fn write_in_turn(&mut self, lines: &mut SingleLines<'_>) -> SqlResult<SqlResult<bool>> {
+        for _ in 0..BATCH_ROWS {
+            let line = match lines.next(self.ctx).await {
+                Ok(Some(line)) => line,
+                Ok(None) => return Ok(Ok(true)),
+                Err(error) => return Ok(Err(error)),
+            };
+            let rows = self.rows_of(line).await?;
+            self.modification.write(self.ctx, rows).await?;
+        }
+        Ok(Ok(false))
+    }
+
+    async fn rows_of(&mut self, mut lines: Batch) -> SqlResult<Batch> {
+        if let Some(defaults) = &self.defaults {
+            lines = Box::pin(defaults.fill(self.ctx, lines)).await?;
+        }
+        let count = lines.len() as u64;
+        let rows = self.input.rows_of(lines).await?;
+        self.progress.rows += rows.len() as u64;
+        self.progress.rows_excluded += count - rows.len() as u64;
+        Ok(rows)
+    }
+
+    fn show_progress(&mut self, bytes: u64) {
+        self.progress.bytes = bytes;
+        self.cx.state().progress(|shown| *shown = Some(self.progress.clone()));
+    }
 }
 
 /// Rows are written in batches, so an error can be in any of their lines.

@@ -5,6 +5,7 @@
 //! * [`fields`] holds the fields of one row.
 //! * [`lines`] and [`rows`] turn the client's bytes into lines, and those into rows of values.
 //! * [`batches`] receives the bytes, and parses the next rows while the last ones are written.
+//! * [`single_lines`] does that job if each row must be written before the next is parsed.
 //! * [`from`] and [`to`] run the statement.
 
 mod batches;
@@ -20,6 +21,7 @@ mod options;
 mod rejects;
 mod rows;
 mod search;
+mod single_lines;
 mod text;
 mod to;
 
