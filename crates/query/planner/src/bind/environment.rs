@@ -27,7 +27,8 @@ pub struct Environment<'a> {
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     pub(super) session: Option<EvalContext<'a>>,
-    pub(super) time_context: Option<EvalContext<'a>>,
+    /// The arguments of [`Environment::fix_literals_in`].
+    pub(super) literal_context: Option<(EvalContext<'a>, bool)>,
 }
 
 /// Rows that the caller supplies under a name, such as a trigger's transition table.
@@ -58,7 +59,7 @@ impl<'a> Environment<'a> {
             cancellation: &|| Ok(()),
             bindings: None,
             session: None,
-            time_context: None,
+            literal_context: None,
         }
     }
 
@@ -93,9 +94,9 @@ impl<'a> Environment<'a> {
         Environment { session: Some(session), ..self }
     }
 
-    /// Reads the literals of [`super::Bound::has_time_literals`] at once, in this context.
-    pub fn read_times_in(self, context: EvalContext<'a>) -> Environment<'a> {
-        Environment { time_context: Some(context), ..self }
+    /// Reads the literals of [`super::Bound::has_dependent_literals`] at once, in this context and with this value of `array_nulls`.
+    pub fn fix_literals_in(self, context: EvalContext<'a>, array_nulls: bool) -> Environment<'a> {
+        Environment { literal_context: Some((context, array_nulls)), ..self }
     }
 
     /// `check` fails once the statement is cancelled or has timed out. The binder calls it for each query and join.

@@ -86,10 +86,13 @@ impl Binder<'_> {
                 Some(stored) => stored.value().cloned(),
                 None => self.read_literal(&text, ty).map_err(self.placed(own_position.unwrap_or(at)))?,
             };
-        if value.is_none() && depends_on_time_settings(&text, ty) {
-            self.findings.has_time_literals = true;
+        if value.is_none() && depends_on_settings(&text, ty) {
+            self.findings.has_dependent_literals = true;
             // The cast reports an error in the text.
-            value = self.environment.time_context.and_then(|times| Datum::parse(&text, ty, &times).ok());
+            value = self.environment.literal_context.and_then(|(context, array_nulls)| {
+                let environment = WithArrayNulls { session: context.environment, array_nulls };
+                Datum::parse(&text, ty, &EvalContext { environment: &environment, ..context }).ok()
+            });
         }
         let Some(value) = value else {
             return Ok(cast(
@@ -245,18 +248,58 @@ fn is_time(ty: SqlType) -> bool {
     matches!(ty.base(), T::DATE | T::TIME | T::TIMETZ | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL)
 }
 
-/// Whether `DateStyle`, `IntervalStyle` or `TimeZone` may decide the meaning of a literal that does not refer to the clock.
-fn depends_on_time_settings(text: &str, ty: SqlType) -> bool {
+/// The parts of a session that input functions use, with an earlier value of `array_nulls`.
+struct WithArrayNulls<'a> {
+    session: &'a dyn types::Environment,
+    array_nulls: bool,
+}
+
+impl types::Environment for WithArrayNulls<'_> {
+    fn call(&self, function: types::FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+        self.session.call(function, args, ctx)
+    }
+
+    fn oid_of_name(&self, kind: SqlType, name: &str) -> SqlResult<Option<u32>> {
+        self.session.oid_of_name(kind, name)
+    }
+
+    fn definitions(&self) -> &dyn types::Definitions {
+        self.session.definitions()
+    }
+
+    fn setting(&self, name: &str) -> Option<String> {
+        self.session.setting(name)
+    }
+
+    fn array_nulls(&self) -> bool {
+        self.array_nulls
+    }
+
+    fn check_cancelled(&self) -> SqlResult<()> {
+        self.session.check_cancelled()
+    }
+}
+
+/// The setting `array_nulls` decides what NULL means in an array.
+fn mentions_null(text: &str) -> bool {
+    text.as_bytes().windows(4).any(|word| word.eq_ignore_ascii_case(b"null"))
+}
+
+/// Whether `DateStyle`, `IntervalStyle`, `TimeZone` or `array_nulls` may decide the meaning of a literal that does not refer to the clock.
+fn depends_on_settings(text: &str, ty: SqlType) -> bool {
     const RANGES: [&str; 6] = ["daterange", "tsrange", "tstzrange", "datemultirange", "tsmultirange", "tstzmultirange"];
+    let may_have_nulls = ty.element().is_some() && mentions_null(text);
     let ty = ty.element().unwrap_or(ty).base();
     if ty == SqlType::INTERVAL {
-        return text.contains('-');
+        return may_have_nulls || text.contains('-');
     }
     let reads_clock =
         |word: &str| ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it));
     // A user-defined type may have parts of any type.
-    (is_time(ty) || ty.entry().is_none_or(|entry| RANGES.contains(&entry.name)))
-        && !text.split(|character: char| !character.is_ascii_alphabetic()).any(reads_clock)
+    if is_time(ty) || !ty.is_enum() && ty.entry().is_none_or(|entry| RANGES.contains(&entry.name)) {
+        return !text.split(|character: char| !character.is_ascii_alphabetic()).any(reads_clock);
+    }
+    may_have_nulls
 }
 
 /// Whether the text has the same meaning under all settings.
@@ -267,10 +310,7 @@ fn means_one_thing(text: &str, ty: SqlType) -> bool {
             let bytes = text.trim_start().as_bytes();
             bytes.len() >= 10 && bytes[..4].iter().all(u8::is_ascii_digit) && bytes[4] == b'-' && bytes[7] == b'-'
         }
-        // The setting `array_nulls` decides what NULL means in an array.
-        (_, Some(element)) => {
-            has_fixed_input(element) && !text.as_bytes().windows(4).any(|word| word.eq_ignore_ascii_case(b"null"))
-        }
+        (_, Some(element)) => has_fixed_input(element) && !mentions_null(text),
         (ty, None) => has_fixed_input(ty),
     }
 }

@@ -136,8 +136,8 @@ pub struct Bound {
     pub lifted: Vec<Lifted>,
     /// Whether it calls a volatile user-defined function, which may write.
     pub calls_volatile_routine: bool,
-    /// Whether its text has a literal whose meaning may depend on `DateStyle`, `IntervalStyle` or `TimeZone`.
-    pub has_time_literals: bool,
+    /// Whether its text has a literal whose meaning may depend on `DateStyle`, `IntervalStyle`, `TimeZone` or `array_nulls`.
+    pub has_dependent_literals: bool,
     /// The keys that the query of a cursor returns after its result columns.
     pub cursor_keys: Vec<CursorKey>,
     /// The caller must fill the slots of these clauses.
@@ -238,7 +238,7 @@ impl<'a> Binder<'a> {
             declarations,
             lifted: self.literals.lifted,
             calls_volatile_routine: self.findings.calls_volatile_routine,
-            has_time_literals: self.findings.has_time_literals,
+            has_dependent_literals: self.findings.has_dependent_literals,
             cursor_keys: self.findings.cursor_keys,
             current_of: self.findings.current_of,
         })

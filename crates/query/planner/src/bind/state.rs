@@ -63,7 +63,7 @@ pub(super) struct Findings {
     /// The number of calls that were replaced by the function's body.
     pub inlined_calls: usize,
     pub calls_volatile_routine: bool,
-    pub has_time_literals: bool,
+    pub has_dependent_literals: bool,
     pub has_explicit_collation: bool,
     pub names_ctid: bool,
 }

@@ -27,7 +27,7 @@ pub async fn run(
     let statement = Ddl::CreateTableAs(create.clone().with_query(query));
     let types = named.param_types().iter().map(|ty| ty.oid).collect();
     let mut prepared = Prepared::new(source, Statement::Ddl(Box::new(statement.clone())), types);
-    prepared.query_time_settings = planning::time_settings(cx, &named.prepared, &snapshot.catalog).map(Box::new);
+    prepared.query_literal_settings = planning::literal_settings(cx, &named.prepared, &snapshot.catalog);
     let prepared = &Arc::new(prepared);
     let command = Command { prepared, params };
     Ok(schema_change::run(cx, Change::Statement(&statement), Some(command), None).await?.tag)

@@ -34,7 +34,7 @@ pub async fn prepare(
     prepared.range.clone_from(&within.range);
     let statement = NamedStatement { from_sql: true, ..NamedStatement::new(cx, Arc::new(prepared), false).await? };
     keep_prepared_statements(cx);
-    cx.session().statements.insert(name, statement.fixing_times(), &cx.state().memory)?;
+    cx.session().statements.insert(name, statement.fixing_literals(), &cx.state().memory)?;
     Ok(Execution::done("PREPARE"))
 }
 

@@ -56,10 +56,10 @@ pub struct Prepared {
     cursor: OnceLock<Arc<Prepared>>,
     /// The last result of [`Prepared::declaring`].
     redeclared: RwLock<Option<Arc<Prepared>>>,
-    /// Set by [`Prepared::fixing_times`]. It holds the first plan since the statement's names have last changed.
+    /// Set by [`Prepared::fixing_literals`]. It holds the first plan since the statement's names have last changed.
     analysis: Option<RwLock<Option<Arc<Planned>>>>,
-    /// For CREATE TABLE AS EXECUTE: the [`Prepared::time_settings`] of the statement that it executes.
-    pub query_time_settings: Option<Box<types::Settings>>,
+    /// For CREATE TABLE AS EXECUTE: the [`Prepared::literal_settings`] of the statement that it executes.
+    pub query_literal_settings: Option<Arc<PlanSettings>>,
     /// The newest is last.
     plans: RwLock<Vec<Arc<Planned>>>,
 }
@@ -87,7 +87,7 @@ impl Prepared {
             cursor: OnceLock::new(),
             redeclared: RwLock::default(),
             analysis: None,
-            query_time_settings: None,
+            query_literal_settings: None,
             statement: None,
             declared: Vec::new(),
             parameter: None,
@@ -142,10 +142,10 @@ impl Prepared {
         copy
     }
 
-    /// A copy for one session, whose date and time literals keep the meaning that they have under the settings of `planned`.
+    /// A copy for one session, whose date, time and array literals keep the meaning that they have under the settings of `planned`.
     /// As in PostgreSQL, that lasts until the statement is analysed again. A statement without such literals stays shared.
-    pub fn fixing_times(self: Arc<Self>, planned: &Arc<Planned>) -> Arc<Prepared> {
-        let needs_copy = planned.has_time_literals && self.analysis.is_none();
+    pub fn fixing_literals(self: Arc<Self>, planned: &Arc<Planned>) -> Arc<Prepared> {
+        let needs_copy = planned.has_dependent_literals && self.analysis.is_none();
         let Some(statement) = self.statement.as_ref().filter(|_| needs_copy) else { return self };
         let (range, parameter) = (self.range.clone(), self.parameter);
         let analysis = Some(RwLock::new(Some(planned.clone())));
@@ -154,10 +154,10 @@ impl Prepared {
         Arc::new(copy)
     }
 
-    /// The settings under which its date and time literals were fixed, unless those are the `current` ones.
-    pub fn time_settings(&self, current: &PlanSettings) -> Option<types::Settings> {
+    /// The settings under which its literals were fixed, unless those are the `current` ones.
+    pub fn literal_settings(&self, current: &PlanSettings) -> Option<Arc<PlanSettings>> {
         let first = self.analysis.as_ref()?.read().clone()?;
-        (*first.eval_settings() != current.eval).then(|| first.eval_settings().clone())
+        first.other_literal_settings(&current.eval, current.array_nulls).cloned()
     }
 
     /// Precedes the choice of a plan. Forgets the fixed literals if the statement must be analysed again.

@@ -35,8 +35,8 @@ pub struct Planned {
     /// It calls a function that may write.
     pub calls_volatile_routine: bool,
     pub setting_use: SettingUse,
-    /// See [`Bound::has_time_literals`].
-    pub has_time_literals: bool,
+    /// See [`Bound::has_dependent_literals`].
+    pub has_dependent_literals: bool,
     /// It reads `pg_prepared_statements` or `pg_cursors`.
     pub shows_session: bool,
     pub lifting: Lifting,
@@ -72,6 +72,7 @@ pub struct PlanSettings {
     pub restricts_views: bool,
     pub search_path: Vec<String>,
     pub eval: types::Settings,
+    pub array_nulls: bool,
     /// `cairn.optimizer`: if it is off, plans run as the binder makes them.
     pub optimizer: bool,
     /// `enable_seqscan` is off.
@@ -108,7 +109,7 @@ impl Planned {
         let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
             declarations: bound.declarations,
-            has_time_literals: bound.has_time_literals,
+            has_dependent_literals: bound.has_dependent_literals,
             row_write: RowWrite::of(&plan, catalog, &formats),
             needs_client: AtomicBool::new(calls_volatile_routine),
             bytes: 0,
@@ -152,8 +153,9 @@ impl Planned {
         self.settings.search_path == settings.search_path && self.reads.is_valid(catalog)
     }
 
-    pub fn eval_settings(&self) -> &types::Settings {
-        &self.settings.eval
+    /// The settings under which it was made, if they may give a literal another meaning than these do.
+    pub fn other_literal_settings(&self, eval: &types::Settings, array_nulls: bool) -> Option<&Arc<PlanSettings>> {
+        (self.settings.eval != *eval || self.settings.array_nulls != array_nulls).then_some(&self.settings)
     }
 
     /// True if `newer` replaces this plan.

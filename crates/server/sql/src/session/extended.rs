@@ -49,7 +49,7 @@ impl Session {
         let mut statement = NamedStatement::new(&cx, prepared, self.execute_follows).await?;
         // Drivers parse the unnamed statement for each execution, which must not cost a copy of it.
         if !(name.is_empty() && self.execute_follows) {
-            statement = statement.fixing_times();
+            statement = statement.fixing_literals();
         }
         if statement.described.is_none() && statement.prepared.parameter.is_some() {
             statement.inner_params = Box::pin(commands::parameter_types(&cx, &statement.prepared)).await?;
@@ -94,10 +94,12 @@ impl Session {
         let mut named = context.statements.get(statement)?;
         // Parse may have left the unnamed statement shared, which is right only until the settings change.
         if statement.is_empty()
-            && let Some(planned) = named.described.as_ref().filter(|planned| planned.has_time_literals)
-            && *planned.eval_settings() != context.state.active().eval
+            && let Some(planned) = named.described.as_ref().filter(|planned| planned.has_dependent_literals)
+            && planned
+                .other_literal_settings(&context.state.active().eval, context.state.active().array_nulls)
+                .is_some()
         {
-            named = named.fixing_times();
+            named = named.fixing_literals();
             context.statements.insert(statement, named.clone(), &context.state.memory)?;
         }
         self.check_block(&named.prepared)?;

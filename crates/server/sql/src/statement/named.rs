@@ -31,10 +31,10 @@ pub struct NamedStatement {
 }
 
 impl NamedStatement {
-    /// See [`Prepared::fixing_times`].
-    pub fn fixing_times(mut self) -> NamedStatement {
+    /// See [`Prepared::fixing_literals`].
+    pub fn fixing_literals(mut self) -> NamedStatement {
         if let Some(planned) = &self.described {
-            self.prepared = self.prepared.fixing_times(planned);
+            self.prepared = self.prepared.fixing_literals(planned);
         }
         self
     }

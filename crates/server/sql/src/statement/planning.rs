@@ -237,12 +237,14 @@ fn bind_and_optimise(
     let catalog = &catalog.recording();
     let path = cx.search_path(catalog);
     let cancellation = &|| cx.state().cancel.check();
-    let (scope, time_settings) = (cx.eval_scope(), prepared.time_settings(&settings));
+    let (scope, literal_settings) = (cx.eval_scope(), prepared.literal_settings(&settings));
     let environment =
         prepared.environment(catalog, &path).with_cancellation(cancellation).with_row_security(settings.row_security);
     let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
-    let environment = match &time_settings {
-        Some(settings) => environment.read_times_in(EvalContext { settings, ..scope.eval() }),
+    let environment = match &literal_settings {
+        Some(fixed) => {
+            environment.fix_literals_in(EvalContext { settings: &fixed.eval, ..scope.eval() }, fixed.array_nulls)
+        }
         None => environment,
     };
     let mut bound = bind::bind(statement, environment)?;
@@ -272,7 +274,7 @@ fn bind_and_optimise(
     let statistics = optimiser.run(&mut bound)?;
     let planned = Planned::new(prepared, bound, catalog, settings, statistics, denial);
     // A proxy would read the text under the present settings.
-    planned.needs_client.fetch_or(time_settings.is_some(), Ordering::Relaxed);
+    planned.needs_client.fetch_or(literal_settings.is_some(), Ordering::Relaxed);
     Ok(planned)
 }
 
@@ -284,11 +286,11 @@ pub fn refuse_user_views(tables: &TableUses) -> SqlResult<()> {
     Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
 }
 
-/// The [`Prepared::time_settings`] of a statement that is bound as a part of another one.
-pub fn time_settings(cx: &StatementContext, prepared: &Prepared, catalog: &Catalog) -> Option<types::Settings> {
+/// The [`Prepared::literal_settings`] of a statement that is bound as a part of another one.
+pub fn literal_settings(cx: &StatementContext, prepared: &Prepared, catalog: &Catalog) -> Option<Arc<PlanSettings>> {
     let settings = plan_settings(cx);
     prepared.check_analysis(catalog, &settings);
-    prepared.time_settings(&settings)
+    prepared.literal_settings(&settings)
 }
 
 /// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.
@@ -310,6 +312,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         restricts_views: active.restricts_views,
         search_path: active.search_path.clone(),
         eval: active.eval.clone(),
+        array_nulls: active.array_nulls,
         avoids_seq_scans: active.avoids_seq_scans,
         avoids_vector_indexes: active.avoids_vector_indexes,
         random_costs: active.random_costs,
