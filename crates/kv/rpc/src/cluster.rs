@@ -10,6 +10,9 @@ use crate::forward::{ForwardRequest, ForwardResponse};
 use crate::range::{LockMode, RangeDescriptor};
 use crate::retention::{Retention, RetentionRequest, StepRequest, StepStatus};
 
+/// The most ids that one [`ClusterRequest::AllocateIds`] may request.
+pub const IDS_PER_REQUEST_MAX: u32 = 1 << 20;
+
 #[derive(Clone, Debug)]
 pub enum ClusterRequest {
     /// Requests `count` consecutive timestamps. A lost response only wastes them.

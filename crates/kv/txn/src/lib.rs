@@ -111,7 +111,7 @@ pub mod fake;
 
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::branch::{Base, Link, TypeOid};
-pub use rpc::cluster::IdKind;
+pub use rpc::cluster::{IDS_PER_REQUEST_MAX, IdKind};
 pub use rpc::prepared::{AdvisoryLock, PreparedTxn, TableLock};
 pub use rpc::range::{
     Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,
@@ -127,7 +127,7 @@ pub use forward::{Forwarded, Forwarding, ProxyTicket};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use lease::Lease;
 pub use options::{Isolation, TxnOptions};
-pub use oracle::{CatalogTimestamp, GuardedTxn, IDS_PER_REQUEST_MAX, Oracle, SchemaGuard};
+pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
 pub use prepared::{NotPrepared, Preparation};
 pub use read_counts::ReadCounts;

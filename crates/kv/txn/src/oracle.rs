@@ -6,9 +6,6 @@ use rpc::cluster::{IdKind, TimestampReply};
 
 use crate::TxnResult;
 
-/// The most ids that the oracle allocates in one request.
-pub const IDS_PER_REQUEST_MAX: u32 = 1 << 20;
-
 /// A timestamp from the oracle, with the catalog version at that timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CatalogTimestamp {

@@ -10,8 +10,8 @@ use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, ClusterState, Demand, IdKind, JoinRequest, NodeInfo, NodeMode, NodeModeStatus,
-    NodeStatus, Versions, WaitEdge, Wish,
+    ClusterReply, ClusterResponse, ClusterState, Demand, IDS_PER_REQUEST_MAX, IdKind, JoinRequest, NodeInfo, NodeMode,
+    NodeModeStatus, NodeStatus, Versions, WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -42,9 +42,6 @@ const PRIMARY_REGION: &str = "primary-region";
 
 /// A leader is moved for a load difference of this fraction of the split threshold.
 const LOAD_MARGIN_DIVISOR: u64 = 10;
-
-/// The most ids in one request.
-const IDS_MAX: u32 = 1 << 20;
 
 pub struct Leading {
     term: u64,
@@ -204,7 +201,7 @@ impl Leading {
     }
 
     pub async fn allocate(&self, shared: &Shared, kind: IdKind, count: u32) -> KvResult<u64> {
-        if count > IDS_MAX {
+        if count > IDS_PER_REQUEST_MAX {
             return Err(KvError::NotSupported { what: "so many ids at once".into() });
         }
         loop {
