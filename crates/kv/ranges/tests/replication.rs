@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use keyspace::{NodeId, RangeId, ReplicaId};
-use rpc::LinkHealth;
+use keyspace::{NodeId, RangeId, ReplicaId, SPLIT_KEY_BYTES_MAX};
 use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
+use rpc::{KvError, LinkHealth};
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Client, Cluster, replica, settle, until};
@@ -183,6 +183,17 @@ async fn followers_with_a_postponed_membership_change_elect_a_leader() {
 async fn split(client: &Client, at: &str, right: u64) {
     let right_replicas = (1..=3).map(|node| ReplicaId(100 * right + node)).collect();
     client.admin(at, AdminRequest::Split { at: at.into(), right: RangeId(right), right_replicas }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_range_refuses_a_long_split_key() {
+    let (_cluster, client, ..) = three_nodes(8).await;
+    let too_long = "m".repeat(SPLIT_KEY_BYTES_MAX + 1);
+    let right_replicas = (1..=3).map(|node| ReplicaId(500 + node)).collect();
+    let request = AdminRequest::Split { at: too_long.as_str().into(), right: RangeId(5), right_replicas };
+    let response = client.admin("a", request).await;
+    assert!(matches!(&response, Err(KvError::Refused { why }) if why.contains("split key")), "{response:?}");
+    split(&client, &too_long[1..], 5).await;
 }
 
 #[tokio::test(start_paused = true)]
