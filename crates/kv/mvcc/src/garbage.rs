@@ -11,6 +11,9 @@ use crate::record::{record_key, records_from};
 use crate::version::{data_key, decode_head, split_data_key};
 use crate::{Record, Result, remove_record};
 
+/// A chunk ends once its batch has this size. Each deletion repeats its key, and the batch must fit into a log entry.
+const BATCH_BYTES_MAX: usize = 8 << 20;
+
 /// One chunk of work.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Collected {
@@ -32,6 +35,15 @@ pub struct Collected {
 }
 
 impl Collected {
+    /// True if the batch takes no further versions, however few it has.
+    pub fn is_full(&self) -> bool {
+        self.batch.bytes() >= BATCH_BYTES_MAX
+    }
+
+    fn ends_chunk(&self, versions_max: u64) -> bool {
+        self.versions >= versions_max || self.is_full()
+    }
+
     fn becomes_garbage_at(&mut self, threshold: Timestamp) {
         self.future_versions += 1;
         self.last_threshold = self.last_threshold.max(threshold);
@@ -40,7 +52,7 @@ impl Collected {
 }
 
 /// Finds the versions in `span` that are invisible above `threshold`. It stops after finding `versions_max` or visiting
-/// `visited_max` entries.
+/// `visited_max` entries, or when the batch [is full](Collected::is_full).
 pub fn collect_versions(
     snapshot: &dyn Snapshot,
     span: &Span,
@@ -65,7 +77,7 @@ pub fn collect_versions(
         }
         let is_new_key = key != collector.key;
         // The visit limit applies only between keys, or a key with very many versions could never be passed.
-        if collector.collected.versions >= versions_max || (is_new_key && visited >= visited_max) {
+        if collector.collected.ends_chunk(versions_max) || (is_new_key && visited >= visited_max) {
             if is_new_key {
                 collector.leave_key();
             } else if collector.covered {
@@ -105,7 +117,7 @@ pub fn collect_replaced(
         if found != &key[..] {
             break;
         }
-        if collector.collected.versions >= versions_max {
+        if collector.collected.ends_chunk(versions_max) {
             collector.collected.stopped_at = Some((key, collector.replaced_at));
             break;
         }
@@ -118,17 +130,15 @@ pub fn collect_replaced(
 /// Finds up to `versions_max` versions of an unreachable span, at any timestamp. The span must have no intents, since
 /// those could still become versions.
 pub fn clear_versions(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -> Result<Collected> {
-    let mut batch = Batch::new();
-    let cleared = visit_versions(snapshot, span, versions_max, |entry| batch.delete(Family::Data, entry.to_vec()))?;
-    Ok(Collected { batch, ..cleared })
+    visit_versions(snapshot, span, versions_max, |batch, entry| batch.delete(Family::Data, entry.to_vec()))
 }
 
-/// Counts up to `versions_max` versions, and passes the key of each one's entry to `visit`.
+/// Counts up to `versions_max` versions, and passes the batch and the key of each one's entry to `visit`.
 fn visit_versions(
     snapshot: &dyn Snapshot,
     span: &Span,
     versions_max: u64,
-    mut visit: impl FnMut(&[u8]),
+    mut visit: impl FnMut(&mut Batch, &[u8]),
 ) -> Result<Collected> {
     let mut cleared = Collected::default();
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
@@ -139,12 +149,12 @@ fn visit_versions(
             break;
         }
         if span.contains(key) {
-            if cleared.versions >= versions_max {
+            if cleared.ends_chunk(versions_max) {
                 cleared.resume = Some(Span::new(Key::from(key), span.end.clone()));
                 break;
             }
             cleared.value_bytes += iter.value().len() as u64;
-            visit(iter.key());
+            visit(&mut cleared.batch, iter.key());
             cleared.versions += 1;
         }
         iter.next()?;
@@ -155,7 +165,7 @@ fn visit_versions(
 /// Like [`clear_versions`], with one range deletion instead of a deletion for each version.
 pub fn clear_versions_at_once(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -> Result<Collected> {
     let (mut first, mut end, mut key_bytes) = (None, Vec::new(), 0);
-    let mut cleared = visit_versions(snapshot, span, versions_max, |entry| {
+    let mut cleared = visit_versions(snapshot, span, versions_max, |_, entry| {
         first.get_or_insert_with(|| entry.to_vec());
         entry.clone_into(&mut end);
         key_bytes += entry.len() as u64;

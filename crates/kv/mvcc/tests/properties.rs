@@ -297,6 +297,20 @@ fn long_keys_are_split_at_a_prefix_unless_they_share_it() {
     assert_eq!(middle(SPLIT_KEY_BYTES_MAX), None);
 }
 
+#[test]
+fn the_versions_of_a_long_key_are_removed_in_chunks_of_limited_size() {
+    let key = Key::from(vec![7; 1 << 20]);
+    let model = Model::from([(key, (1..=20).map(|at| (at, Some(0))).collect())]);
+    let (engine, pins) = (engine_of(&model), mvcc::Pins::default());
+    let snapshot = engine.snapshot();
+    let first = mvcc::collect_versions(&*snapshot, &Span::all(), Timestamp(30), &pins, 1000, 1000).unwrap();
+    let second = mvcc::collect_replaced(&*snapshot, first.stopped_at.unwrap(), &pins, 1000).unwrap();
+    let third = mvcc::collect_replaced(&*snapshot, second.stopped_at.unwrap(), &pins, 1000).unwrap();
+    assert_eq!([first.versions, second.versions, third.versions], [8, 8, 3]);
+    let cleared = mvcc::clear_versions(&*snapshot, &Span::all(), 1000).unwrap();
+    assert_eq!((cleared.versions, cleared.resume.is_some()), (8, true));
+}
+
 fn written(snapshot: &dyn storage::Snapshot, key: &Key, at: u64) -> bool {
     mvcc::version_by_writer(snapshot, key, TxnId(at)).unwrap().is_some()
 }

@@ -199,6 +199,10 @@ pub async fn exceeds(
         let (snapshot, pins) = (request.shared.engine.snapshot(), pins.clone());
         let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, &pins, versions, VISITED_PER_COMMAND);
         let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
+        // The keys alone have megabytes. The next chunk would begin at the same key, and count its versions again.
+        if found.is_full() {
+            break;
+        }
         (found_versions, found_bytes, left) =
             (found_versions + found.versions, found_bytes + found.value_bytes, found.resume);
     }
