@@ -1,6 +1,6 @@
 //! Runs of deleted keys that a scan steps over. The caller may remember them, so that later scans can jump.
 
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Key, Span, TRACKED_KEY_BYTES_MAX, Timestamp};
 
 use crate::Direction;
 
@@ -16,6 +16,14 @@ pub struct DeletedRun {
     /// The timestamp of the newest deletion. No row of `span` is visible at or above it.
     pub since: Timestamp,
     pub keys: u64,
+}
+
+impl DeletedRun {
+    /// Only such runs are remembered, because the lists of runs limit their count and not their size.
+    pub fn has_short_bounds(&self) -> bool {
+        let bounds = [&self.span.start, &self.span.end, &self.deleted.start, &self.deleted.end];
+        bounds.iter().all(|bound| bound.len() <= TRACKED_KEY_BYTES_MAX)
+    }
 }
 
 /// Finds the runs in one scan of one span.
@@ -74,6 +82,9 @@ impl RunFinder {
         };
         let start = if extends_down { scanned.start } else { deleted.start.clone() };
         let end = if extends_up { scanned.end } else { deleted.end.clone() };
-        self.runs.push(DeletedRun { span: Span::new(start, end), deleted, since: self.since, keys: self.keys });
+        let run = DeletedRun { span: Span::new(start, end), deleted, since: self.since, keys: self.keys };
+        if run.has_short_bounds() {
+            self.runs.push(run);
+        }
     }
 }

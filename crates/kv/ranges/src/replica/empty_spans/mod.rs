@@ -263,7 +263,7 @@ fn merge_neighbours(segments: &mut Vec<Segment>) {
 }
 
 /// Splits the segment that contains `key`. A side without deleted keys is dropped, so that rows appended beside a
-/// run leave no fragments.
+/// run leave no fragments. So is a side that would have a long key as its bound.
 fn remove_key(segments: &mut Arc<Vec<Segment>>, key: &Key) {
     let position = segments.partition_point(|segment| segment.run.span.end <= *key);
     let Some(Segment { run, oldest }) = segments.get(position).filter(|next| next.run.span.contains(key)).cloned()
@@ -274,7 +274,7 @@ fn remove_key(segments: &mut Arc<Vec<Segment>>, key: &Key) {
     let keys = if run.deleted.contains(key) { run.keys.div_ceil(2) } else { run.keys };
     let side = |span: Span| {
         let run = DeletedRun { deleted: run.deleted.intersection(&span), span, since: run.since, keys };
-        (!run.deleted.is_empty()).then_some(Segment { run, oldest })
+        (!run.deleted.is_empty() && run.has_short_bounds()).then_some(Segment { run, oldest })
     };
     let segments = Arc::make_mut(segments);
     segments.splice(position..=position, sides.into_iter().filter_map(side));

@@ -97,6 +97,24 @@ fn the_gaps_between_scattered_rows_are_all_remembered() {
 }
 
 #[test]
+fn long_keys_do_not_become_bounds_of_segments() {
+    let long = |number: u16| Key::from([&key(number)[..], &[1; keyspace::TRACKED_KEY_BYTES_MAX][..]].concat());
+    let table = Table::new();
+    table.write(0..100, false);
+    let (span, snapshot) = (Span::new(key(0), long(100)), table.engine.snapshot());
+    let (at, limits) = (table.now(), Limits::default());
+    let scanned =
+        mvcc::scan_parts::<mvcc::Error>(&*snapshot, &span, [span.clone()], at, Direction::Forward, limits, |_| {
+            Ok(Visit::Drop)
+        });
+    assert!(scanned.unwrap().1.is_empty());
+    table.scan(at, Direction::Forward, 0);
+    assert_eq!(table.keys_to_visit(0..100, at), 0);
+    drop(table.cache.begin_write(vec![long(50)]));
+    assert_eq!(table.keys_to_visit(0..100, at), 100);
+}
+
+#[test]
 fn a_full_cache_keeps_the_longest_runs() {
     let run = |number: u16, keys| {
         let span = Span::point(key(number));
