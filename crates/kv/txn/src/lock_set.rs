@@ -11,7 +11,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use keyspace::{Block, Key, PackedMap, Span, Timestamp};
 use rpc::range::{LockMode, LockTableId, LockedKey};
@@ -77,8 +77,11 @@ pub(crate) struct LockSet {
 
 const ASKED_MAX: usize = 64;
 
-/// The most locks that one request lists.
-const KEPT_MAX: usize = 10_000;
+/// The size of a page of [`LockSet::next_known`]. It is so small that the router sends each range a single request.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// What a key adds to a page beside its bytes.
+const LISTED_KEY_BYTES: usize = 16;
 
 /// The locks that a rollback to a savepoint changes, each with the mode that is left.
 #[derive(Debug, Default)]
@@ -192,14 +195,38 @@ impl LockSet {
         }
     }
 
-    /// The spans that may contain unknown locks, with the known locks in them. `None` if there are no such spans, or
-    /// too many locks to list: the unknown locks are then released when the transaction ends.
-    pub fn take_unanswered(&mut self) -> Option<(Vec<Span>, Vec<(Key, LockMode)>)> {
-        let spans = without_overlaps(std::mem::take(&mut self.unanswered).into_vec());
-        let within = spans.iter().flat_map(|span| self.within(span));
-        let known = within.filter_map(|(key, grants)| Some((key, strongest(grants)?)));
-        let known: Vec<(Key, LockMode)> = known.take(KEPT_MAX + 1).collect();
-        (!spans.is_empty() && known.len() <= KEPT_MAX).then_some((spans, known))
+    /// The spans that may contain unknown locks, ordered and disjoint.
+    pub fn take_unanswered(&mut self) -> Vec<Span> {
+        without_overlaps(std::mem::take(&mut self.unanswered).into_vec())
+    }
+
+    /// Removes a page from the front of `spans`, and returns it with the known locks in it. Only a span that is alone in its
+    /// page is split, or may exceed the size of a page.
+    pub fn next_known(&self, spans: &mut VecDeque<Span>) -> (Vec<Span>, Vec<(Key, LockMode)>) {
+        let (mut page, mut known, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while let Some(span) = spans.pop_front() {
+            let (mut locks, mut split_key) = (Vec::new(), None);
+            for (key, grants) in self.within(&span) {
+                bytes += key.len() + LISTED_KEY_BYTES;
+                if bytes > PAGE_BYTES_MAX && !locks.is_empty() {
+                    split_key = Some(key);
+                    break;
+                }
+                locks.extend(strongest(grants).map(|mode| (key, mode)));
+            }
+            bytes += span.start.len() + span.end.len() + LISTED_KEY_BYTES;
+            if bytes > PAGE_BYTES_MAX && !page.is_empty() {
+                spans.push_front(span);
+                break;
+            }
+            if let Some(key) = split_key {
+                spans.push_front(Span::new(key.clone(), span.end));
+                return (vec![Span::new(span.start, key)], locks);
+            }
+            page.push(span);
+            known.append(&mut locks);
+        }
+        (page, known)
     }
 
     /// Records the locks of a response. Returns a key whose earlier grant was lost.

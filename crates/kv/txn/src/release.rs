@@ -1,5 +1,6 @@
 //! Releasing locks. A failure affects only how long others wait, and the locks expire with the node's session.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use env::BoxFuture;
@@ -54,7 +55,7 @@ async fn weaken(client: &Client, txn: TxnId, keys: Vec<(Key, LockMode)>) -> TxnR
 }
 
 /// Releases the transaction's locks in the spans `within`, except for `kept`, which is in key order.
-pub(crate) async fn others(
+async fn others(
     client: &Client,
     txn: TxnId,
     round: u64,
@@ -68,6 +69,20 @@ pub(crate) async fn others(
     };
     for (_, response) in client.router.scatter(within, request).await {
         response.map_err(TxnError::from)?;
+    }
+    Ok(())
+}
+
+/// Withdraws the transaction's waits in `spans`, and releases the locks there that it does not know of. A leader ignores a
+/// round that is not above the last one, so the pages are sent in turn, each as a round of its own.
+pub(crate) async fn unknown(core: &Core, spans: Vec<Span>) -> TxnResult<()> {
+    let mut spans = VecDeque::from(spans);
+    while !spans.is_empty() {
+        let ((within, known), round) = {
+            let mut state = core.state.lock();
+            (state.locks.next_known(&mut spans), state.next_command().0)
+        };
+        others(&core.client, core.id, round, within, known).await?;
     }
     Ok(())
 }
@@ -95,8 +110,8 @@ impl Transaction {
     pub fn release_unanswered(&self) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             let core = self.core();
-            let Some((within, known)) = core.state.lock().locks.take_unanswered() else { return Ok(()) };
-            let released = others(&core.client, core.id, self.next_command().0, within.clone(), known).await;
+            let within = core.state.lock().locks.take_unanswered();
+            let released = unknown(core, within.clone()).await;
             if released.is_err() {
                 let mut state = core.state.lock();
                 within.into_iter().for_each(|span| state.locks.ask_for_rows(span));

@@ -462,7 +462,7 @@ impl Transaction {
     pub fn rollback_keeping(&self, savepoint: Savepoint, kept: Vec<(Key, LockMode)>) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             self.core.refresh_locked_reads().await?;
-            let (mut undone, inserts, unanswered, round) = {
+            let (mut undone, inserts, unanswered) = {
                 let mut state = self.core.state.lock();
                 state.reread = None;
                 state.boundaries.savepoints.split_off(&savepoint.0);
@@ -470,12 +470,12 @@ impl Transaction {
                 let to = state.command;
                 state.buffer.undo(savepoint.0, to);
                 state.pins.retain(|(command, ..)| *command < savepoint.0);
-                let round = state.next_command().0;
+                state.next_command();
                 let mut undone = state.locks.undo(savepoint.0);
                 state.keep_implicit_locks(&mut undone);
                 state.unvalidated_locks.retain(|key, _| !undone.changes(key));
                 state.charge_locks();
-                (undone, state.take_undone_inserts(), state.locks.take_unanswered(), round)
+                (undone, state.take_undone_inserts(), state.locks.take_unanswered())
             };
             for (key, mode) in kept {
                 // A downgrade needs a lock that includes the mode, and SHARE does not include ROW EXCLUSIVE.
@@ -483,9 +483,7 @@ impl Transaction {
                     undone.keep_at_least(&key, mode);
                 }
             }
-            if let Some((within, known)) = unanswered {
-                release::others(&self.core.client, self.core.id, round, within, known).await?;
-            }
+            release::unknown(&self.core, unanswered).await?;
             release::abandoned_waits(&self.core).await?;
             if !inserts.is_empty() {
                 release::keys(&self.core.client, self.core.id, inserts).await?;

@@ -1,6 +1,8 @@
 //! Packing a lock changes nothing that a commit or a rollback can observe.
 
-use keyspace::{Key, Timestamp};
+use std::collections::VecDeque;
+
+use keyspace::{Key, Span, Timestamp};
 use proptest::prelude::*;
 use rpc::range::{LockMode, LockTableId};
 
@@ -61,4 +63,27 @@ fn scattered_and_upgraded_locks_of_large_statements_are_packed() {
         }
     }
     assert_eq!((locks.len(), locks.keys.len()), (20_000, JOURNALED_KEYS_MAX));
+}
+
+#[test]
+fn the_known_locks_of_unanswered_spans_are_listed_in_pages() {
+    let long = |number: u16| Key::from([&key(number)[..], &[1; 10_000][..]].concat());
+    let mut locks = LockSet::default();
+    for number in 0..300 {
+        assert!(locks.grant(&long(number), LockMode::Update, Timestamp(1), CommandId(1), LockTableId(1)));
+    }
+    let spans = [(0, 10), (10, 20), (20, 300)].map(|(start, end)| Span::new(key(start), key(end)));
+    let (mut spans, mut covered, mut listed, mut counts) = (VecDeque::from(spans), key(0), Vec::new(), Vec::new());
+    while !spans.is_empty() {
+        let (page, known) = locks.next_known(&mut spans);
+        assert!(known.iter().all(|(key, _)| page.iter().any(|span| span.contains(key))));
+        for span in page {
+            assert!(span.start == covered, "the pages leave no gap");
+            covered = span.end;
+        }
+        counts.push(known.len());
+        listed.extend(known);
+    }
+    assert_eq!(counts, [20, 104, 104, 72]);
+    assert!(covered == key(300) && listed == locks.list());
 }
