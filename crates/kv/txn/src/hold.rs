@@ -107,8 +107,10 @@ impl Transaction {
 pub struct TxnSummary {
     pub id: TxnId,
     pub isolation: Isolation,
-    /// Each key with the strongest mode requested.
+    /// Each locked key of the requested span, with the strongest mode requested.
     pub locks: Vec<(Key, LockMode)>,
+    /// The count of all locked keys.
+    pub lock_count: usize,
     pub buffered_bytes: usize,
 }
 
@@ -120,14 +122,15 @@ impl LockHandle {
         }
     }
 
-    /// Describes the transaction. `None` if it has ended.
-    pub fn look(&self) -> Option<TxnSummary> {
+    /// Describes the transaction, and lists its locks in `listed`. `None` if it has ended.
+    pub fn look(&self, listed: &Span) -> Option<TxnSummary> {
         let core = self.0.upgrade()?;
         let state = core.state.lock();
         (state.phase != Phase::Over).then(|| TxnSummary {
             id: core.id,
             isolation: core.isolation,
-            locks: state.locks.list(),
+            locks: state.locks.list_within(listed),
+            lock_count: state.locks.len(),
             buffered_bytes: state.buffer.bytes(),
         })
     }

@@ -400,7 +400,11 @@ impl LockSet {
     }
 
     pub fn list(&self) -> Vec<(Key, LockMode)> {
-        self.within(&Span::all()).filter_map(|(key, grants)| Some((key, strongest(grants)?))).collect()
+        self.list_within(&Span::all())
+    }
+
+    pub fn list_within(&self, span: &Span) -> Vec<(Key, LockMode)> {
+        self.within(span).filter_map(|(key, grants)| Some((key, strongest(grants)?))).collect()
     }
 
     pub fn touches_only<'s>(&self, ranges: impl Iterator<Item = &'s Span> + Clone) -> bool {

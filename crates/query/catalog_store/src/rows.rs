@@ -81,6 +81,11 @@ pub fn parse_table_lock_key(key: &[u8]) -> Option<Oid> {
     rest.is_empty().then_some(table)
 }
 
+/// The keys of all table locks.
+pub fn table_lock_span() -> Span {
+    index_span(TABLE_LOCK, IndexId::PRIMARY)
+}
+
 /// The keys of all descriptors.
 pub fn descriptor_span() -> Span {
     index_span(DESCRIPTOR, IndexId::PRIMARY)

@@ -130,6 +130,26 @@ fn the_number_of_statements_is_bounded() {
 }
 
 #[test]
+fn a_transaction_is_listed_on_other_nodes_however_large_its_locked_keys_are() {
+    block_on(async {
+        let (mut here, mut there) = sessions().await;
+        rows(&mut here, "create table t (k text primary key)").await;
+        for number in 10..80 {
+            rows(&mut here, &format!("insert into t values ('{number}' || repeat('x', 1000000))")).await;
+        }
+        rows(&mut here, "begin; lock table t in share mode; select 1 from t where k < '12' for update").await;
+        assert_eq!(rows(&mut there, "select count(key) from cairn.locks where table_name = 't'").await, ["2"]);
+
+        rows(&mut here, "select 1 from t for update").await;
+        let counts = "select locks from cairn.transactions where session_id <> pg_backend_pid()";
+        assert_eq!(rows(&mut there, counts).await, ["71"]);
+        let kinds = "select locktype from pg_locks where pid <> pg_backend_pid() and not fastpath order by 1";
+        assert_eq!(rows(&mut there, kinds).await, ["relation", "transactionid"]);
+        assert_eq!(sqlstate(&mut there, "select count(*) from cairn.locks").await, "54000");
+    });
+}
+
+#[test]
 fn alter_system_changes_the_defaults_of_open_sessions_on_all_nodes() {
     block_on(async {
         let [first, second] = pair().await;

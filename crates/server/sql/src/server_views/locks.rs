@@ -94,7 +94,7 @@ pub(super) async fn transactions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Sql
             state: transaction.state,
             started: transaction.started.map(Datum::TimestampTz),
             statement: transaction.query,
-            locks: transaction.locks.len() as i64,
+            locks: transaction.locks.len() as i64 + transaction.unlisted_locks as i64,
             buffered_bytes: transaction.buffered_bytes,
         }
     };
@@ -102,8 +102,8 @@ pub(super) async fn transactions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Sql
 }
 
 pub(super) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    let (waits, transactions) = futures::join!(waits::all(cx.views), peers::all_transactions(cx.views));
-    let waits = waits?;
+    let (waits, transactions) = futures::join!(waits::all(cx.views), peers::all_transactions_with_keys(cx.views));
+    let (waits, transactions) = (waits?, transactions?);
     let (graph, names, path) = (WaitGraph::new(&waits, []), KeyNames::new(cx.catalog), catalog::SearchPath::default());
     let definitions = cx.catalog.definitions(&path);
     let eval = EvalContext { environment: &types::WithDefinitions(&definitions), ..EvalContext::detached() };
@@ -158,7 +158,8 @@ pub(super) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Op
     for transaction in &transactions {
         let (of_rows, others): (Vec<_>, Vec<_>) =
             held_by(transaction).partition(|lock| matches!(lock.locked, Locked::Row(_)));
-        let has_id = !of_rows.is_empty() || transaction.buffered_bytes > 0 || awaited.contains(&transaction.id);
+        let has_row_locks = !of_rows.is_empty() || transaction.unlisted_locks > 0;
+        let has_id = has_row_locks || transaction.buffered_bytes > 0 || awaited.contains(&transaction.id);
         let own_id = has_id.then(|| Lock::held(Locked::Row(&ANY_ROW), LockMode::Update));
         // A transaction that waits for several holders still waits for only one lock.
         let locks = others.into_iter().chain(own_id).chain(awaited_by(&graph, transaction).first().copied());

@@ -4,11 +4,14 @@
 
 mod codec;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog_store::rows::table_lock_span;
 use env::BoxFuture;
-use keyspace::{NodeId, TxnId};
+use futures::future::try_join_all;
+use keyspace::{NodeId, Span, TxnId};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -17,6 +20,9 @@ use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::Announcement;
 use super::waits::{self, WaitGraph};
 use super::{Server, SessionCounts, Signal, broadcast, monitoring, running, shuffle};
+
+/// The most bytes of a response with the keys of locked rows. It must fit into a message between nodes.
+const LOCK_LIST_BYTES_MAX: usize = 63 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerRequest {
@@ -30,8 +36,10 @@ pub(crate) enum PeerRequest {
     },
     /// The table locks that the receiver's sessions hold or are about to take.
     Announced,
-    /// The receiver's open transactions.
+    /// The receiver's open transactions, with the keys of their locked rows unless those are too many for a response.
     Transactions,
+    /// The same with only the counts of locked rows. A node of an older release lists their keys all the same.
+    TransactionSummaries,
     /// The ids under which its sessions hold locks.
     Owners,
     /// The advisory locks that sessions hold.
@@ -107,7 +115,16 @@ impl Server {
                     PeerResponse::Done
                 }
                 Some(PeerRequest::Announced) => PeerResponse::Announced(self.table_locks.of_node(self.config.node)),
-                Some(PeerRequest::Transactions) => PeerResponse::Transactions(self.sessions.transactions()),
+                Some(PeerRequest::Transactions) => {
+                    let complete = PeerResponse::Transactions(self.sessions.transactions(&Span::all())).encode();
+                    if complete.len() <= LOCK_LIST_BYTES_MAX {
+                        return complete;
+                    }
+                    PeerResponse::Transactions(self.sessions.transactions(&table_lock_span()))
+                }
+                Some(PeerRequest::TransactionSummaries) => {
+                    PeerResponse::Transactions(self.sessions.transactions(&table_lock_span()))
+                }
                 Some(PeerRequest::Owners) => PeerResponse::Owners(self.sessions.owners()),
                 Some(PeerRequest::AdvisoryLocks) => PeerResponse::AdvisoryLocks(self.sessions.advisory_locks()),
                 Some(PeerRequest::CountSessions { role, database }) => {
@@ -145,11 +162,44 @@ impl Server {
     }
 }
 
-/// The open transactions of all nodes that respond.
+/// The open transactions of all nodes that respond. Their locked rows may be only counted.
 pub(crate) async fn all_transactions(views: &Views) -> Vec<TransactionRow> {
-    let own = views.sessions.iter().flat_map(|sessions| sessions.transactions());
-    let mut all: Vec<_> = own.collect();
-    for response in ask_others(views, &PeerRequest::Transactions).await {
+    let mut all = own_transactions(views, &table_lock_span());
+    all.extend(other_transactions(views).await);
+    all
+}
+
+/// Like [`all_transactions`], with the keys of all locked rows. Fails if a node that has such rows does not list them.
+pub(crate) async fn all_transactions_with_keys(views: &Views) -> SqlResult<Vec<TransactionRow>> {
+    let mut all = own_transactions(views, &Span::all());
+    let Some(cluster) = &views.cluster else { return Ok(all) };
+    let others = other_transactions(views).await;
+    let nodes: BTreeSet<NodeId> = others.iter().filter(|row| row.unlisted_locks > 0).map(|row| row.node).collect();
+    all.extend(others.into_iter().filter(|row| !nodes.contains(&row.node)));
+    let requests: Vec<_> =
+        nodes.iter().map(|node| cluster.ask_sessions(*node, PeerRequest::Transactions.encode())).collect();
+    let responses = try_join_all(requests).await?;
+    for (node, response) in nodes.into_iter().zip(responses) {
+        let Some(PeerResponse::Transactions(list)) = PeerResponse::decode(&response) else {
+            return Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} did not list its locks")));
+        };
+        if list.iter().any(|row| row.unlisted_locks > 0) {
+            let message = format!("the keys that are locked by transactions of {node} are too large to be sent");
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_hint("Run the query on that node, or read pg_locks or cairn.transactions."));
+        }
+        all.extend(list);
+    }
+    Ok(all)
+}
+
+fn own_transactions(views: &Views, listed: &Span) -> Vec<TransactionRow> {
+    views.sessions.iter().flat_map(|sessions| sessions.transactions(listed)).collect()
+}
+
+async fn other_transactions(views: &Views) -> Vec<TransactionRow> {
+    let mut all = Vec::new();
+    for response in ask_others(views, &PeerRequest::TransactionSummaries).await {
         if let PeerResponse::Transactions(list) = response {
             all.extend(list);
         }

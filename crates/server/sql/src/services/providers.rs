@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{BoxFuture, FastPaths};
-use keyspace::{Key, NodeId, Timestamp, TxnId};
+use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
 use types::Oid;
 
 use txn::LockMode;
@@ -237,8 +237,8 @@ pub(crate) trait SessionView: Send + Sync {
     /// `session` is the session that runs the query.
     fn settings(&self, session: u32) -> Vec<SettingRow>;
 
-    /// The open transactions of this node's sessions.
-    fn transactions(&self) -> Vec<TransactionRow>;
+    /// The open transactions of this node's sessions, with their locks in `listed`.
+    fn transactions(&self, listed: &Span) -> Vec<TransactionRow>;
 
     /// The ids under which this node's sessions hold locks, or wait for them.
     fn owners(&self) -> Vec<OwnerRow>;
@@ -268,8 +268,10 @@ pub struct TransactionRow {
     pub started: Option<i64>,
     pub query: String,
     pub buffered_bytes: u64,
-    /// The locked keys of rows and tables.
+    /// The locked keys of tables, and those of rows if they were requested.
     pub locks: Vec<(Key, LockMode)>,
+    /// The count of locked rows that are not in `locks`.
+    pub unlisted_locks: u64,
     /// The weak table locks that it holds by having used the tables.
     pub uses: Vec<(Oid, LockMode)>,
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{FastPaths, Mono};
-use keyspace::{NodeId, Timestamp, TxnId};
+use keyspace::{NodeId, Span, Timestamp, TxnId};
 use txn::{Isolation, LockHandle, LockMode};
 use types::Oid;
 
@@ -266,10 +266,10 @@ impl SessionView for Registry {
         baselines.insert(database, Database { reset_at: Some(now), ..counts });
     }
 
-    fn transactions(&self) -> Vec<TransactionRow> {
+    fn transactions(&self, listed: &Span) -> Vec<TransactionRow> {
         let row = |session: &Arc<SessionState>| {
             let open = session.open()?;
-            let (sight, used) = (open.handle.look()?, open.used.upgrade()?);
+            let (sight, used) = (open.handle.look(listed)?, open.used.upgrade()?);
             let activity = session.activity(Activity::clone);
             let mut uses: BTreeMap<Oid, LockMode> = BTreeMap::new();
             let by_use = used.uses();
@@ -294,6 +294,7 @@ impl SessionView for Registry {
                 started: activity.transaction_start(),
                 query: activity.shown_query(),
                 buffered_bytes: sight.buffered_bytes as u64,
+                unlisted_locks: (sight.lock_count - sight.locks.len()) as u64,
                 locks: sight.locks,
                 uses: uses.into_iter().collect(),
             })

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use env::sync::Mutex;
 use futures::future::try_join_all;
-use keyspace::{NodeId, Timestamp, TxnId};
+use keyspace::{NodeId, Span, Timestamp, TxnId};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::{NotPrepared, Preparation, Transaction, TxnResult};
@@ -95,7 +95,7 @@ impl Running {
     fn report(&self, sessions: &dyn SessionView, at: Timestamp) -> RunningTransactions {
         self.reported.fetch_max(at.0, Ordering::SeqCst);
         // A transaction is in flight before its session stops listing it.
-        let open = sessions.transactions();
+        let open = sessions.transactions(&Span::default());
         let commits = self.commits.lock();
         let later = commits.recent.iter().filter(|(_, committed)| *committed > at).map(|(txn, _)| txn);
         let ids = open.iter().map(|row| &row.id).chain(&commits.in_flight).chain(later).map(|txn| txn.0);

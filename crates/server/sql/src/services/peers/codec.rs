@@ -34,6 +34,8 @@ impl PeerRequest {
             }
             PeerRequest::Announced => out.push(3),
             PeerRequest::Transactions => out.push(4),
+            // An older release ignores the second byte.
+            PeerRequest::TransactionSummaries => out.extend_from_slice(&[4, 1]),
             PeerRequest::Owners => out.push(5),
             PeerRequest::AdvisoryLocks => out.push(20),
             PeerRequest::CountSessions { role, database } => {
@@ -69,7 +71,8 @@ impl PeerRequest {
             }
             22 => PeerRequest::EnterBarrier(take_announcement(&mut rest)?),
             3 => PeerRequest::Announced,
-            4 => PeerRequest::Transactions,
+            4 if rest.is_empty() => PeerRequest::Transactions,
+            4 => PeerRequest::TransactionSummaries,
             5 => PeerRequest::Owners,
             20 => PeerRequest::AdvisoryLocks,
             21 => PeerRequest::CountSessions { role: take_oid(&mut rest)?, database: take_oid(&mut rest)? },
@@ -102,6 +105,8 @@ impl PeerResponse {
                 out.push(4);
                 put_uint(&mut out, list.len() as u64);
                 list.iter().for_each(|transaction| put_transaction(&mut out, transaction));
+                // An older release neither writes nor reads these counts.
+                list.iter().for_each(|transaction| put_uint(&mut out, transaction.unlisted_locks));
             }
             PeerResponse::Owners(list) => {
                 out.push(5);
@@ -152,7 +157,12 @@ impl PeerResponse {
             }
             4 => {
                 let count = take_uint(&mut rest)?;
-                PeerResponse::Transactions((0..count).map(|_| take_transaction(&mut rest)).collect::<Option<_>>()?)
+                let mut list: Vec<TransactionRow> =
+                    (0..count).map(|_| take_transaction(&mut rest)).collect::<Option<_>>()?;
+                for transaction in &mut list {
+                    transaction.unlisted_locks = take_uint(&mut rest).unwrap_or(0);
+                }
+                PeerResponse::Transactions(list)
             }
             5 => {
                 let count = take_uint(&mut rest)?;
@@ -235,6 +245,7 @@ fn take_transaction(rest: &mut &[u8]) -> Option<TransactionRow> {
         query,
         buffered_bytes,
         locks,
+        unlisted_locks: 0,
         uses,
     })
 }
@@ -316,6 +327,9 @@ mod tests {
             assert_eq!(PeerRequest::decode(&bytes), Some(request));
             assert!((0..bytes.len()).all(|end| PeerRequest::decode(&bytes[..end]).is_none()), "truncated");
         }
+        let summaries = PeerRequest::TransactionSummaries.encode();
+        assert!(summaries.starts_with(&PeerRequest::Transactions.encode()), "an older release understands it");
+        assert_eq!(PeerRequest::decode(&summaries), Some(PeerRequest::TransactionSummaries));
         let transaction = TransactionRow {
             node: NodeId(2),
             session: 2 << 22 | 7,
@@ -328,6 +342,7 @@ mod tests {
             query: "select 'ü'".into(),
             buffered_bytes: 1 << 40,
             locks: vec![(Key::from("k\0"), LockMode::KeyShare), (Key::MIN, LockMode::AccessExclusive)],
+            unlisted_locks: 300,
             uses: vec![(Oid(16_384), LockMode::RowExclusive)],
         };
         let other = TransactionRow { started: None, locks: Vec::new(), uses: Vec::new(), ..transaction.clone() };
