@@ -44,6 +44,10 @@ impl BlockKeys {
         self.prefix.len() + self.suffixes.bytes()
     }
 
+    pub fn get(&self, row: usize) -> Vec<u8> {
+        [&self.prefix[..], self.suffixes.get(row)].concat()
+    }
+
     pub fn try_for_each<E>(&self, mut visit: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
         let mut key = self.prefix.clone();
         (0..self.rows()).try_for_each(|row| {

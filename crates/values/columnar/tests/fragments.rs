@@ -174,7 +174,7 @@ fn by_blocks(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
         for row in rows {
             block.push(&[], &stored(row))?;
         }
-        reducer.add(&block.finish()?)?;
+        assert_eq!(reducer.add_until_full(&block.finish()?)?, rows.len());
     }
     let Some(result) = reducer.finish()? else { return Ok(Vec::new()) };
     let (_, values) = Tuples::new(&result)?.take(fragment.width(), usize::MAX)?.unwrap();
@@ -344,4 +344,23 @@ fn a_patched_block_equals_one_that_is_decoded() {
             assert!(table.keys().enumerate().all(|(row, key)| keys.search(key) == (row, true)), "seed {seed}");
         }
     }
+}
+
+#[test]
+fn a_grouping_with_large_keys_stops_within_a_block() {
+    let long = Expr::Const {
+        value: Datum::parse(&"x".repeat(1 << 20), T::TEXT, &EvalContext::detached()).unwrap(),
+        ty: T::TEXT,
+    };
+    let keys = vec![Expr::Column { index: column_of(T::INT4), ty: T::INT4 }, long];
+    let fragment = fragment(None, Reduction::Aggregate { keys, calls: Vec::new() });
+    let mut block = BlockBuilder::new(&fragment.program.layout);
+    for number in 0..100 {
+        let mut row = vec![Datum::Null; COLUMNS.len()];
+        row[column_of(T::INT4)] = Datum::Int4(number);
+        block.push(&[], &stored(&row)).unwrap();
+    }
+    let mut reducer = Reducer::new(&fragment).unwrap();
+    let added = reducer.add_until_full(&block.finish().unwrap()).unwrap();
+    assert!((16..=32).contains(&added) && reducer.is_full(), "{added}");
 }

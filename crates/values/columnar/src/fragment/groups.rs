@@ -4,12 +4,18 @@ use functions::{Accumulator, Aggregate, Expr};
 use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
 use types::word::Kind;
-use types::{EvalContext, Row, rows, stored};
+use types::{Datum, EvalContext, Row, rows, stored};
 
 use crate::{Evaluator, RowIndex, Vector, Words};
 
 /// With at most this many groups, the rows of a block are ordered by group, so that each group has one run.
 const CLUSTERED_GROUPS_MAX: usize = 256;
+
+/// Groups of this size are full, and one step adds about as much at most. Twice this fits into a message between nodes.
+const BYTES_MAX: usize = 16 << 20;
+
+/// The rows of the first step if keys are computed, and so may be far larger than the rows.
+const SAMPLE_ROWS: usize = 4;
 
 /// The groups, in order of first appearance.
 pub(super) struct Groups {
@@ -19,31 +25,59 @@ pub(super) struct Groups {
     states: Vec<Accumulator>,
     /// The state of each call in a new group.
     initial: Vec<Accumulator>,
+    /// The size of the keys, and of the states as they began.
+    bytes: usize,
 }
 
 impl Groups {
     pub fn new(keys: &[Expr], calls: &[Aggregate]) -> SqlResult<Groups> {
         let index = KeyIndex::new(keys.iter().map(Expr::ty).collect());
         let initial = calls.iter().map(Accumulator::new).collect::<SqlResult<_>>()?;
-        Ok(Groups { index, keys: Row::new(), states: Vec::new(), initial })
+        Ok(Groups { index, keys: Row::new(), states: Vec::new(), initial, bytes: 0 })
     }
 
     pub fn len(&self) -> usize {
         self.index.count()
     }
 
-    pub fn add(
+    pub fn is_full(&self) -> bool {
+        self.bytes >= BYTES_MAX
+    }
+
+    /// Adds rows in steps until the groups are full, and returns their count. It adds at least one.
+    pub fn add_until_full(
         &mut self,
         keys: &[Expr],
         calls: &[Aggregate],
         eval: Evaluator<'_>,
-        rows: Vec<RowIndex>,
-    ) -> SqlResult<()> {
-        let keys = keys.iter().map(|key| eval.values(key, &rows)).collect::<SqlResult<Vec<Vector>>>()?;
+        rows: &[RowIndex],
+    ) -> SqlResult<usize> {
+        let mut added = 0;
+        while added < rows.len() && (added == 0 || !self.is_full()) {
+            let step = self.step_rows(keys).min(rows.len() - added);
+            self.add(keys, calls, eval, &rows[added..added + step])?;
+            added += step;
+        }
+        Ok(added)
+    }
+
+    /// The rows of one step, each of which may begin a group of the average size.
+    fn step_rows(&self, keys: &[Expr]) -> usize {
+        let group_bytes = match self.bytes.checked_div(self.len()) {
+            _ if keys.is_empty() => return usize::MAX,
+            Some(average) => average,
+            None if keys.iter().all(|key| matches!(key, Expr::Column { .. })) => size_of_val(&self.initial[..]),
+            None => return SAMPLE_ROWS,
+        };
+        (BYTES_MAX / group_bytes.max(1)).max(1)
+    }
+
+    pub fn add(&mut self, keys: &[Expr], calls: &[Aggregate], eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
+        let keys = keys.iter().map(|key| eval.values(key, rows)).collect::<SqlResult<Vec<Vector>>>()?;
         let groups = self.groups_of(&keys, rows.len());
         let (rows, groups) = match self.len() {
-            count @ 2..=CLUSTERED_GROUPS_MAX => clustered(&rows, &groups, count),
-            _ => (rows, groups),
+            count @ 2..=CLUSTERED_GROUPS_MAX => clustered(rows, &groups, count),
+            _ => (rows.to_vec(), groups),
         };
         for (number, call) in calls.iter().enumerate() {
             match &call.filter {
@@ -81,6 +115,8 @@ impl Groups {
         if is_new {
             interrupt::checkpoint();
             self.states.extend_from_slice(&self.initial);
+            self.bytes +=
+                self.keys[start..].iter().map(Datum::heap_bytes).sum::<usize>() + size_of_val(&self.initial[..]);
         } else {
             self.keys.truncate(start);
         }

@@ -1,7 +1,7 @@
 //! Runs a fragment over the blocks of one page.
 //!
-//! The groups of one block can be far larger than its rows, and no budget is charged for them. The work therefore runs in an
-//! [`interrupt::scope`], which fails with 53200 when the node runs out of memory.
+//! The groups of one block can be far larger than its rows, and no budget is charged for them. A page may therefore end
+//! within a block. The work also runs in an [`interrupt::scope`], which fails with 53200 when the node runs out of memory.
 
 use functions::{Accumulator, Aggregate, Expr, SortKey};
 use interrupt::never_cancelled;
@@ -43,6 +43,16 @@ impl<'f> Reducer<'f> {
 
     /// Adds the next rows of the scan, which have the layout of the fragment's program.
     pub fn add(&mut self, block: &Block) -> SqlResult<()> {
+        self.add_rows(block, false).map(drop)
+    }
+
+    /// Like [`Reducer::add`], but stops when the groups have become large. Returns the count of leading rows that it has added,
+    /// which is zero only for an empty block.
+    pub fn add_until_full(&mut self, block: &Block) -> SqlResult<usize> {
+        self.add_rows(block, true)
+    }
+
+    fn add_rows(&mut self, block: &Block, may_stop: bool) -> SqlResult<usize> {
         let program = &self.fragment.program;
         let ctx = EvalContext::new(&program.settings, &PushedDown)
             .with_params(&program.params)
@@ -52,11 +62,11 @@ impl<'f> Reducer<'f> {
             rows = filter.select(block.columns[*column].gather(&rows)?, &rows);
         }
         interrupt::scope(&never_cancelled, || {
-            self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
+            self.reduce(eval, &rows, may_stop).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
         })
     }
 
-    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
+    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex], may_stop: bool) -> SqlResult<usize> {
         let mut rows = match &self.fragment.program.filter {
             Some(filter) => eval.filter(filter, rows)?,
             None => rows.to_vec(),
@@ -64,16 +74,18 @@ impl<'f> Reducer<'f> {
         if let Some(partition) = self.fragment.partition.as_ref().filter(|_| !rows.is_empty()) {
             rows = partition.select(eval, &rows)?;
         }
-        self.passed += rows.len() as u64;
+        let mut added = rows.len();
         match &mut self.state {
-            _ if rows.is_empty() => Ok(()),
-            State::Aggregate { keys, calls, groups } => groups.add(keys, calls, eval, rows),
-            State::TopN { keys, limit, best } => best.add(keys, *limit, eval, &rows),
-            State::Rows { is_wanted, tuples } => {
-                put_rows(eval.block, &rows, is_wanted, tuples);
-                Ok(())
+            _ if rows.is_empty() => {}
+            State::Aggregate { keys, calls, groups } if may_stop => {
+                added = groups.add_until_full(keys, calls, eval, &rows)?
             }
+            State::Aggregate { keys, calls, groups } => groups.add(keys, calls, eval, &rows)?,
+            State::TopN { keys, limit, best } => best.add(keys, *limit, eval, &rows)?,
+            State::Rows { is_wanted, tuples } => put_rows(eval.block, &rows, is_wanted, tuples),
         }
+        self.passed += added as u64;
+        Ok(rows.get(added).map_or(eval.block.len, |row| usize::from(*row)))
     }
 
     /// Evaluates the expressions row by row, to find the error that comes first in that order.
@@ -97,6 +109,7 @@ impl<'f> Reducer<'f> {
     /// Whether the result should be sent before more rows are added.
     pub fn is_full(&self) -> bool {
         let (tuples, bytes) = match &self.state {
+            State::Aggregate { groups, .. } if groups.is_full() => return true,
             State::Aggregate { groups, .. } => (groups.len(), 0),
             State::TopN { .. } => (0, 0),
             State::Rows { tuples, .. } => (self.passed as usize, tuples.len()),

@@ -127,6 +127,15 @@ impl<'r> BlockReader<'r> {
         Ok(Block { len: patch.as_ref().map_or(rows, Patch::rows), columns })
     }
 
+    /// Makes the rows of the last block unread from `position` on, which counts the rows of [`BlockReader::wanted_columns`].
+    pub fn rewind(&mut self, stored: &SpanBlock, overlay: &[ChangedRow<'_>], position: usize) {
+        let key = Key::from(Patch::new(&stored.keys, 0..stored.keys.rows(), overlay).keys().get(position));
+        match self.is_reverse {
+            true => self.unread.end = key.successor(),
+            false => self.unread.start = key,
+        }
+    }
+
     /// The unread part of a cached block as the reader sees it. `None` if it is better decoded again.
     fn reuse(&mut self, mut block: SpanBlock) -> KvResult<Option<SpanBlock>> {
         let (span, at, cached_at) = (block.span.intersection(&self.unread), self.page.read.at, block.at());

@@ -94,8 +94,12 @@ impl Page<'_> {
             let Some(stored) = blocks.next_block()? else { break };
             let (own, later) = overlay.split_at(overlay.partition_point(|(key, _)| stored.span.contains(key)));
             let block = blocks.wanted_columns(&stored, own)?;
-            (rows, overlay) = (rows + block.len, later);
-            reducer.add(&block).map_err(evaluation_error)?;
+            let added = reducer.add_until_full(&block).map_err(evaluation_error)?;
+            (rows, overlay) = (rows + added, later);
+            if added < block.len {
+                blocks.rewind(&stored, own, added);
+                break;
+            }
             if reducer.is_full() || blocks.bytes_read() >= bytes_max || env.now().since(began) >= time_max {
                 break;
             }
