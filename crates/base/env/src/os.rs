@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::Notify;
+use tokio::task::JoinHandle;
 
 use crate::task_priority::{OF_THREAD, TaskPriority};
 use crate::workers::{low_priority_runtime, supervised};
@@ -98,8 +99,7 @@ impl Host for Os {
 
     /// The runtime of a dedicated thread has its own pool.
     fn reserved(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        let job = tokio::task::spawn_blocking(work);
-        Box::pin(async move { job.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())) })
+        Box::pin(completion_of(tokio::task::spawn_blocking(work)))
     }
 
     fn busy_time(&self) -> Duration {
@@ -114,14 +114,7 @@ impl Host for Os {
             TaskPriority::Normal => &self.runtime,
             TaskPriority::Low => low_priority_runtime(),
         };
-        let job = runtime.spawn_blocking(move || interrupt::Account::default().charge(work));
-        Box::pin(async move {
-            if let Err(error) = job.await
-                && error.is_panic()
-            {
-                std::panic::resume_unwind(error.into_panic());
-            }
-        })
+        Box::pin(completion_of(runtime.spawn_blocking(move || interrupt::Account::default().charge(work))))
     }
 
     /// A thread cannot raise its priority again, so the work gets one of its own.
@@ -139,5 +132,34 @@ impl Host for Os {
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         }))
+    }
+}
+
+/// Waits for a blocking job and passes on its panic. A runtime that shuts down discards the jobs that have not begun. Their
+/// results never come, so the caller waits until it is dropped too.
+async fn completion_of(job: JoinHandle<()>) {
+    match job.await.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(()) => {}
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        Err(Err(_discarded)) => std::future::pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use crate::{Env, Priority};
+
+    #[test]
+    fn work_that_a_stopping_runtime_discards_does_not_panic_its_caller() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let handle = runtime.handle().clone();
+        drop(runtime);
+        let _context = handle.enter();
+        let env = Env::os();
+        for priority in [Priority::Normal, Priority::Background, Priority::Reserved] {
+            assert_eq!(env.blocking_at(priority, || 1).now_or_never(), None);
+        }
     }
 }
