@@ -78,6 +78,9 @@ impl Binder<'_> {
         self.record_function(&found.function, at);
         self.record_argument_casts(call, &found, &args);
         let mut order_by = self.in_clause(clause, |binder| binder.sort_keys(&call.order_by))?;
+        if call.distinct {
+            self.check_grouped_order(&call.order_by, order_by.iter(), args.iter())?;
+        }
         let subqueries = &self.level().pending.subqueries;
         let position = |key: &SortKey| {
             args.iter().position(|arg| same_value(arg, &key.expr, subqueries) || settles_to(arg, &key.expr))

@@ -19,6 +19,11 @@ impl Binder<'_> {
         self.expansion.stored.as_ref().is_some_and(|query| query.choices.is_none())
     }
 
+    /// Whether the text being bound is a stored query. It must stay valid even if it would be refused as a new one.
+    pub(super) fn is_stored(&self) -> bool {
+        self.expansion.stored.is_some() || self.environment.is_unbound_view
+    }
+
     pub(super) fn record_operator(&mut self, operator: &Operator, at: At) {
         let (Some(recorder), oid) = (&mut self.recorder, operator.oid) else { return };
         if operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {

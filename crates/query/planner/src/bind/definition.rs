@@ -156,7 +156,8 @@ impl catalog::Converter for TextConverter {
     }
 
     fn query(&self, catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<StoredQuery> {
-        let (_, mut query) = bind_view(Environment::new(catalog, path, text))?;
+        let environment = Environment { is_unbound_view: true, ..Environment::new(catalog, path, text) };
+        let (_, mut query) = bind_view(environment)?;
         // It remains a query of an earlier release, which has determined the types of the view's columns.
         query.choices = None;
         Ok(query)

@@ -26,6 +26,8 @@ pub struct Environment<'a> {
     pub(super) expands_target_views: bool,
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
+    /// The source is a view that an earlier release has stored without bindings.
+    pub(super) is_unbound_view: bool,
     pub(super) session: Option<EvalContext<'a>>,
     /// The arguments of [`Environment::fix_literals_in`].
     pub(super) literal_context: Option<(EvalContext<'a>, bool)>,
@@ -58,6 +60,7 @@ impl<'a> Environment<'a> {
             expands_target_views: true,
             cancellation: &|| Ok(()),
             bindings: None,
+            is_unbound_view: false,
             session: None,
             literal_context: None,
         }

@@ -55,6 +55,7 @@ mod literal;
 mod lookup;
 mod operator;
 mod ordered_set;
+mod ordering;
 mod pending;
 mod placeholder;
 mod policy;

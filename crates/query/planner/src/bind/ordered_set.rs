@@ -34,7 +34,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         // Earlier releases ignored the keyword, and their views must keep working.
-        if call.distinct && self.expansion.stored.is_none() {
+        if call.distinct && !self.is_stored() {
             return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "cannot use DISTINCT with WITHIN GROUP"));
         }
         let known_slots = self.known_slots();

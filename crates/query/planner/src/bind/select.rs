@@ -120,6 +120,10 @@ impl Binder<'_> {
         self.named_windows(&select.windows)?;
         let mut upper = self.upper(select, around)?;
         let mut grouping = self.group_by(select, &mut upper.targets)?;
+        let is_distinct = matches!(select.distinct, Distinctness::Distinct);
+        let distinct = upper.targets.iter().filter(|_| is_distinct).map(|target| &target.expr);
+        let compared = distinct.chain(upper.distinct_on.iter().map(|(expr, _)| expr)).chain(&grouping.keys);
+        self.check_grouped_order(around.order_by, upper.order_by.iter().map(|(key, _)| key), compared)?;
         self.late.supply(&mut plan);
         let mut pending = std::mem::take(&mut self.level().pending);
         let has_aggregates = !pending.aggregates.is_empty() || !pending.groupings.is_empty();
@@ -192,7 +196,7 @@ impl Binder<'_> {
             let (expr, position) = self.clause_item(&item.expr, &mut targets, Clause::OrderBy)?;
             let ty = expr.ty();
             let key = self.sort_key(item, expr)?;
-            // A key that USING has given another collation is no longer the output column.
+            // A key that USING has given another type or collation is no longer the output column.
             let position = position.filter(|_| key.expr.ty() == ty);
             order_by.push((key, position));
         }

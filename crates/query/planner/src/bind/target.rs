@@ -1,15 +1,14 @@
 //! Select lists and RETURNING: their expressions and column names, and the references to them in ORDER BY and GROUP BY.
 
-use functions::{Expr, SortKey};
-use types::{Collation, Oid, SqlType, operators};
+use functions::Expr;
+use types::Oid;
 
 use super::Binder;
-use super::collation::under_collation;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, Direction, ExprKind, OrderItem, column_name};
+use syntax::ast::{self, ExprKind, column_name};
 
 /// PostgreSQL's limit (MaxTupleAttributeNumber).
 const COLUMNS_MAX: usize = 1664;
@@ -139,68 +138,5 @@ impl Binder<'_> {
             }
             _ => Ok(None),
         }
-    }
-
-    /// Sort keys that are plain expressions (in aggregates and windows).
-    pub(super) fn sort_keys(&mut self, items: &[OrderItem]) -> SqlResult<Vec<SortKey>> {
-        items
-            .iter()
-            .map(|item| {
-                let bound = self.expr(&item.expr)?;
-                let bound = self.settle(bound, item.expr.at)?;
-                self.sort_key(item, bound)
-            })
-            .collect()
-    }
-
-    pub(super) fn sort_key(&self, item: &OrderItem, mut expr: Expr) -> SqlResult<SortKey> {
-        if let Direction::Using(operator) = &item.direction {
-            self.check_operator_schema(operator, expr.ty(), item.expr.at)?;
-        }
-        let descending = match &item.direction {
-            Direction::Default | Direction::Ascending => false,
-            Direction::Descending => true,
-            Direction::Using(operator) => match operator.symbol.as_str() {
-                "<" => false,
-                ">" => true,
-                // The pattern operators compare bytes, whatever the collation.
-                symbol @ ("~<~" | "~>~") => {
-                    let ty = expr.ty();
-                    self.find_operator(symbol.into(), Some(ty), ty, item.expr.at)?;
-                    if ty.collation.is_linguistic() {
-                        expr = under_collation(expr, Collation::C);
-                    }
-                    symbol == "~>~"
-                }
-                symbol @ ("*<" | "*>") => {
-                    let message = format!("ordering rows by their binary images with {symbol} is not supported");
-                    return Err(self.error_at(item.expr.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
-                }
-                symbol => return Err(self.not_an_ordering(symbol, item.expr.at)),
-            },
-        };
-        self.require_ordering(expr.ty(), item.expr.at)?;
-        Ok(SortKey { expr, descending, nulls_first: item.nulls_first.unwrap_or(descending) })
-    }
-
-    /// Fails unless the schema in `USING OPERATOR(schema.<)` has that operator from an extension. A user's operator belongs to
-    /// no operator family.
-    fn check_operator_schema(&self, written: &ast::OperatorName, ty: SqlType, at: ast::At) -> SqlResult<()> {
-        // Earlier releases ignored the qualifier, and their views must keep working.
-        if self.expansion.stored.is_some() || written.schema.as_ref().is_none_or(|schema| schema.text == "pg_catalog") {
-            return Ok(());
-        }
-        let found = self.find_operator(written.into(), Some(ty), ty, at)?;
-        if operators::by_oid(found.operator.oid).is_some() {
-            Ok(())
-        } else {
-            Err(self.not_an_ordering(&written.symbol, at))
-        }
-    }
-
-    fn not_an_ordering(&self, symbol: &str, at: ast::At) -> SqlError {
-        let message = format!("operator {symbol} is not a valid ordering operator");
-        let hint = "Ordering operators must be \"<\" or \">\" members of btree operator families.";
-        self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message).with_hint(hint)
     }
 }

@@ -148,6 +148,7 @@ impl Binder<'_> {
                 partition_by.push(bound);
             }
             order_by.extend(binder.sort_keys(&spec.order_by)?);
+            binder.check_grouped_order(&spec.order_by, order_by.iter(), partition_by.iter())?;
             let frame = binder.frame(spec, &order_by)?;
             Ok((partition_by, order_by, frame))
         })

@@ -130,8 +130,8 @@ pub enum Direction {
     Default,
     Ascending,
     Descending,
-    /// `USING <`
-    Using(OperatorName),
+    /// `USING <`, with the position of the operator.
+    Using(OperatorName, At),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -213,7 +213,12 @@ impl Parser<'_> {
 
     fn order_item(&mut self) -> SyntaxResult<OrderItem> {
         let expr = self.expression()?;
-        let direction = if self.take_kw(Kw::Using) { Direction::Using(self.operator()?) } else { self.direction() };
+        let direction = if self.take_kw(Kw::Using) {
+            let at = self.at();
+            Direction::Using(self.operator()?, at)
+        } else {
+            self.direction()
+        };
         Ok(OrderItem { expr, direction, nulls_first: self.nulls_order()? })
     }
 

@@ -120,7 +120,7 @@ impl QueryWriter<'_> {
     }
 
     /// The operator `symbol` of the construct at `at`. BETWEEN has one binding for both of its operators.
-    fn operator(&self, symbol: &str, at: At) -> String {
+    pub(super) fn operator(&self, symbol: &str, at: At) -> String {
         let bound = match self.referent(at) {
             Some(Referent::Operator(oid)) => self.deparser.symbol_beside(*oid, symbol),
             _ => None,

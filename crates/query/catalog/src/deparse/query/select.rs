@@ -6,6 +6,7 @@ use syntax::ast::{
     self, Cte, Direction, Distinctness, ExprKind, GroupItem, LockWait, OrderItem, Query, QueryBody, Select, SetKind,
     Target, column_name,
 };
+use types::operators;
 
 use super::naming::{NameCounts, columns_differ};
 use super::{LEVEL, QueryWriter, dotted, name_list};
@@ -344,16 +345,32 @@ impl QueryWriter<'_> {
     pub(super) fn order_by(&mut self, items: &[OrderItem], outputs: &[Output]) {
         self.separated(items, ", ", |writer, item| {
             writer.key(&item.expr, outputs);
-            let is_descending = item.direction == Direction::Descending;
-            match &item.direction {
-                Direction::Using(operator) => writer.push(format!(" USING {}", operator.symbol)),
-                _ => writer.push_if(is_descending, " DESC"),
+            let (is_descending, using) = match &item.direction {
+                Direction::Using(operator, at) => {
+                    (operator.symbol.contains('>'), writer.ordering_operator(&operator.symbol, *at))
+                }
+                direction => (*direction == Direction::Descending, None),
+            };
+            match &using {
+                Some(operator) => writer.push(format!(" USING {operator}")),
+                None => writer.push_if(is_descending, " DESC"),
             }
-            let is_implied = |first: &bool| *first == is_descending && !matches!(item.direction, Direction::Using(_));
+            let is_implied = |first: &bool| *first == is_descending && using.is_none();
             if let Some(first) = item.nulls_first.filter(|first| !is_implied(first)) {
                 writer.push(if first { " NULLS FIRST" } else { " NULLS LAST" });
             }
         });
+    }
+
+    /// The operator of `USING`. It is `None` for the default order of the type, which no search path can change.
+    fn ordering_operator(&self, symbol: &str, at: ast::At) -> Option<String> {
+        match self.referent(at) {
+            // The binder records one of PostgreSQL's own operators only if the value's type has another one of that name.
+            Some(Referent::Operator(oid)) if operators::by_oid(*oid).is_some_and(|it| it.extension.is_none()) => {
+                Some(format!("OPERATOR(pg_catalog.{symbol})"))
+            }
+            _ => symbol.starts_with('~').then(|| self.operator(symbol, at)),
+        }
     }
 
     fn tail(&mut self, query: &Query, outputs: &[Output]) {
