@@ -125,9 +125,16 @@ impl Binder<'_> {
             }
         }
         let overload = found.as_ref().ok().map(|found| &found.function);
-        if overload.is_none_or(|function| matches!(function, Function::User(_)) && call.arg_names.is_empty())
-            && let Some(range) = self.range_constructor(name, &args, call.variadic, overload, at)?
-        {
+        // A constructor has no named parameters. Earlier releases ignored the names and the clauses of an aggregate, and
+        // their views must keep working.
+        let may_construct = match overload {
+            Some(function) => matches!(function, Function::User(_)) && call.arg_names.is_empty(),
+            None => call.arg_names.is_empty() || self.is_stored(),
+        };
+        if may_construct && let Some(range) = self.range_constructor(name, &args, call.variadic, overload, at)? {
+            if !self.is_stored() {
+                self.refuse_aggregate_syntax(call, name.name, at)?;
+            }
             return Ok(Called::Other(range));
         }
         let found = found?;
