@@ -21,6 +21,9 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     if let Some(name) = list.unknown(ATTRIBUTES).next() {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("type attribute \"{name}\" not recognized")));
     }
+    if list.has_duplicates() {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+    }
     let subtype = list
         .ty(editor, "subtype")?
         .ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "type attribute \"subtype\" is required"))?;

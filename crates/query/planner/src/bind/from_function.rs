@@ -64,6 +64,10 @@ impl Binder<'_> {
     }
 
     fn table_functions(&mut self, written: &ast::FunctionsRef) -> SqlResult<Vec<TableFunction>> {
+        if let Some(at) = written.second_definitions.filter(|_| !self.is_stored()) {
+            let message = "multiple column definition lists are not allowed for the same function";
+            return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
+        }
         let mut functions = Vec::with_capacity(written.calls.len());
         for function in &written.calls {
             match &function.expr.kind {

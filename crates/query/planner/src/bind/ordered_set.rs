@@ -33,9 +33,13 @@ impl Binder<'_> {
         overloads: &[Function],
         at: ast::At,
     ) -> SqlResult<Expr> {
-        // Earlier releases ignored the keyword, and their views must keep working.
+        // Earlier releases ignored these clauses, and their views must keep working.
         if call.distinct && !self.is_stored() {
             return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "cannot use DISTINCT with WITHIN GROUP"));
+        }
+        if let Some(at) = call.replaced_order.filter(|_| !self.is_stored()) {
+            let message = "cannot use multiple ORDER BY clauses with WITHIN GROUP";
+            return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
         }
         let known_slots = self.known_slots();
         let (direct, mut keys) = self.in_clause(Clause::AggregateArguments, |binder| {

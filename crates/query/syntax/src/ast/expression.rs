@@ -156,6 +156,8 @@ pub struct Call {
     pub variadic: bool,
     pub order_by: Vec<OrderItem>,
     pub within_group: bool,
+    /// The position of an ORDER BY among the arguments that WITHIN GROUP has replaced. Only a stored query may have one.
+    pub replaced_order: Option<At>,
     pub filter: Option<Expr>,
     pub over: Option<WindowSpec>,
     /// Written in SQL's own syntax (`EXTRACT(… FROM …)`, `x AT TIME ZONE y`), not as a call.
@@ -240,6 +242,7 @@ impl Call {
             variadic: false,
             order_by: Vec::new(),
             within_group: false,
+            replaced_order: None,
             filter: None,
             over: None,
             sql_syntax: false,

@@ -181,6 +181,8 @@ pub struct FunctionsRef {
     pub calls: Vec<FunctionRef>,
     pub ordinality: bool,
     pub alias: Option<Alias>,
+    /// The position of a column definition list that has replaced the function's own. Only a stored query may have one.
+    pub second_definitions: Option<At>,
     pub at: At,
 }
 

@@ -20,6 +20,7 @@ impl Parser<'_> {
         let mut call = self.plain_call(name)?;
         if self.take_kws(&[Kw::Within, Kw::Group]) {
             self.expect(TokenKind::LeftParen)?;
+            call.replaced_order = call.order_by.first().map(|item| item.expr.at);
             call.order_by = self.order_by()?;
             call.within_group = true;
             self.expect(TokenKind::RightParen)?;

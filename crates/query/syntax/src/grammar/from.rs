@@ -147,7 +147,8 @@ impl Parser<'_> {
     }
 
     fn functions(&mut self, calls: Vec<FunctionRef>, lateral: bool, at: At) -> SyntaxResult<TableRef> {
-        let mut functions = FunctionsRef { lateral, calls, ordinality: false, alias: None, at };
+        let mut functions =
+            FunctionsRef { lateral, calls, ordinality: false, alias: None, second_definitions: None, at };
         functions.ordinality = self.take_kws(&[Kw::With, Kw::Ordinality]);
         let with_as = self.take_kw(Kw::As);
         if with_as && self.peek() == TokenKind::LeftParen {
@@ -169,8 +170,10 @@ impl Parser<'_> {
     }
 
     fn define_columns(&mut self, functions: &mut FunctionsRef) -> SyntaxResult<()> {
+        let at = self.at();
         let columns = self.parenthesized(Self::attribute_definition)?;
         if let Some(call) = functions.calls.first_mut() {
+            functions.second_definitions = (!call.columns.is_empty()).then_some(at);
             call.columns = columns;
         }
         Ok(())

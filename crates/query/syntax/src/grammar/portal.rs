@@ -1,10 +1,10 @@
 //! Grammar of prepared statements and cursors.
 
-use crate::SyntaxResult;
 use crate::ast::*;
 use crate::grammar::Parser;
 use crate::keyword::Kw;
 use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
     pub(crate) fn prepare(&mut self) -> SyntaxResult<Utility> {
@@ -36,16 +36,22 @@ impl Parser<'_> {
     pub(crate) fn declare(&mut self) -> SyntaxResult<Utility> {
         self.expect_kw(Kw::Declare)?;
         let name = self.name()?;
-        let (mut binary, mut scroll, mut hold) = (false, None, false);
+        let (mut binary, mut scroll, mut insensitive, mut hold) = (false, None, None, false);
         loop {
-            if self.take_kw(Kw::Binary) {
+            let (option, value, pair) = if self.take_kw(Kw::Binary) {
                 binary = true;
-            } else if self.take_kws(&[Kw::No, Kw::Scroll]) {
-                scroll = Some(false);
-            } else if self.take_kw(Kw::Scroll) {
-                scroll = Some(true);
-            } else if !self.take_kw(Kw::Insensitive) && !self.take_kw(Kw::Asensitive) {
+                continue;
+            } else if self.is(Kw::Scroll) || self.is(Kw::No) && self.is_at(1, Kw::Scroll) {
+                (&mut scroll, !self.take_kw(Kw::No), "SCROLL and NO SCROLL")
+            } else if self.is_one_of(&[Kw::Insensitive, Kw::Asensitive]) {
+                (&mut insensitive, self.is(Kw::Insensitive), "ASENSITIVE and INSENSITIVE")
+            } else {
                 break;
+            };
+            self.advance();
+            if option.replace(value) == Some(!value) {
+                let message = format!("cannot specify both {pair}");
+                return Err(SyntaxError::new(sqlstate::INVALID_CURSOR_DEFINITION, message));
             }
         }
         self.expect_kw(Kw::Cursor)?;

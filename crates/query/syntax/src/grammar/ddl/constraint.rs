@@ -6,6 +6,20 @@ use crate::keyword::Kw;
 use crate::lexer::TokenKind;
 use crate::{SyntaxError, SyntaxResult};
 
+/// The `[NOT] DEFERRABLE` and `INITIALLY` clauses that a constraint has so far.
+#[derive(Clone, Copy, Default)]
+struct DeferralClauses {
+    deferrable: Option<bool>,
+    initially_deferred: Option<bool>,
+}
+
+impl DeferralClauses {
+    fn deferral(self) -> Deferral {
+        let initially_deferred = self.initially_deferred.unwrap_or(false);
+        Deferral { deferrable: self.deferrable.unwrap_or(initially_deferred), initially_deferred }
+    }
+}
+
 impl Parser<'_> {
     pub(crate) fn begins_table_constraint(&self) -> bool {
         self.is_one_of(&[Kw::Constraint, Kw::Check, Kw::Unique, Kw::Primary, Kw::Foreign, Kw::Not])
@@ -15,6 +29,7 @@ impl Parser<'_> {
     /// `ColQualList`: the collation and constraints of a column or domain.
     pub(crate) fn column_qualifiers(&mut self) -> SyntaxResult<(Option<Vec<Name>>, Vec<ColumnConstraint>)> {
         let (mut collation, mut constraints) = (None::<Vec<Name>>, Vec::new());
+        let mut clauses = DeferralClauses::default();
         loop {
             if self.is(Kw::Collate) {
                 if collation.is_some() {
@@ -23,14 +38,19 @@ impl Parser<'_> {
                 collation = self.collate_clause()?;
             } else if let Some(constraint) = self.column_constraint()? {
                 constraints.push(constraint);
-            } else if !self.constraint_attribute(&mut constraints)? {
+                clauses = DeferralClauses::default();
+            } else if !self.constraint_attribute(&mut constraints, &mut clauses)? {
                 return Ok((collation, constraints));
             }
         }
     }
 
     /// DEFERRABLE and the like after the constraint that they belong to.
-    fn constraint_attribute(&mut self, constraints: &mut [ColumnConstraint]) -> SyntaxResult<bool> {
+    fn constraint_attribute(
+        &mut self,
+        constraints: &mut [ColumnConstraint],
+        clauses: &mut DeferralClauses,
+    ) -> SyntaxResult<bool> {
         let at = self.at();
         if let Some(enforced) = self.enforcement() {
             use ColumnConstraintKind::{Check, References};
@@ -46,8 +66,7 @@ impl Parser<'_> {
                 None => Ok(true),
             };
         }
-        let mut deferral = constraints.last().map_or(Deferral::default(), |last| last.deferral);
-        if !self.deferral_word(&mut deferral)? {
+        if !self.deferral_word(clauses, false)? {
             return Ok(false);
         }
         let is_key = |kind: &ColumnConstraintKind| {
@@ -55,7 +74,7 @@ impl Parser<'_> {
             matches!(kind, PrimaryKey { .. } | Unique { .. } | References(_))
         };
         match constraints.last_mut().filter(|last| is_key(&last.kind)) {
-            Some(last) => last.deferral = deferral,
+            Some(last) => last.deferral = clauses.deferral(),
             None => return Err(self.error_at("misplaced DEFERRABLE clause", at)),
         }
         Ok(true)
@@ -85,10 +104,10 @@ impl Parser<'_> {
 
     /// The attributes after ALTER CONSTRAINT. Without any, the constraint becomes NOT DEFERRABLE.
     pub(crate) fn constraint_change(&mut self) -> SyntaxResult<ConstraintChange> {
-        let (mut change, mut deferral) = (ConstraintChange::default(), Deferral::default());
+        let (mut change, mut clauses) = (ConstraintChange::default(), DeferralClauses::default());
         loop {
-            if self.deferral_word(&mut deferral)? {
-                change.deferral = Some(deferral);
+            if self.deferral_word(&mut clauses, true)? {
+                change.deferral = Some(clauses.deferral());
             } else if self.take_kw(Kw::Inherit) {
                 change.inherit = Some(true);
             } else if self.take_kws(&[Kw::No, Kw::Inherit]) {
@@ -103,37 +122,41 @@ impl Parser<'_> {
             }
         }
         if change.enforced.is_none() && change.inherit.is_none() {
-            change.deferral = Some(deferral);
+            change.deferral = Some(clauses.deferral());
         }
         Ok(change)
     }
 
-    fn deferral_word(&mut self, deferral: &mut Deferral) -> SyntaxResult<bool> {
+    /// `may_repeat` allows the same clause twice, as PostgreSQL does except in a column constraint.
+    fn deferral_word(&mut self, clauses: &mut DeferralClauses, may_repeat: bool) -> SyntaxResult<bool> {
         let at = self.at();
-        if self.take_kws(&[Kw::Not, Kw::Deferrable]) {
-            if deferral.initially_deferred || (self.is(Kw::Initially) && self.is_at(1, Kw::Deferred)) {
-                return Err(self.error_at("constraint declared INITIALLY DEFERRED must be DEFERRABLE", at));
-            }
-            *deferral = Deferral::default();
-        } else if self.take_kw(Kw::Deferrable) {
-            deferral.deferrable = true;
+        let (clause, value, kind) = if self.is(Kw::Deferrable) || self.is(Kw::Not) && self.is_at(1, Kw::Deferrable) {
+            let is_deferrable = !self.take_kw(Kw::Not);
+            self.advance();
+            (&mut clauses.deferrable, is_deferrable, "DEFERRABLE/NOT DEFERRABLE")
         } else if self.take_kw(Kw::Initially) {
-            deferral.initially_deferred = self.take_kw(Kw::Deferred);
-            if deferral.initially_deferred {
-                deferral.deferrable = true;
-            } else {
-                self.expect_kw(Kw::Immediate)?;
-            }
+            let is_deferred = self.either(Kw::Deferred, Kw::Immediate)?;
+            (&mut clauses.initially_deferred, is_deferred, "INITIALLY IMMEDIATE/DEFERRED")
         } else {
             return Ok(false);
+        };
+        let earlier = clause.replace(value);
+        if earlier.is_some() && !may_repeat {
+            return Err(self.error_at(format!("multiple {kind} clauses not allowed"), at));
+        }
+        if earlier == Some(!value) {
+            return Err(self.error_at("conflicting constraint properties", at));
+        }
+        if clauses.deferrable == Some(false) && clauses.initially_deferred == Some(true) {
+            return Err(self.error_at("constraint declared INITIALLY DEFERRED must be DEFERRABLE", at));
         }
         Ok(true)
     }
 
     pub(crate) fn deferral(&mut self) -> SyntaxResult<Deferral> {
-        let mut deferral = Deferral::default();
-        while self.deferral_word(&mut deferral)? {}
-        Ok(deferral)
+        let mut clauses = DeferralClauses::default();
+        while self.deferral_word(&mut clauses, true)? {}
+        Ok(clauses.deferral())
     }
 
     fn column_constraint(&mut self) -> SyntaxResult<Option<ColumnConstraint>> {
@@ -344,18 +367,17 @@ impl Parser<'_> {
     /// Adds the attributes that follow a table constraint.
     fn with_attributes(&mut self, mut constraint: TableConstraint) -> SyntaxResult<TableConstraint> {
         use TableConstraintKind as Kind;
-        let mut has_no_inherit = false;
+        let (mut has_no_inherit, mut clauses) = (false, DeferralClauses::default());
         loop {
             if self.take_kws(&[Kw::Not, Kw::Valid]) {
                 constraint.not_valid = true;
             } else if self.take_kws(&[Kw::No, Kw::Inherit]) {
                 has_no_inherit = true;
-            } else if !self.deferral_word(&mut constraint.deferral)?
-                && !self.enforcement_word(&mut constraint.enforced)?
-            {
+            } else if !self.deferral_word(&mut clauses, true)? && !self.enforcement_word(&mut constraint.enforced)? {
                 break;
             }
         }
+        constraint.deferral = clauses.deferral();
         let (kind, allowed): (&str, &[&str]) = match &constraint.kind {
             Kind::Check { .. } => ("CHECK", &["NOT VALID", "NO INHERIT", "ENFORCED", "NOT ENFORCED"]),
             Kind::NotNull { .. } => ("NOT NULL", &["NOT VALID", "NO INHERIT"]),

@@ -93,14 +93,18 @@ impl Parser<'_> {
         self.take_kw(Kw::With);
         let (mut schema, mut version, mut cascade) = (None, None, false);
         loop {
-            if self.take_kw(Kw::Schema) {
-                schema = Some(self.name()?);
+            let at = self.at();
+            let is_repeated = if self.take_kw(Kw::Schema) {
+                schema.replace(self.name()?).is_some()
             } else if self.take_kw(Kw::Version) {
-                version = Some(self.word_or_string()?.text);
+                version.replace(self.word_or_string()?.text).is_some()
             } else if self.take_kw(Kw::Cascade) {
-                cascade = true;
+                std::mem::replace(&mut cascade, true)
             } else {
                 return Ok(Ddl::CreateExtension { name, if_not_exists, schema, version, cascade });
+            };
+            if is_repeated {
+                return Err(self.error_at("conflicting or redundant options", at));
             }
         }
     }
