@@ -134,9 +134,7 @@ impl<R: Runtime> Program<R> {
         let parsed = syntax::parse(&fragment.sql)?.pop();
         let statement = parsed.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "missing SQL statement"))?.statement;
         // The parser has removed each INTO that assigns variables. Any other would create a table.
-        if let ast::Statement::Ddl(ddl) = &statement
-            && matches!(&**ddl, ast::Ddl::CreateTableAs(create) if create.is_select_into)
-        {
+        if is_select_into(&statement) {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "query is SELECT INTO, but it should be plain SELECT"));
         }
         let class = StatementClass::of(&statement);
@@ -279,4 +277,9 @@ impl Layout {
         self.catalog.as_ptr() == Arc::as_ptr(catalog)
             && arguments.iter().zip(&self.arguments).all(|(argument, ty)| argument.ty == *ty)
     }
+}
+
+pub(super) fn is_select_into(statement: &ast::Statement) -> bool {
+    let ast::Statement::Ddl(ddl) = statement else { return false };
+    matches!(&**ddl, ast::Ddl::CreateTableAs(create) if create.is_select_into)
 }

@@ -11,7 +11,7 @@ use types::{Collation, Datum, Row};
 use super::call_stack::SqlText;
 use super::flow::Flow;
 use super::interpreter::{Interpreter, Origin, RunningQuery};
-use super::program::StatementClass;
+use super::program::{StatementClass, is_select_into};
 use super::{OutputSlot, Parameters, RowShape, Rows, Runtime};
 use crate::BATCH_ROWS;
 
@@ -27,6 +27,8 @@ pub(super) struct ReadyStatement<R: Runtime> {
     /// Whether it is a query or changes rows, as opposed to a utility statement.
     sets_found: bool,
     is_write: bool,
+    /// It is a `SELECT … INTO` that creates a table.
+    is_select_into: bool,
 }
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
@@ -44,6 +46,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             origin,
             sets_found: matches!(prepared.class, StatementClass::Query | StatementClass::Write),
             is_write: matches!(prepared.class, StatementClass::Write),
+            is_select_into: false,
         })
     }
 
@@ -66,9 +69,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
         let ready = |parsed: syntax::ParsedStatement| {
             check_dynamic(&parsed.statement)?;
+            let is_select_into = is_select_into(&parsed.statement);
             let statement = self.runtime.prepare(text.clone(), parsed.statement, Parameters::Numbered(types.clone()));
             let (params, origin) = (params.clone(), Origin::Dynamic(text.clone()));
-            Ok(ReadyStatement { statement, params, origin, sets_found: false, is_write: false })
+            Ok(ReadyStatement { statement, params, origin, sets_found: false, is_write: false, is_select_into })
         };
         parsed.into_iter().map(ready).collect()
     }
@@ -135,6 +139,11 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             self.drain(&mut query).await?;
         }
         let Some(statement) = last else { return into.map_or(Ok(()), |_| Err(returns_no_data())) };
+        if statement.is_select_into {
+            let message = "EXECUTE of SELECT ... INTO is not implemented";
+            let hint = "You might want to use EXECUTE ... INTO or EXECUTE CREATE TABLE ... AS instead.";
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint));
+        }
         let (sets_found, is_write) = (statement.sets_found, statement.is_write);
         let mut query = self.start(statement).await?;
         if let Some(into) = into {
