@@ -40,6 +40,7 @@ fn set_text(cx: &StatementContext, catalog: &Catalog, name: &str, text: &str, lo
     if let Some(mode) = Modes::assigned_by(name, text)? {
         return transaction::set_modes(cx.session(), &[mode]);
     }
+    settings::check_objects(catalog, || cx.search_path(catalog), name, text)?;
     cx.state().settings(|settings| settings.set(catalog, name, text, local))
 }
 

@@ -203,6 +203,9 @@ impl Functions {
             ));
         }
         self.check_may_show(name)?;
+        if let Some(value) = value {
+            settings::check_objects(&self.catalog, || self.path().clone(), name, value).map_err(eval_error)?;
+        }
         self.state.keep_settings();
         self.state.note_transactional_change();
         let before = self.state.active();

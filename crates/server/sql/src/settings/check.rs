@@ -9,7 +9,7 @@ use super::value::Value;
 use crate::monitor::truncated;
 
 /// The limit for the text of a built-in setting. A list takes thirty times its length in memory, which is charged to no budget.
-const TEXT_BYTES_MAX: usize = 1 << 20;
+pub(super) const TEXT_BYTES_MAX: usize = 1 << 20;
 
 /// Fails if the setting cannot be changed at this point of a session.
 pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> {

@@ -6,6 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 
 use super::definition::{self, Context};
 use super::ids::IDS;
+use super::objects::TEXT_SEARCH_CONFIG;
 use super::{Identity, SettingId, Settings, Value};
 
 /// Fails with 42501 for a parameter that is reserved for superusers, unless SET on it was granted to the role.
@@ -37,9 +38,12 @@ pub(crate) fn is_confidential(name: &str) -> bool {
     definition::find(name).is_some_and(|id| id.definition().confidential)
 }
 
-/// True if changing this setting consults roles or privileges in the catalog.
+/// True if changing this setting consults roles, privileges or other objects in the catalog.
 pub(crate) fn needs_catalog(name: &str) -> bool {
-    definition::find(name).is_some_and(|id| id.is_reserved() || id.is_identity() || id.definition().confidential)
+    definition::find(name).is_some_and(|id| {
+        let definition = id.definition();
+        id.is_reserved() || id.is_identity() || definition.confidential || definition.name == TEXT_SEARCH_CONFIG
+    })
 }
 
 impl SettingId {
