@@ -33,10 +33,17 @@ fn shared_class_of(catalog: &Catalog, object: Oid) -> Option<Oid> {
 
 /// The comment on an object of this database, or on its column `sub`, with the system catalog that lists the object.
 pub fn description(catalog: &Catalog, database: Oid, object: Oid, sub: i16) -> Option<(Oid, &str)> {
-    match catalog.comment(object, sub) {
-        Some(text) => Some((class_of(catalog, database, object)?, text)),
-        None => BUILT_IN.get(&object).copied().filter(|_| sub == 0),
-    }
+    let stored = catalog.comment(object, sub).and_then(|text| Some((class_of(catalog, database, object)?, text)));
+    stored.or_else(|| built_in_description(catalog, database, object).filter(|_| sub == 0))
+}
+
+/// The comment on a built-in object. COMMENT ON stores it with that of the database, under the object's OID in place of a column
+/// number. An empty text there has removed it.
+fn built_in_description(catalog: &Catalog, database: Oid, object: Oid) -> Option<(Oid, &str)> {
+    let (class, default) = BUILT_IN.get(&object).copied()?;
+    let stored = i16::try_from(object.0).ok().and_then(|sub| catalog.comment(database, sub));
+    let text = stored.unwrap_or(default);
+    (!text.is_empty()).then_some((class, text))
 }
 
 /// The comment on a database or role, with the system catalog that lists the object.
@@ -56,8 +63,11 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         row! { equal.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
     };
     let wanted = equal.oid("objoid").map_or(Oid(0)..=Oid(u32::MAX), |oid| oid..=oid);
-    let mut rows: Vec<Row> =
-        BUILT_IN.range(wanted).map(|(object, (class, text))| make(*object, *class, 0, text)).collect();
+    let built_in = BUILT_IN.range(wanted).filter_map(|(object, _)| {
+        let (class, text) = built_in_description(cx.catalog, cx.database(), *object)?;
+        Some(make(*object, class, 0, text))
+    });
+    let mut rows: Vec<Row> = built_in.collect();
     for comment in comments(cx, equal) {
         let Some(class) = class_of(cx.catalog, cx.database(), comment.object) else { continue };
         rows.extend(comment.texts.iter().map(|(sub, text)| make(comment.object, class, *sub, text)));

@@ -269,8 +269,9 @@ impl Check<'_, '_> {
                 }
                 _ => Ok(()),
             },
-            ObjectKind::Extension if name == crate::extension::PLPGSQL => {
-                editor.require_owner(builtin::ROOT, || format!("extension {name}"))
+            kind if crate::object::comment::built_in(object).is_some() => {
+                let kind = crate::command::keywords(kind).to_lowercase();
+                editor.require_owner(builtin::ROOT, || format!("{kind} {name}"))
             }
             _ => self.own(object).map(drop),
         }
