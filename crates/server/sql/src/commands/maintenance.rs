@@ -112,6 +112,7 @@ async fn cluster_table(cx: &StatementContext, name: &ObjectName, index: Option<&
     if is_done {
         return Ok(());
     }
+    transaction::require_read_write(cx, "CLUSTER")?;
     let schema = Some(Name::new(catalog.schema_name(table.schema), name.name.at));
     let mark = Ddl::AlterTable(AlterTable {
         kind: ObjectKind::Table,
