@@ -126,6 +126,14 @@ fn a_statement_can_be_repeated_and_edited() {
 }
 
 #[test]
+fn an_empty_statement_does_not_repeat_the_previous_one() {
+    let (_folder, node) = node();
+    let script =
+        "select 1;\n/* c */ \\g\n\\g\nselect 2;\n-- c\n\\g\nselect 3; /* c */\n\\g\nselect 4;\n/* c */;\n\\g\n";
+    assert_eq!(shell(&node.url, &["-At"], script), ("1\n2\n2\n3\n4\n".to_owned(), String::new()));
+}
+
+#[test]
 fn on_a_terminal_large_tables_are_paged_and_ctrl_c_ends_a_watch() {
     let (_folder, node) = node();
     let mut command = process::command();

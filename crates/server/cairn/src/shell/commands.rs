@@ -155,6 +155,9 @@ impl Shell {
             ("timing", _) => switch(&mut self.shows_timing, "Timing", argument, is_quiet)?,
             ("watch", _) => {
                 let statement = self.current_statement(buffer, input)?;
+                if statement.is_empty() {
+                    return Err("\\watch cannot be used with an empty statement".to_owned());
+                }
                 self.watch(&statement, Schedule::parse(argument)?);
             }
             ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument, is_quiet)?,
@@ -241,7 +244,7 @@ impl Shell {
 
     /// Takes the statement that has been begun, or else the previous one.
     fn current_statement(&mut self, buffer: &mut Statements, input: &mut Input) -> Result<String, String> {
-        if let Some(statement) = buffer.take() {
+        if let Some(statement) = buffer.take_even_empty() {
             input.remember(&statement);
             self.previous_statement = Some(statement);
         }

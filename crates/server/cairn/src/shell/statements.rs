@@ -21,6 +21,8 @@ pub struct Statements {
     parentheses: u32,
     /// There was something other than space and comments.
     has_code: bool,
+    /// There was a block comment, or a semicolon without a statement. psql takes either for an empty statement.
+    has_empty_statement: bool,
     /// The last word was BEGIN.
     follows_begin: bool,
     /// Open `BEGIN ATOMIC` bodies of routines, and the CASE expressions within them. END closes both.
@@ -70,8 +72,11 @@ impl Statements {
                 is_code && self.parentheses == 0 && self.blocks == 0 && self.text[self.seen..].starts_with(';');
             let length = self.step();
             self.seen += length;
-            if is_end && let Some(statement) = self.take() {
-                return Some(Item::Statement(statement));
+            if is_end {
+                match self.take() {
+                    Some(statement) => return Some(Item::Statement(statement)),
+                    None => self.has_empty_statement = true,
+                }
             }
         }
         None
@@ -93,6 +98,12 @@ impl Statements {
         let (after, expansions) = (self.text.split_off(self.seen), std::mem::take(&mut self.expansions));
         let before = std::mem::replace(self, Statements { text: after, expansions, ..Statements::default() });
         (before.has_code || matches!(before.inside, Inside::Comment(_))).then_some(before.text)
+    }
+
+    /// Like [`Statements::take`], but an empty statement counts too. Its text is empty.
+    pub fn take_even_empty(&mut self) -> Option<String> {
+        let has_empty_statement = self.has_empty_statement;
+        self.take().or_else(|| has_empty_statement.then(String::new))
     }
 
     /// Replaces the next token by its value if it is a variable. As in psql, a value may name other variables, but not
@@ -157,7 +168,7 @@ impl Statements {
             return 2;
         }
         if rest.starts_with("/*") {
-            self.inside = Inside::Comment(1);
+            (self.inside, self.has_empty_statement) = (Inside::Comment(1), true);
             return 2;
         }
         self.has_code |= !first.is_ascii_whitespace() && first != ';';
