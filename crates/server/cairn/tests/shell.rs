@@ -187,6 +187,27 @@ fn scripts_include_files_switch_databases_and_stop() {
 }
 
 #[test]
+fn a_dump_connects_to_a_database_with_special_characters_in_its_name() {
+    let (_folder, node) = node();
+    let script = r#"CREATE DATABASE "a b'c""\d";
+\encoding SQL_ASCII
+\connect -reuse-previous=on "dbname='a b\'c""\\d'"
+SELECT current_database();"#;
+    assert_eq!(shell(&node.url, &["-Atq", "--stop-on-error"], script), ("a b'c\"\\d\n".to_owned(), String::new()));
+    let (printed, errors) =
+        shell(&node.url, &["-Atq"], "\\c -reuse-previous=on \"dbname=postgres user=other\"\nselect 1;");
+    assert!(printed.is_empty() && errors.contains("only dbname"), "{printed}{errors}");
+}
+
+#[test]
+fn a_script_goes_on_after_a_refused_command_that_only_shows_something() {
+    let (_folder, node) = node();
+    let (printed, errors) = shell(&node.url, &["-At"], "select 1;\n\\copyright\nselect 2;");
+    assert_eq!(printed, "1\n2\n");
+    assert!(errors.contains("does not know \\copyright") && !errors.contains("remaining statements"), "{errors}");
+}
+
+#[test]
 fn a_script_stops_when_its_connection_is_lost() {
     let (_folder, node) = node();
     let script = "select pg_terminate_backend(pg_backend_pid()); begin; select 'in another session';";

@@ -131,6 +131,8 @@ impl Shell {
                 self.execute(&statement, input);
                 self.layout.is_expanded = was_expanded;
             }
+            // pg_dump asks for SQL_ASCII before a `\connect`. Neither encoding converts the server's text.
+            ("encoding", "SQL_ASCII" | "UTF8") => {}
             ("format", _) => {
                 self.layout.format =
                     Format::from_str(argument, true).map_err(|_| "\\format takes table, csv or json")?;
@@ -272,12 +274,20 @@ impl Shell {
     /// On failure the previous connection stays, but a script stops, so that it does not run in the wrong database.
     fn switch_connection(&mut self, argument: &str) -> Result<(), String> {
         let earlier_reason = self.abort_reason.replace("\\c failed");
-        let words = self.variables.names(argument);
+        let mut words = self.variables.names(argument);
+        let reuses_previous = words.first().is_some_and(|word| word == "-reuse-previous=on");
+        if reuses_previous {
+            words.remove(0);
+        }
         if words.len() > 2 {
             return Err("\\c takes a database and a user".to_owned());
         }
         let word = |index: usize| words.get(index).map(String::as_str).filter(|word| *word != "-");
-        let config = self.config.switch_to(word(0), word(1));
+        let database = match word(0) {
+            Some(written) if reuses_previous => Some(database_in(written)?),
+            written => written.map(str::to_owned),
+        };
+        let config = self.config.switch_to(database.as_deref(), word(1));
         self.session = self.runtime.block_on(session::connect(&config)).map_err(|Failure(why)| why)?;
         (self.config, self.mark, self.has_stale_names, self.abort_reason) = (config, "", true, earlier_reason);
         if self.layout.format == Format::Table && !self.layout.is_quiet {
@@ -313,6 +323,15 @@ impl Shell {
         let copy_to = output.as_mut().map(|output| output as &mut dyn Write);
         self.execute_with(&copy.statement, file.as_mut().unwrap_or(input), copy_to);
         Ok(())
+    }
+}
+
+/// The database that a name or a connection string denotes. pg_dump writes the latter for a name with special characters.
+fn database_in(word: &str) -> Result<String, String> {
+    match conninfo::parse(word).as_deref() {
+        None => Ok(word.to_owned()),
+        Some([(parameter, database)]) if parameter == "dbname" => Ok(database.clone()),
+        Some(_) => Err("\\c takes only dbname from a connection string".to_owned()),
     }
 }
 
