@@ -70,8 +70,8 @@ pub(super) struct PgOutput {
     catalog: Weak<Catalog>,
     /// Each with whether its table had the full identity, which a stream may give it for some changes.
     routes: BTreeMap<Oid, (bool, Option<Arc<Route>>)>,
-    /// The tables whose Relation message has been sent.
-    described: BTreeSet<Oid>,
+    /// The tables whose Relation message has been sent, each with a route that the last such message fits.
+    described: BTreeMap<Oid, Arc<Route>>,
 }
 
 impl PgOutput {
@@ -109,7 +109,7 @@ impl PgOutput {
 
     fn route(&mut self, catalog: &Arc<Catalog>, table: &Table) -> SqlResult<Option<Arc<Route>>> {
         if !std::ptr::eq(self.catalog.as_ptr(), Arc::as_ptr(catalog)) {
-            (self.catalog, self.routes, self.described) = (Arc::downgrade(catalog), BTreeMap::new(), BTreeSet::new());
+            (self.catalog, self.routes, self.described) = (Arc::downgrade(catalog), BTreeMap::new(), BTreeMap::new());
         }
         match self.routes.get(&table.oid) {
             Some((is_full, route)) if *is_full == table.has_full_identity() => return Ok(route.clone()),
@@ -121,10 +121,12 @@ impl PgOutput {
         Ok(route)
     }
 
-    /// The Type and Relation messages that must precede the first change of a table.
-    fn describe(&mut self, catalog: &Catalog, route: &Route) -> SqlResult<Messages> {
+    /// The Type and Relation messages that must precede the first change of a table. A root without a replica identity has
+    /// that of the changed partition, so it is described again when a partition with another key follows.
+    fn describe(&mut self, catalog: &Catalog, route: &Arc<Route>) -> SqlResult<Messages> {
         let (table, mut messages) = (&route.target, Vec::new());
-        if !self.described.insert(table.oid) {
+        let previous = self.described.insert(table.oid, route.clone());
+        if previous.is_some_and(|previous| Arc::ptr_eq(&previous, route) || previous.has_same_key(route)) {
             return Ok(messages);
         }
         let mut relation = header(b'R', table.oid);

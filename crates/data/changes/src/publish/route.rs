@@ -61,6 +61,11 @@ impl Route {
         Ok(Some(Route { target: top.table.clone(), columns: top.sent_columns().filter_map(sent).collect(), rules }))
     }
 
+    /// True if both routes, which must have the same target, mark the same columns as its replica identity.
+    pub fn has_same_key(&self, other: &Route) -> bool {
+        self.columns.iter().map(|it| it.is_key).eq(other.columns.iter().map(|it| it.is_key))
+    }
+
     pub fn publishes(&self, action: PublishedAction) -> bool {
         self.rules.iter().any(|(actions, _)| actions.contains(&action))
     }
