@@ -135,7 +135,8 @@ impl PgOutput {
         relation.put_u16(route.columns.len() as u16);
         for SentColumn { column, is_key, .. } in &route.columns {
             let declared = column.declared_type();
-            let identity = catalog.type_identity(table.database, column.ty.oid);
+            // A domain has the name of its base type, and an array of a domain has its own.
+            let identity = catalog.type_identity(table.database, catalog.base_type(declared).oid);
             if let Some((schema, name)) = identity.filter(|_| declared.oid.0 >= FIRST_UNSTABLE_OID) {
                 let mut message = header(b'Y', declared.oid);
                 self.put_qualified(&mut message, catalog, schema, &name)?;
