@@ -109,6 +109,18 @@ fn the_login_at_one_broker_does_not_wait_for_another() {
 
 #[test]
 #[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
+fn a_truncated_scram_message_is_shown_as_an_error() {
+    let (operator, broker) = (Operator::new(), Broker::start(1, 3000));
+    let (url, address) = (&operator.node.url, broker.lock().address);
+    psql(url, "CREATE TABLE t AS SELECT 1 AS id");
+    let options = "sasl_mechanism = 'SCRAM-SHA-512', sasl_user = 'a,b', sasl_password = 'c', check_destination = false";
+    let job = psql(url, &format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{address}' WITH ({options})"));
+    wait_for_job(url, &job, "error", "malformed SCRAM message");
+    assert!(broker.lock().login.contains("n,,n=a=2Cb,r="));
+}
+
+#[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
 fn kafka_gets_a_token_and_compressed_batches() {
     let (operator, broker) = (Operator::new(), Broker::start(1, 3000));
     let tokens = http_server(|head, body| {

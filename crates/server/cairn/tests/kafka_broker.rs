@@ -79,7 +79,11 @@ impl Broker {
             }
             SASL_AUTHENTICATE => {
                 self.login = String::from_utf8_lossy(&request).into_owned();
-                out.extend([0; 8]);
+                out.extend([0; 4]); // no error
+                // A login with SCRAM gets a truncated challenge.
+                let challenge = if self.login.contains("n,,n=") { "r=x," } else { "" };
+                out.put_u32(challenge.len() as u32);
+                out.extend(challenge.bytes());
             }
             METADATA => self.describe(&mut out),
             PRODUCE => self.produce(request, &mut out),

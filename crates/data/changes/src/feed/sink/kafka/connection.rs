@@ -10,11 +10,13 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rskafka::client::SaslConfig;
+use ring::hmac;
 use rskafka::client::error::ProtocolError;
+use rskafka::client::{Credentials, SaslConfig};
 use rskafka::messenger::Messenger;
 use rskafka::protocol::messages::{
     MetadataRequest, MetadataRequestTopic, ProduceRequest, ProduceRequestPartitionData, ProduceRequestTopicData,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use rskafka::protocol::primitives::{Int16, Int32, NullableString, Records, String_};
 use rskafka::protocol::record::{
@@ -26,6 +28,8 @@ use security::{Peekable, Stream};
 use tokio::io::BufStream;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, TlsStream};
+
+use super::scram::Scram;
 
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
@@ -88,10 +92,36 @@ impl Connection {
         };
         let mut messenger = Messenger::new(BufStream::new(stream), RESPONSE_BYTES_MAX, Arc::from("cairn"));
         messenger.sync_versions().await.map_err(text)?;
-        if let Some(login) = login {
-            messenger.do_sasl(login).await.map_err(text)?;
+        let connection = Connection { messenger, _reset: reset };
+        match login {
+            Some(SaslConfig::ScramSha256(user)) => connection.scram("SCRAM-SHA-256", hmac::HMAC_SHA256, &user).await?,
+            Some(SaslConfig::ScramSha512(user)) => connection.scram("SCRAM-SHA-512", hmac::HMAC_SHA512, &user).await?,
+            Some(login) => connection.messenger.do_sasl(login).await.map_err(text)?,
+            None => {}
         }
-        Ok(Connection { messenger, _reset: reset })
+        Ok(connection)
+    }
+
+    async fn scram(&self, mechanism: &str, algorithm: hmac::Algorithm, user: &Credentials) -> Result<(), String> {
+        let handshake = self.messenger.request(SaslHandshakeRequest::new(mechanism)).await.map_err(text)?;
+        if let Some(error) = handshake.error_code {
+            return Err(format!("it answered {error} for the mechanism {mechanism}"));
+        }
+        let scram = Scram::new(algorithm, user)?;
+        let challenge = self.authenticate(scram.first_message()).await?;
+        let (message, signature) = scram.final_message(&challenge).await?;
+        let outcome = self.authenticate(message).await?;
+        signature.verify(&outcome)
+    }
+
+    /// Sends a SASL message, and returns the broker's next one.
+    async fn authenticate(&self, message: String) -> Result<Vec<u8>, String> {
+        let response =
+            self.messenger.request(SaslAuthenticateRequest::new(message.into_bytes())).await.map_err(text)?;
+        match response.error_code {
+            Some(error) => Err(format!("it answered {error} to the login")),
+            None => Ok(response.auth_bytes.0),
+        }
     }
 
     /// For each topic, the leaders of its partitions. Asking for a topic creates it, if the broker allows that.

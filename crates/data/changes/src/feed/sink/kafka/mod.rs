@@ -2,6 +2,7 @@
 
 mod connection;
 mod login;
+mod scram;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
