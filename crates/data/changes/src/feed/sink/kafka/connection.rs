@@ -31,14 +31,15 @@ use tokio_rustls::{TlsConnector, TlsStream};
 
 use super::scram::Scram;
 
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// The metadata is the largest response, and this is enough for 400,000 partitions with three replicas.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// The broker responds once all in-sync replicas have the records, or after this time.
 const ACKS_ALL: i16 = -1;
 const REPLICATION_TIMEOUT_MS: i32 = 25_000;
 
-/// A host and a port.
-pub(super) type Address = (String, u16);
+/// A host and a port. The partitions of a leader share its host name.
+pub(super) type Address = (Arc<str>, u16);
 
 /// The records for one broker, by topic and partition.
 pub(super) type Batches = BTreeMap<String, Vec<(usize, Vec<Record>)>>;
@@ -79,13 +80,13 @@ impl Connection {
         tls: Option<Arc<ClientConfig>>,
         login: Option<SaslConfig>,
     ) -> Result<Connection, String> {
-        let socket = TcpStream::connect((host.as_str(), *port)).await.map_err(text)?;
+        let socket = TcpStream::connect((&**host, *port)).await.map_err(text)?;
         socket.set_nodelay(true).map_err(text)?;
         let reset = ResetOnDrop::new(&socket).map_err(text)?;
         let stream = match tls {
             None => Stream::plain(socket),
             Some(tls) => {
-                let name = ServerName::try_from(host.clone()).map_err(text)?;
+                let name = ServerName::try_from(host.to_string()).map_err(text)?;
                 let stream = TlsConnector::from(tls).connect(name, Peekable::new(socket)).await.map_err(text)?;
                 Stream::Tls(Box::new(TlsStream::Client(stream)))
             }
@@ -129,10 +130,12 @@ impl Connection {
         let names = topics.iter().map(|name| MetadataRequestTopic { name: String_(name.clone()) }).collect();
         let request = MetadataRequest { topics: Some(names), allow_auto_topic_creation: None };
         let response = self.messenger.request(request).await.map_err(text)?;
-        let address = |id: i32| -> Option<Address> {
-            let broker = response.brokers.iter().find(|broker| broker.node_id.0 == id)?;
-            Some((broker.host.0.clone(), u16::try_from(broker.port.0).ok()?))
-        };
+        let mut brokers: BTreeMap<i32, Address> = BTreeMap::new();
+        for broker in &response.brokers {
+            if let Ok(port) = u16::try_from(broker.port.0) {
+                brokers.insert(broker.node_id.0, (Arc::from(broker.host.0.as_str()), port));
+            }
+        }
         let mut all = Vec::new();
         for name in topics {
             let topic = response.topics.iter().find(|topic| topic.name.0 == *name);
@@ -144,7 +147,7 @@ impl Connection {
             if leaders.is_empty() {
                 return Err(format!("the broker lists no partitions of {name}"));
             }
-            all.push((0..leaders.len() as i32).map(|number| address(*leaders.get(&number)?)).collect());
+            all.push((0..leaders.len() as i32).map(|number| brokers.get(leaders.get(&number)?).cloned()).collect());
         }
         Ok(all)
     }
@@ -217,7 +220,7 @@ mod tests {
     #[tokio::test]
     async fn a_dropped_connection_does_not_finish_its_request() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+        let address: Address = (Arc::from("127.0.0.1"), listener.local_addr().unwrap().port());
         let accept = async {
             let mut broker = listener.accept().await.unwrap().0;
             let size = broker.read_u32().await.unwrap() as usize;

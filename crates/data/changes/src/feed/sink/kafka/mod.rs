@@ -245,7 +245,7 @@ fn at_broker((host, port): &Address, why: &str) -> String {
 
 fn parse_address(text: &str) -> Option<Address> {
     let (host, port) = text.rsplit_once(':').filter(|_| !text.contains(['@', '/', '?']))?;
-    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+    Some((Arc::from(host.trim_matches(['[', ']'])), port.parse().ok()?))
 }
 
 /// The records for each partition of a topic. A message that is not a row goes to all of them.
