@@ -85,6 +85,18 @@ fn dead_brokers_hide_neither_a_live_one_nor_its_error() {
 
 #[test]
 #[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
+fn silent_brokers_do_not_use_up_the_timeout_of_a_batch() {
+    let (operator, broker) = (Operator::new(), Broker::start(1, 3000));
+    let silent = [(); 4].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let addresses = silent.each_ref().map(|listener| listener.local_addr().unwrap().to_string()).join(",");
+    let (url, live) = (&operator.node.url, broker.lock().address);
+    psql(url, "CREATE TABLE t AS SELECT 1 AS id");
+    psql(url, &format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{addresses},{live}'"));
+    wait_until(|| !broker.lock().partitions[0].is_empty());
+}
+
+#[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
 fn the_login_at_one_broker_does_not_wait_for_another() {
     let (operator, broker) = (Operator::new(), Broker::start(2, 3000));
     let (url, address) = (&operator.node.url, broker.lock().address);

@@ -4,7 +4,7 @@
 //! request, although the broker has stored the records. Under a quota it never gets past a large batch.
 #![expect(clippy::disallowed_types, reason = "a broker is outside the cluster, and outside any simulation of it")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Shutdown;
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -43,6 +43,13 @@ pub(super) type Address = (Arc<str>, u16);
 
 /// The records for one broker, by topic and partition.
 pub(super) type Batches = BTreeMap<String, Vec<(usize, Vec<Record>)>>;
+
+pub(super) struct Metadata {
+    /// The live brokers of the cluster.
+    pub members: BTreeSet<Address>,
+    /// For each topic, the leaders of its partitions.
+    pub leaders: Vec<Vec<Option<Address>>>,
+}
 
 pub(super) struct Produced {
     /// The topic, the partition and the error of each batch.
@@ -125,8 +132,8 @@ impl Connection {
         }
     }
 
-    /// For each topic, the leaders of its partitions. Asking for a topic creates it, if the broker allows that.
-    pub async fn leaders(&self, topics: &[String]) -> Result<Vec<Vec<Option<Address>>>, String> {
+    /// Asking for a topic creates it, if the broker allows that.
+    pub async fn metadata(&self, topics: &[String]) -> Result<Metadata, String> {
         let names = topics.iter().map(|name| MetadataRequestTopic { name: String_(name.clone()) }).collect();
         let request = MetadataRequest { topics: Some(names), allow_auto_topic_creation: None };
         let response = self.messenger.request(request).await.map_err(text)?;
@@ -149,7 +156,7 @@ impl Connection {
             }
             all.push((0..leaders.len() as i32).map(|number| brokers.get(leaders.get(&number)?).cloned()).collect());
         }
-        Ok(all)
+        Ok(Metadata { members: brokers.into_values().collect(), leaders: all })
     }
 
     /// Sends one request, because a second one would have to wait for the throttling of the first.

@@ -1,5 +1,6 @@
 //! Kafka topics. A key's partition is the one that Kafka's Java producer would choose.
 
+mod brokers;
 mod connection;
 mod login;
 mod scram;
@@ -15,7 +16,8 @@ use rskafka::protocol::record::{Record, RecordBatchCompression as Compression};
 use rustls::ClientConfig;
 use sqlstate::{SqlError, SqlResult};
 
-use self::connection::{Address, Batches, Connection, Produced};
+use self::brokers::Brokers;
+use self::connection::{Address, Batches, Connection, Metadata, Produced};
 use self::login::Login;
 use super::message::{Message, MessageKind, SendError, Sink, failed, invalid};
 use super::transport;
@@ -25,7 +27,7 @@ use crate::service::Service;
 /// The pauses before the retries that show no error. They outlast the creation of a topic and a change of leader.
 const RETRY_PAUSES_MS: [u64; 5] = [100, 300, 600, 1500, 2500];
 
-/// It leaves time to try another broker.
+/// It leaves time for a retry within the timeout of a batch.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Added partitions are looked for at this interval, and before each message that goes to all partitions.
@@ -34,15 +36,19 @@ const METADATA_AGE_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Kafka {
     env: Env,
     name: String,
-    /// The brokers of the URL, and the leaders that they have named. The first one is tried next.
-    brokers: Vec<Address>,
-    tls: Option<Arc<ClientConfig>>,
-    login: Option<Login>,
+    brokers: Brokers,
+    connector: Connector,
     compression: Compression,
     topics: BTreeMap<String, Vec<Partition>>,
     /// An attempt takes it, and returns it only if it has had a response to each request.
     session: Session,
     throttled_until: Mono,
+}
+
+struct Connector {
+    env: Env,
+    tls: Option<Arc<ClientConfig>>,
+    login: Option<Login>,
 }
 
 #[derive(Default)]
@@ -61,6 +67,18 @@ struct Partition {
     acknowledged: u64,
 }
 
+impl Connector {
+    async fn open(&self, broker: Address) -> Result<Connection, String> {
+        let login = match &self.login {
+            Some(login) => Some(login.config().await?),
+            None => None,
+        };
+        let opened = self.env.timeout(CONNECT_TIMEOUT, Connection::open(&broker, self.tls.clone(), login)).await;
+        let opened = opened.unwrap_or_else(|| Err("the connection timed out".to_owned()));
+        opened.map_err(|why| at_broker(&broker, &why))
+    }
+}
+
 impl Kafka {
     pub fn new(service: &Service, feed: &Feed) -> SqlResult<Kafka> {
         let url = &feed.destination.url;
@@ -76,12 +94,12 @@ impl Kafka {
             _ => return Err(invalid("compression must be none, gzip or snappy")),
         };
         let tls = url.starts_with("kafkas:").then(|| transport::tls(service, &feed.destination)).transpose()?;
+        let login = Login::new(service, &feed.destination)?;
         Ok(Kafka {
             env: service.env.clone(),
             name: url.clone(),
-            brokers,
-            tls: tls.map(Arc::new),
-            login: Login::new(service, &feed.destination)?,
+            brokers: Brokers::new(brokers),
+            connector: Connector { env: service.env.clone(), tls: tls.map(Arc::new), login },
             compression,
             topics: feed.tables.iter().map(|table| (table.topic.clone(), Vec::new())).collect(),
             session: Session::default(),
@@ -89,59 +107,41 @@ impl Kafka {
         })
     }
 
-    async fn open(&self, broker: &Address) -> Result<Connection, String> {
-        let login = match &self.login {
-            Some(login) => Some(login.config().await?),
-            None => None,
-        };
-        let opened = self.env.timeout(CONNECT_TIMEOUT, Connection::open(broker, self.tls.clone(), login)).await;
-        let opened = opened.unwrap_or_else(|| Err("the connection timed out".to_owned()));
-        opened.map_err(|why| at_broker(broker, &why))
-    }
-
     /// Opens the missing connections concurrently, because the logins at all brokers must fit into the timeout of one batch.
     async fn connect(&self, session: &mut Session, brokers: &[Address]) -> SqlResult<()> {
         let mut missing: BTreeSet<Address> = brokers.iter().cloned().collect();
         missing.retain(|broker| !session.connections.contains_key(broker));
-        let logins: Vec<_> = missing.iter().map(|broker| self.open(broker)).collect();
+        let logins: Vec<_> = missing.iter().map(|broker| self.connector.open(broker.clone())).collect();
         let opened = futures::future::try_join_all(logins).await.map_err(|why| failed(&self.name, why))?;
         session.connections.extend(missing.into_iter().zip(opened));
         Ok(())
     }
 
-    /// Connects to the first broker that accepts. The next session begins with another one, because a broker that is cut off
-    /// from its cluster keeps naming the old leaders.
     async fn metadata_broker(&mut self, session: &mut Session) -> SqlResult<Address> {
         if let Some(broker) = &session.metadata_broker {
             return Ok(broker.clone());
         }
-        let mut failures = BTreeSet::new();
-        for broker in self.brokers.clone() {
-            self.brokers.rotate_left(1);
-            match self.open(&broker).await {
-                Ok(connection) => {
-                    session.connections.insert(broker.clone(), connection);
-                    session.metadata_broker = Some(broker.clone());
-                    return Ok(broker);
-                }
-                Err(why) => failures.insert(why),
-            };
-        }
-        Err(failed(&self.name, Vec::from_iter(failures).join("; ")))
+        let connector = &self.connector;
+        let opened = self.brokers.connect_to_any(&self.env, move |broker: Address| connector.open(broker)).await;
+        let (broker, connection) = opened.map_err(|why| failed(&self.name, why))?;
+        session.connections.insert(broker.clone(), connection);
+        session.metadata_broker = Some(broker.clone());
+        Ok(broker)
     }
 
     async fn list_partitions(&mut self, session: &mut Session) -> SqlResult<()> {
         let broker = self.metadata_broker(session).await?;
         let names: Vec<String> = self.topics.keys().cloned().collect();
-        let listed = session.connections[&broker].leaders(&names).await.map_err(|why| self.failed_at(&broker, &why))?;
-        for (partitions, leaders) in self.topics.values_mut().zip(listed) {
+        let metadata = session.connections[&broker].metadata(&names).await;
+        let Metadata { members, leaders } = metadata.map_err(|why| self.failed_at(&broker, &why))?;
+        self.brokers.update(&members, leaders.iter().flatten().flatten().cloned().collect());
+        session.connections.retain(|address, _| *address == broker || members.contains(address));
+        for (partitions, leaders) in self.topics.values_mut().zip(leaders) {
             if partitions.len() != leaders.len() {
                 // Keys move, so a partition may now be given an earlier message that it does not have.
                 *partitions = vec![Partition::default(); leaders.len()];
             }
             for (partition, leader) in partitions.iter_mut().zip(leaders) {
-                let unknown = leader.clone().filter(|leader| !self.brokers.contains(leader));
-                self.brokers.extend(unknown);
                 partition.leader = leader;
             }
         }
@@ -171,6 +171,7 @@ impl Kafka {
         let error = errors.into_iter().max_by_key(|error| matches!(error, SendError::Unavailable(_)));
         if !matches!(error, Some(SendError::Unavailable(_))) {
             self.session = session;
+            self.brokers.reset_backoff();
         }
         error.map_or(Ok(()), Err)
     }
