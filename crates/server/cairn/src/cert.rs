@@ -189,9 +189,11 @@ fn init(dir: &CertsDir, hosts: Hosts) -> Result<(), Failure> {
         create_ca(dir, CA_VALIDITY)?;
     }
     if is_missing(dir.node_certificate()) {
+        check_no_key(&dir.node_key(), "node")?;
         issue(dir, &Subject::Node { hosts: hosts.for_node_in(dir) }, NODE_VALIDITY, dir)?;
     }
     if is_missing(dir.client_certificate("root")) {
+        check_no_key(&dir.client_key("root"), "client root")?;
         issue(dir, &Subject::Client { role: "root".to_owned() }, CLIENT_VALIDITY, dir)?;
     }
     if is_missing(dir.metrics_token()) {
@@ -199,6 +201,17 @@ fn init(dir: &CertsDir, hosts: Hosts) -> Result<(), Failure> {
         println!("created {}", dir.metrics_token().display());
     }
     Ok(())
+}
+
+/// Fails if a new certificate would replace `key`, which may be waiting for a certificate of another CA.
+fn check_no_key(key: &Path, verb: &str) -> Result<(), Failure> {
+    if !key.exists() {
+        return Ok(());
+    }
+    let key = key.display();
+    Err(Failure::new(format!(
+        "{key} has no certificate: add its certificate, or replace the key with `cairn cert {verb}`"
+    )))
 }
 
 fn create_ca(dir: &CertsDir, days: u32) -> Result<(), Failure> {

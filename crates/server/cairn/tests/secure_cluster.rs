@@ -59,6 +59,21 @@ fn a_running_cluster_moves_to_tls_in_two_rounds() {
 }
 
 #[test]
+fn init_keeps_a_key_that_has_no_certificate() {
+    let folder = tempfile::tempdir().unwrap();
+    let certs = Certs::init(&folder.path().join("certs"));
+    let dir = &certs.dir;
+    for (certificate, key) in
+        [(dir.client_certificate("root"), dir.client_key("root")), (dir.node_certificate(), dir.node_key())]
+    {
+        let before = std::fs::read(&key).unwrap();
+        std::fs::remove_file(certificate).unwrap();
+        assert_fails(certs.run(&["cert", "init"]), "has no certificate");
+        assert_eq!(std::fs::read(&key).unwrap(), before);
+    }
+}
+
+#[test]
 fn no_command_overwrites_a_ca_by_mistake() {
     let folder = tempfile::tempdir().unwrap();
     let [ours, theirs] = ["ours", "theirs"].map(|name| Certs::init(&folder.path().join(name)));
