@@ -4,12 +4,16 @@ import argparse
 import sys
 
 import psycopg
+from overlaps import PUBLICATIONS, Overlaps
 from pgoutput import TableChanges, changes_by_table
 from transactions import Generator
 
 READ_SLOT = """
-    SELECT data FROM pg_logical_slot_get_binary_changes('fuzz', NULL, NULL, 'proto_version', '1', 'publication_names', 'p')
+    SELECT data FROM pg_logical_slot_get_binary_changes('fuzz', NULL, NULL, 'proto_version', '1', 'publication_names', %s)
 """
+
+# A script, and the publications with which the slot is read after it. Without any, the script's changes stay in the slot.
+Step = tuple[list[str], tuple[str, ...]]
 
 
 class Publisher:
@@ -18,18 +22,30 @@ class Publisher:
         self.connection.execute("CREATE PUBLICATION p WITH (publish_via_partition_root)")
         self.connection.execute("SELECT pg_create_logical_replication_slot('fuzz', 'pgoutput')")
 
-    def changes_of(self, script: str) -> dict[str, TableChanges]:
+    def changes_of(self, script: str, publications: tuple[str, ...]) -> dict[str, TableChanges]:
         self.connection.execute(script)
-        return changes_by_table(data for (data,) in self.connection.execute(READ_SLOT))
+        if not publications:
+            return {}
+        return changes_by_table(data for (data,) in self.connection.execute(READ_SLOT, [",".join(publications)]))
+
+
+def steps_of(seed: int) -> list[Step]:
+    """Even seeds change the schema under one publication, and odd seeds read several publications together."""
+    if seed % 2 == 0:
+        generator = Generator(seed)
+        return [(generator.setup(), ("p",)), (generator.transaction(), ("p",))]
+    overlaps = Overlaps(seed)
+    # PostgreSQL cannot decode a write that is older than a publication, so the setup is read with one that exists.
+    return [(overlaps.setup(), ("p",)), (overlaps.writes(), PUBLICATIONS), (overlaps.teardown(), ())]
 
 
 def agree(cairn: Publisher, postgres: Publisher, seed: int) -> bool:
     """Runs one round, and prints it unless it passes."""
-    generator = Generator(seed)
-    scripts = [";\n".join(statements) + ";" for statements in (generator.setup(), generator.transaction())]
+    steps = [(";\n".join(statements) + ";", publications) for statements, publications in steps_of(seed)]
+    scripts = [script for script, _ in steps]
     try:
-        expected = [postgres.changes_of(script) for script in scripts]
-        actual = [cairn.changes_of(script) for script in scripts]
+        expected = [postgres.changes_of(*step) for step in steps]
+        actual = [cairn.changes_of(*step) for step in steps]
     except psycopg.Error:
         print(f"-- SEED={seed}", *scripts, sep="\n")
         raise
