@@ -13,6 +13,9 @@ use tokio::sync::{Notify, oneshot};
 
 use sqlstate::SqlError;
 
+/// How long an interrupted statement may take to finish or undo work that a rollback does not undo.
+pub const GRACE_PERIOD: Duration = Duration::from_secs(2);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 enum Request {
@@ -35,6 +38,8 @@ pub struct CancelToken {
     deadline: Mutex<Option<(Mono, Env)>>,
     /// Spares [`CancelToken::check`] the lock while there is no deadline.
     has_deadline: AtomicBool,
+    /// The statement has ended with a deadline, which now limits only [`CancelToken::with_grace`].
+    limits_cleanup: AtomicBool,
     /// An exception handler has caught the expiry of the last deadline.
     is_timeout_caught: AtomicBool,
 }
@@ -46,6 +51,7 @@ impl CancelToken {
             changed: Notify::new(),
             deadline: Mutex::new(None),
             has_deadline: AtomicBool::new(false),
+            limits_cleanup: AtomicBool::new(false),
             is_timeout_caught: AtomicBool::new(false),
         })
     }
@@ -82,6 +88,36 @@ impl CancelToken {
 
     pub fn clear_deadline(&self) {
         self.has_deadline.store(false, Ordering::Relaxed);
+        self.limits_cleanup.store(false, Ordering::Relaxed);
+    }
+
+    /// Call it once the statement's outcome is settled. Its deadline then fails no check, but still limits the cleanup.
+    pub fn end_statement(&self) {
+        if self.has_deadline.load(Ordering::Relaxed) {
+            self.has_deadline.store(false, Ordering::Relaxed);
+            self.limits_cleanup.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Runs work that an interruption should not leave half done. Once the statement has been cancelled or has timed out, the
+    /// work has [`GRACE_PERIOD`] to finish. After that it is dropped, and the error of the interruption is returned.
+    pub async fn with_grace<T>(&self, env: &Env, work: impl Future<Output = T>) -> Result<T, SqlError> {
+        tokio::select! {
+            biased;
+            output = work => Ok(output),
+            error = self.grace_period_ended(env) => Err(error),
+        }
+    }
+
+    async fn grace_period_ended(&self, env: &Env) -> SqlError {
+        let applies = self.has_deadline.load(Ordering::Relaxed) || self.limits_cleanup.load(Ordering::Relaxed);
+        let deadline = self.deadline.lock().as_ref().map(|(deadline, _)| *deadline).filter(|_| applies);
+        let error = match deadline {
+            Some(deadline) => env.timeout(deadline.since(env.now()), self.cancelled()).await.unwrap_or_else(timed_out),
+            None => self.cancelled().await,
+        };
+        env.sleep(GRACE_PERIOD).await;
+        error
     }
 
     fn is_past_deadline(&self) -> bool {

@@ -85,3 +85,20 @@ async fn a_timeout_skips_the_remaining_splits_without_an_error() {
     let splits = ranges() - before;
     assert!((1..500).contains(&splits), "{splits}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn alter_system_has_no_effect_if_it_times_out() {
+    let (cluster, observer) = slow_cluster(&[]).await;
+    for step in 1..1000 {
+        let outcome = run(&connect_with_timeout(&cluster, step).await, "ALTER SYSTEM SET lock_timeout = '7s'").await;
+        sleep(Duration::from_millis(500)).await;
+        observer.batch_execute("SELECT pg_reload_conf()").await.unwrap();
+        let value = run(&observer, "SHOW lock_timeout").await;
+        if outcome != "57014" {
+            assert_eq!((&*outcome, &*value), ("0 rows", "7s"));
+            return;
+        }
+        assert_eq!(value, "0");
+    }
+    panic!("no timeout was long enough");
+}

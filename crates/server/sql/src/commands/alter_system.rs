@@ -23,12 +23,23 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
         let message = "ALTER SYSTEM is not available until every node has been upgraded";
         return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
-    cx.guard(cx.server().store_setting(definition.map(|definition| definition.name), text.as_deref())).await?;
+    store(cx, definition.map(|definition| definition.name), text.as_deref()).await?;
     if let Some((definition, _)) = assignment.filter(|(definition, _)| definition.meaning.is_none()) {
         let message = format!("parameter \"{}\" has no effect in Cairn", definition.name);
         cx.notice(Notice::warning(sqlstate::WARNING, message));
     }
     Ok(Execution::done("ALTER SYSTEM"))
+}
+
+/// Stores a setting, and applies it on all nodes. Nothing fails after the commit, because each node also polls the settings.
+pub(super) async fn store(cx: &StatementContext, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
+    let txn = cx.guard(cx.server().write_setting(name, text)).await?;
+    cx.settle(Box::pin(async move { txn.commit().await.map_err(SqlError::from) })).await?;
+    if let Err(error) = cx.with_grace(Box::pin(cx.server().reload_settings_everywhere())).await {
+        let message = format!("the change is stored, but may not be in effect on all nodes yet: {}", error.0.message);
+        cx.notice(Notice::warning(sqlstate::WARNING, message));
+    }
+    Ok(())
 }
 
 /// `None` is RESET ALL.

@@ -76,8 +76,7 @@ pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) ->
     let database = in_transaction(cx, Box::pin(database_to_detach(cx, call, command))).await?;
     let user = cx.state().role().name.to_string();
     let service = cx.guard(cx.server().job_service()).await?;
-    // This is not interrupted, because the client must learn of a job that exists.
-    let id = service.backup.detach(&database, user).await?.id;
+    let id = cx.settle(Box::pin(service.backup.detach(&database, user))).await?.id;
     let hint = format!("Job {id} continues. CANCEL JOB {id} ends it.");
     let job = cx.guard(service.jobs.wait(id)).await.map_err(|error| error.with_hint(hint))?;
     job.failure().map_or(Ok(Execution::done("CALL")), Err)

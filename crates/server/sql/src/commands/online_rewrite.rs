@@ -58,8 +58,7 @@ async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) ->
     CatalogStep { step: RewriteStep::Check(statement), command: Some(command), lease: None }.commit(cx).await?;
     super::job::check_room(cx).await?;
     let (jobs, new) = (&cx.guard(cx.server().job_service()).await?.jobs, new_job(cx, command)?);
-    // This is not interrupted, because the client must learn of a job that exists.
-    let id = jobs.create(&new).await?.id;
+    let id = cx.settle(Box::pin(jobs.create(&new))).await?.id;
     let interruption = match cx.guard(jobs.wait(id)).await {
         Ok(job) => return job.failure().map_or(Ok(()), Err),
         Err(error) => error.retryable(Retry::No),

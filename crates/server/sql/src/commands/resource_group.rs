@@ -6,7 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
 
-use super::prepare;
+use super::{alter_system, prepare};
 use crate::services::resource_groups::{GroupLimits, MEMBERSHIP, STORED_PREFIX, no_such_group};
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
 
@@ -37,7 +37,7 @@ pub async fn call(cx: &StatementContext, procedure: &str, call: &Call, command: 
         check_is_unused(&snapshot.catalog, of_cluster.as_deref(), &name)?;
     }
     let (stored_name, text) = (format!("{STORED_PREFIX}{name}"), (procedure == SET).then(|| limits.to_stored()));
-    cx.guard(server.store_setting(Some(stored_name.as_str()), text.as_deref())).await?;
+    alter_system::store(cx, Some(stored_name.as_str()), text.as_deref()).await?;
     Ok(Execution::done("CALL"))
 }
 

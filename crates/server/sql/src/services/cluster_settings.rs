@@ -121,9 +121,9 @@ impl Server {
         }
     }
 
-    /// Stores the text of a setting. No text removes its value, and no name removes all but the resource groups and
-    /// the limit on the cluster version, whose removal cannot be undone.
-    pub(crate) async fn store_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
+    /// Writes the text of a setting in a new transaction, which the caller commits. No text removes its value, and no name
+    /// removes all but the resource groups and the limit on the cluster version, whose removal cannot be undone.
+    pub(crate) async fn write_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<Transaction> {
         if let Some(name @ (HISTORY_RETENTION | PRIMARY_REGION)) = name
             && !self.is_version_active(V8).await
         {
@@ -153,8 +153,7 @@ impl Server {
         for key in keys {
             txn.put(key, text.map(setting_value), false)?;
         }
-        txn.commit().await?;
-        self.reload_settings_everywhere().await
+        Ok(txn)
     }
 
     /// Returns when this node, and every other that responds promptly, has the stored settings.

@@ -86,7 +86,7 @@ pub(super) async fn end_statement(
     failed_plan: Option<Arc<Planned>>,
 ) -> SqlResult<()> {
     let context = cx.session();
-    context.state.cancel.clear_deadline();
+    context.state.cancel.end_statement();
     let result = result.map_err(|error| name_location(context, error));
     if result.is_err() {
         context.state.take_notifies();

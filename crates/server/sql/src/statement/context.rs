@@ -1,7 +1,6 @@
 //! What one statement runs in.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use catalog::{Catalog, SearchPath, Table};
 use env::{Budget, Env, FastPaths, Mono};
@@ -12,9 +11,6 @@ use types::Oid;
 use super::{Planned, SessionContext};
 use crate::services::{Server, SessionState};
 use crate::session_functions::EvalScope;
-
-/// How long a cancelled statement may take to undo what it has committed.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A statement's session, time limit and nesting. It is cheap to clone, and does not keep the transaction alive.
 #[derive(Clone)]
@@ -109,7 +105,7 @@ impl StatementContext {
         let mut cleanup = StatementContext::top_level(&self.session, self.placement);
         let cancel = &self.state().cancel;
         if cancel.check().is_err() {
-            let deadline = self.env().now() + CLEANUP_TIMEOUT;
+            let deadline = self.env().now() + executor::GRACE_PERIOD;
             cancel.start_statement();
             cancel.set_deadline(deadline, self.env());
             cleanup.deadline = Some(deadline);

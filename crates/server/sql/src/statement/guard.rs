@@ -1,11 +1,13 @@
 //! Abandons a statement's work when the statement is cancelled, times out, or is the victim of an advisory lock deadlock.
+//!
+//! Work that a rollback does not undo gets a grace period instead, so that the client learns its outcome.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use env::BoxFuture;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Severity, SqlError, SqlResult};
 
 use super::StatementContext;
 
@@ -44,6 +46,21 @@ impl StatementContext {
             progress => progress,
         })
         .await
+    }
+
+    /// See [`executor::CancelToken::with_grace`]. An enclosing guard does not grant the grace period.
+    pub async fn with_grace<T>(&self, work: BoxFuture<'_, SqlResult<T>>) -> SqlResult<T> {
+        self.state().cancel.with_grace(self.env(), work).await?
+    }
+
+    /// Runs work that commits by itself. If it outlasts the grace period, the error says that its outcome is unknown.
+    pub async fn settle<T>(&self, work: BoxFuture<'_, SqlResult<T>>) -> SqlResult<T> {
+        match self.state().cancel.with_grace(self.env(), work).await {
+            Ok(outcome) => outcome,
+            Err(error) if error.0.severity == Severity::Fatal => Err(error),
+            Err(error) => Err(SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, error.0.message)
+                .with_detail("The statement may have taken effect.")),
+        }
     }
 
     async fn interruption(&self) -> SqlError {

@@ -83,8 +83,7 @@ async fn open(cx: &StatementContext, service: &JobService, url: &str, options: &
 }
 
 async fn run_job(cx: &StatementContext, service: &JobService, new: NewJob, detached: bool) -> SqlResult<Row> {
-    // This is not interrupted, because the client must learn of a job that exists.
-    let id = service.jobs.create(&new).await?.id;
+    let id = cx.settle(Box::pin(service.jobs.create(&new))).await?.id;
     let mut result = None;
     if !detached {
         let hint = format!("Job {id} continues. CANCEL JOB {id} ends it.");

@@ -44,8 +44,7 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     warn_of_missing_children(cx, &catalog, &feed);
     super::check_room(cx).await?;
     check(cx, &feed, &options).await?;
-    // This is not interrupted, because the client must learn of a job that exists.
-    feed.create(service, &role.name).await
+    cx.settle(Box::pin(feed.create(service, &role.name))).await
 }
 
 pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed) -> SqlResult<()> {
