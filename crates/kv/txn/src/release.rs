@@ -111,12 +111,11 @@ impl Transaction {
         Box::pin(async move {
             let core = self.core();
             let within = core.state.lock().locks.take_unanswered();
-            let released = unknown(core, within.clone()).await;
-            if released.is_err() {
-                let mut state = core.state.lock();
-                within.into_iter().for_each(|span| state.locks.ask_for_rows(span));
-            }
-            released
+            // The spans stay unanswered if the request fails, or if this future is dropped.
+            within.iter().for_each(|span| core.state.lock().locks.ask_for_rows(span.clone()));
+            unknown(core, within.clone()).await?;
+            within.iter().for_each(|span| core.state.lock().locks.answered(span));
+            Ok(())
         })
     }
 }

@@ -102,3 +102,18 @@ async fn alter_system_has_no_effect_if_it_times_out() {
     }
     panic!("no timeout was long enough");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_release_of_advisory_locks_that_times_out_continues_in_the_background() {
+    let (cluster, observer) = slow_cluster(&[]).await;
+    let client = connect(cluster.node(1)).await;
+    client.batch_execute("SET statement_timeout = '1s'").await.unwrap();
+    client.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(1)").await.unwrap();
+    cluster.network().set_judge(|_| Fate::Drop);
+    // The clock is virtual.
+    let outcome = tokio::time::timeout(Duration::from_secs(8), run(&client, "ROLLBACK")).await;
+    assert_eq!(outcome.as_deref(), Ok("0 rows"));
+    cluster.network().heal();
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(run(&observer, "SELECT pg_try_advisory_lock(1)").await, "t");
+}

@@ -114,7 +114,7 @@ pub async fn fire_login_triggers(cx: &StatementContext) -> SqlResult<()> {
     let result = Box::pin(retry(cx, Unit::Transaction, &mut login)).await;
     transaction::abort(cx.session()).await;
     result?;
-    cx.state().advisory.end_statement(cx.server(), false).await;
+    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, false).await;
     Ok(())
 }
 

@@ -92,8 +92,8 @@ pub(super) async fn end_statement(
         context.state.take_notifies();
     }
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
-    context.state.advisory.end_statement(&context.server, false).await;
-    replication::wait_for_slot_release(context).await;
+    context.state.advisory.end_statement(&context.server, &context.state.cancel, false).await;
+    replication::end_statement(context).await;
     result.map(drop)
 }
 

@@ -152,7 +152,7 @@ async fn advisory(session: &Functions, source: &str, args: &[Datum]) -> SqlResul
     state.note_effect(if unlocks { Effect::Irreversible } else { Effect::AdvisoryLock });
     let (is_pair, number) = match args {
         [] => {
-            state.advisory.unlock_all(server).await;
+            state.advisory.unlock_all(server, &state.cancel).await;
             return Ok(void());
         }
         [high, low] => (true, u64::from(integer(high) as u32) << 32 | u64::from(integer(low) as u32)),

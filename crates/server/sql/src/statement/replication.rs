@@ -9,6 +9,7 @@ use env::BoxFuture;
 use env::sync::Mutex;
 use executor::Context;
 use executor::change_notes::{self, Kind, LogicalMessage};
+use futures::FutureExt;
 use keyspace::Timestamp;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
@@ -61,7 +62,7 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
     if !may_use_slots(cx).await? {
         return Err(SqlError::permission_denied("must be superuser or replication role to use replication slots"));
     }
-    wait_for_slot_release(cx.session()).await;
+    cx.guard(wait_for_slot_release(cx.session()).map(SqlResult::Ok)).await?;
     let state = cx.state();
     state.note_effect(Effect::Irreversible);
     Ok(SlotSession {
@@ -78,6 +79,14 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
 pub async fn wait_for_slot_release(session: &SessionContext) {
     if session.slot_release.available_permits() == 0 {
         let _permit = Box::pin(session.slot_release.acquire()).await;
+    }
+}
+
+/// Like [`wait_for_slot_release`], but an interrupted statement waits only for its grace period.
+pub async fn end_statement(session: &SessionContext) {
+    if session.slot_release.available_permits() == 0 {
+        let (cancel, env) = (&session.state.cancel, &session.server.config.env);
+        let _task_continues = Box::pin(cancel.with_grace(env, wait_for_slot_release(session))).await;
     }
 }
 

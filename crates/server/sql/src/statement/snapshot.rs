@@ -195,7 +195,7 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
         .with_hint(TRY_AGAIN));
     }
     cx.state().take_notifies();
-    cx.state().advisory.end_statement(cx.server(), true).await;
+    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, true).await;
     cx.state().advisory.begin_statement(cx.server(), open.txn.id());
     undo_nested_statements(cx);
     cx.session.block(|block| {

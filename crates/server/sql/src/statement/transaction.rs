@@ -69,7 +69,7 @@ pub async fn abort(session: &SessionContext) {
 }
 
 pub(super) async fn release_advisory_locks(session: &SessionContext) {
-    session.state.advisory.end_transaction(&session.server).await;
+    session.state.advisory.end_transaction(&session.server, &session.state.cancel).await;
 }
 
 /// Handles a failed top-level statement.
@@ -134,7 +134,7 @@ pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult
     if let Some((open, savepoint)) = undo {
         open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used)).await?;
     }
-    session.state.advisory.rollback_to(&session.server, &mark.advisory).await
+    session.state.advisory.rollback_to(&session.server, &session.state.cancel, &mark.advisory).await
 }
 
 /// Moves the `pg_notify` calls of the running statement to the transaction.
@@ -171,7 +171,7 @@ pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
 pub(super) async fn keep_side_effects(cx: &StatementContext) -> SqlResult<()> {
     queue_notifications(&cx.session)?;
     cx.state().keep_generated_values();
-    cx.state().advisory.end_statement(cx.server(), false).await;
+    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, false).await;
     resume_statement(&cx.session);
     Ok(())
 }

@@ -30,9 +30,11 @@ use std::task::Poll;
 use std::time::Duration;
 
 use env::{BoxFuture, Mono};
+use executor::CancelToken;
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Timestamp, TxnId};
+use tokio::sync::{MutexGuard, oneshot};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, TxnError, TxnOptions};
 
 pub(crate) use self::name::LockName;
@@ -100,7 +102,7 @@ impl AdvisoryLocks {
         timeout: Option<Duration>,
         txn: TxnId,
     ) -> SqlResult<bool> {
-        let held = &mut *self.held.lock().await;
+        let held = &mut *self.lock_held().await;
         self.is_used.store(true, Ordering::Relaxed);
         let counts = *held.locks.lock().entry(wanted.name).or_default();
         if !counts.covers(wanted.is_shared) {
@@ -129,7 +131,7 @@ impl AdvisoryLocks {
 
     /// `pg_advisory_unlock`; `false`: the session does not have it.
     pub async fn unlock(self: &Arc<Self>, server: &Arc<Server>, name: LockName, is_shared: bool) -> bool {
-        let held = &mut *self.held.lock().await;
+        let held = &mut *self.lock_held().await;
         match held.locks.lock().get_mut(&name).map(|counts| counts.of(Scope::Session, is_shared)) {
             Some(count) if *count > 0 => *count -= 1,
             _ => return false,
@@ -139,37 +141,37 @@ impl AdvisoryLocks {
     }
 
     /// `pg_advisory_unlock_all`: releases the session-scoped locks.
-    pub async fn unlock_all(self: &Arc<Self>, server: &Arc<Server>) {
+    pub async fn unlock_all(self: &Arc<Self>, server: &Arc<Server>, cancel: &CancelToken) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
-        let held = &mut *self.held.lock().await;
+        let held = &mut *self.lock_held().await;
         held.locks.lock().values_mut().for_each(|counts| counts.session = Count::default());
-        self.release_unused(server, held).await;
+        self.release_in_time(server, held, cancel).await;
     }
 
     /// Releases the transaction-scoped locks, after a commit or a rollback.
-    pub async fn end_transaction(self: &Arc<Self>, server: &Arc<Server>) {
+    pub async fn end_transaction(self: &Arc<Self>, server: &Arc<Server>, cancel: &CancelToken) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
-        let held = &mut *self.held.lock().await;
+        let held = &mut *self.lock_held().await;
         held.taken.clear();
         held.locks.lock().values_mut().for_each(|counts| counts.transaction = Count::default());
-        self.release_unused(server, held).await;
+        self.release_in_time(server, held, cancel).await;
         self.is_used.store(!held.locks.lock().is_empty(), Ordering::Relaxed);
     }
 
     /// Ends a statement. If it is about to be retried, its acquisitions are undone.
-    pub async fn end_statement(self: &Arc<Self>, server: &Arc<Server>, runs_again: bool) {
+    pub async fn end_statement(self: &Arc<Self>, server: &Arc<Server>, cancel: &CancelToken, runs_again: bool) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
         *self.link.lock() = None;
-        let held = &mut *self.held.lock().await;
+        let held = &mut *self.lock_held().await;
         let taken = std::mem::take(&mut held.taken);
         if !runs_again {
-            return self.release_unused(server, held).await;
+            return self.release_in_time(server, held, cancel).await;
         }
         // The locks stay, because the retry is about to request them again.
         for wanted in taken {
@@ -184,7 +186,7 @@ impl AdvisoryLocks {
         if !self.is_used.load(Ordering::Relaxed) {
             return AtSavepoint::default();
         }
-        let held = self.held.lock().await;
+        let held = self.lock_held().await;
         let counts = held.locks.lock().iter().map(|(name, counts)| (*name, counts.transaction)).collect();
         let queues = held.owner.as_ref().map(|owner| Queues {
             owner: owner.id(),
@@ -196,11 +198,16 @@ impl AdvisoryLocks {
     }
 
     /// ROLLBACK TO: releases the transaction-scoped locks taken since the savepoint.
-    pub async fn rollback_to(self: &Arc<Self>, server: &Arc<Server>, mark: &AtSavepoint) -> SqlResult<()> {
+    pub async fn rollback_to(
+        self: &Arc<Self>,
+        server: &Arc<Server>,
+        cancel: &CancelToken,
+        mark: &AtSavepoint,
+    ) -> SqlResult<()> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let held = &mut *self.held.lock().await;
+        let held = &mut *self.lock_held().await;
         held.taken.clear();
         let mut downgraded = Vec::new();
         for (name, counts) in held.locks.lock().iter_mut() {
@@ -210,7 +217,7 @@ impl AdvisoryLocks {
                 downgraded.push(*name);
             }
         }
-        self.release_unused(server, held).await;
+        self.release_in_time(server, held, cancel).await;
         match mark.queues {
             Some(queues) if !downgraded.is_empty() => held.downgrade(server, &downgraded, queues).await,
             _ => Ok(()),
@@ -224,7 +231,7 @@ impl AdvisoryLocks {
         }
         let env = server.config.env.clone();
         env.spawn("advisory locks of a session", async move {
-            let held = &mut *self.held.lock().await;
+            let held = &mut *self.lock_held().await;
             held.locks.lock().values_mut().for_each(|counts| *counts = Counts::default());
             self.release_unused(&server, held).await;
         });
@@ -233,7 +240,20 @@ impl AdvisoryLocks {
     /// Releases the locks whose count is zero. A failure must not replace the outcome of a statement that has committed, and the
     /// session may stay idle afterwards, so the release is then repeated in the background.
     async fn release_unused(self: &Arc<Self>, server: &Arc<Server>, held: &mut Held) {
-        let Err(error) = held.sweep(server).await else { return };
+        if let Err(error) = held.sweep(server).await {
+            self.release_later(server, held, &error);
+        }
+    }
+
+    /// Like [`AdvisoryLocks::release_unused`], but an interrupted statement waits only for its grace period.
+    async fn release_in_time(self: &Arc<Self>, server: &Arc<Server>, held: &mut Held, cancel: &CancelToken) {
+        let swept = Box::pin(cancel.with_grace(&server.config.env, held.sweep(server))).await;
+        if let Ok(Err(error)) | Err(error) = swept {
+            self.release_later(server, held, &error);
+        }
+    }
+
+    fn release_later(self: &Arc<Self>, server: &Arc<Server>, held: &mut Held, error: &SqlError) {
         tracing::warn!(%error, "advisory locks cannot be released yet");
         if !std::mem::replace(&mut held.is_release_pending, true) {
             server.config.env.spawn("release advisory locks", self.clone().retry_release(server.clone()));
@@ -244,11 +264,25 @@ impl AdvisoryLocks {
         loop {
             server.config.env.sleep(RETRY_INTERVAL).await;
             let mut held = self.held.lock().await;
-            if held.sweep(&server).await.is_ok() {
+            let is_released = tokio::select! {
+                biased;
+                swept = held.sweep(&server) => swept.is_ok(),
+                () = self.is_wanted.notified() => false,
+            };
+            if is_released {
                 held.is_release_pending = false;
                 return;
             }
         }
+    }
+
+    /// Interrupts a release in the background, which may be waiting for a range that is unavailable.
+    async fn lock_held(&self) -> MutexGuard<'_, Held> {
+        if let Ok(held) = self.held.try_lock() {
+            return held;
+        }
+        self.is_wanted.notify_one();
+        Box::pin(self.held.lock()).await
     }
 }
 
@@ -288,7 +322,7 @@ impl Held {
     }
 
     /// Releases the locks whose count is zero, and withdraws abandoned waits. Boxed, because it is rare but part of
-    /// every statement's future.
+    /// every statement's future. If it is dropped, the next call completes its work.
     fn sweep<'a>(&'a mut self, server: &'a Arc<Server>) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let idle: Vec<LockName> =
@@ -329,7 +363,13 @@ impl Held {
         self.locks.lock().remove(&name);
         let is_last = self.locks.lock().is_empty();
         if is_last && let Some(owner) = self.owner.take() {
-            owner.rollback().await;
+            // The rollback withdraws abandoned waits, and could not be repeated if this future were dropped.
+            let (running, ended) = oneshot::channel::<()>();
+            server.config.env.spawn("end the owner of advisory locks", async move {
+                owner.rollback().await;
+                drop(running);
+            });
+            let _closed = ended.await;
         }
         Ok(())
     }

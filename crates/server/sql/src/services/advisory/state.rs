@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use env::BoxFuture;
 use keyspace::{Span, TxnId};
 use sqlstate::{SqlError, SqlResult};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 use txn::{LockMode, Savepoint, Transaction};
 
 use super::name::LockName;
@@ -33,6 +33,8 @@ pub(crate) struct AdvisoryLocks {
     pub(super) is_used: AtomicBool,
     pub(super) owner: AtomicU64,
     pub(super) held: Mutex<Held>,
+    /// Tells a release in the background that the session is waiting for `held`.
+    pub(super) is_wanted: Notify,
     /// The same table as in `held`, which stays locked while the session waits for a lock.
     pub(super) locks: LockTable,
     pub(super) link: env::sync::Mutex<Option<Link>>,
@@ -43,7 +45,14 @@ impl Default for AdvisoryLocks {
         let held = Held::default();
         let locks = held.locks.clone();
         let (is_used, owner) = (AtomicBool::new(false), AtomicU64::new(0));
-        AdvisoryLocks { is_used, owner, held: Mutex::new(held), locks, link: env::sync::Mutex::default() }
+        AdvisoryLocks {
+            is_used,
+            owner,
+            held: Mutex::new(held),
+            is_wanted: Notify::new(),
+            locks,
+            link: env::sync::Mutex::default(),
+        }
     }
 }
 
