@@ -51,10 +51,7 @@ async fn a_call_that_times_out_consumes_no_changes_of_a_slot() {
             return;
         }
         sleep(Duration::from_millis(500)).await;
-        // A call that times out while it acquires the slot can leave it active until its lease expires.
-        if run(&observer, "SELECT active FROM pg_replication_slots").await == "t" {
-            sleep(Knobs::default().node_expiry).await;
-        }
+        assert_eq!(run(&observer, "SELECT active FROM pg_replication_slots").await, "f");
     }
     panic!("no timeout was long enough");
 }
@@ -116,4 +113,21 @@ async fn a_release_of_advisory_locks_that_times_out_continues_in_the_background(
     cluster.network().heal();
     sleep(Duration::from_secs(120)).await;
     assert_eq!(run(&observer, "SELECT pg_try_advisory_lock(1)").await, "t");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slot_whose_creation_times_out_is_removed() {
+    let (cluster, observer) = slow_cluster(&[]).await;
+    for step in 1..1000 {
+        let client = connect(cluster.node(1)).await;
+        // The timeout falls between two messages. As in PostgreSQL, one that follows the end of the call leaves the slot.
+        client.batch_execute(&format!("SET statement_timeout = {}", step * DELAY_MS + 2)).await.unwrap();
+        let outcome = run(&client, "SELECT pg_create_logical_replication_slot('s', 'test_decoding')").await;
+        if outcome != "57014" {
+            assert!(outcome.starts_with("(s,"), "{outcome}");
+            return;
+        }
+        assert_eq!(run(&observer, "SELECT count(*) FROM pg_replication_slots").await, "0");
+    }
+    panic!("no timeout was long enough");
 }

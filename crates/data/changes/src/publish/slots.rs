@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::BoxFuture;
 use env::sync::Mutex;
 use keyspace::Timestamp;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
+use tokio::sync::{Semaphore, oneshot};
 use txn::TxnOptions;
 use types::{NAME_BYTES_MAX, Oid};
 
@@ -29,6 +31,7 @@ const RELEASE_POLLS: u32 = 10;
 pub struct TemporarySlots(Mutex<BTreeMap<String, Arc<SlotHold>>>);
 
 /// A session that may use slots.
+#[derive(Clone)]
 pub struct SlotSession {
     pub service: Arc<Service>,
     pub id: u32,
@@ -36,15 +39,20 @@ pub struct SlotSession {
     pub database: Oid,
     pub application: String,
     pub temporary: Arc<TemporarySlots>,
+    /// A task holds the only permit while it changes a slot for the session.
+    pub task_permit: Arc<Semaphore>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewSlot {
     pub name: String,
     pub plugin: String,
     pub is_temporary: bool,
     pub is_two_phase: bool,
 }
+
+/// A new slot, and its lease if it is temporary.
+type Created = (Slot, Option<Arc<SlotHold>>);
 
 /// The slots of all databases by name, and the time at which they were read.
 pub async fn list(service: &Service) -> SqlResult<(Vec<Slot>, Timestamp)> {
@@ -66,6 +74,18 @@ impl SlotSession {
         if new.is_two_phase {
             return Err(SqlError::not_supported("two-phase decoding"));
         }
+        let (session, owned) = (self.clone(), new.clone());
+        let store: BoxFuture<'static, SqlResult<Created>> =
+            Box::pin(async move { session.store_new(&owned, snapshot).await });
+        let (slot, hold) = self.run_or_undo(store, |service, (slot, _)| Box::pin(delete(service, slot))).await?;
+        if let Some(hold) = hold {
+            self.temporary.0.lock().insert(new.name.clone(), hold);
+        }
+        Ok(slot.confirmed_lsn())
+    }
+
+    /// Stores a slot and protects its history.
+    async fn store_new(&self, new: &NewSlot, snapshot: Timestamp) -> SqlResult<Created> {
         let change = |stored: &mut Option<Slot>, now: Timestamp| {
             if stored.is_some() {
                 let message = format!("replication slot \"{}\" already exists", new.name);
@@ -85,10 +105,13 @@ impl SlotSession {
         };
         let _until_the_slot_protects_it = self.service.txn.protect_reads(snapshot);
         let slot = slot::update(&self.service, &new.name, change).await?;
-        if new.is_temporary {
-            self.temporary.0.lock().insert(new.name.clone(), SlotHold::new(&self.service, slot.clone()));
+        let hold = new.is_temporary.then(|| SlotHold::new(&self.service, slot.clone()));
+        let Err(error) = slot.protect(&self.service).await else { return Ok((slot, hold)) };
+        if delete(self.service.clone(), slot).await.is_ok() {
+            return Err(error);
         }
-        slot.protect(&self.service).await.map(|()| slot.confirmed_lsn())
+        Err(SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, error.0.message)
+            .with_detail(format!("Replication slot \"{}\" may have been created.", new.name)))
     }
 
     /// With `wait`, it waits for an active slot instead of failing.
@@ -98,7 +121,8 @@ impl SlotSession {
             let slot = stored.take().ok_or_else(|| missing(name))?;
             if Some(slot.id) == own { Ok(()) } else { check_free(&slot, now) }
         };
-        self.update_when_free(name, if wait { u32::MAX } else { RELEASE_POLLS }, change).await?;
+        let polls = if wait { u32::MAX } else { RELEASE_POLLS };
+        self.when_free(polls, || Box::pin(slot::update(&self.service, name, change))).await?;
         self.temporary.0.lock().remove(name);
         Ok(())
     }
@@ -109,6 +133,17 @@ impl SlotSession {
         if let Some(hold) = own {
             return Ok(hold);
         }
+        self.when_free(RELEASE_POLLS, || Box::pin(self.try_acquire(name))).await
+    }
+
+    async fn try_acquire(&self, name: &str) -> SqlResult<Arc<SlotHold>> {
+        let (session, name) = (self.clone(), name.to_owned());
+        let take: BoxFuture<'static, SqlResult<Arc<SlotHold>>> =
+            Box::pin(async move { session.take_lease(&name).await });
+        self.run_or_undo(take, |_, hold| Box::pin(async move { hold.finish().await })).await
+    }
+
+    async fn take_lease(&self, name: &str) -> SqlResult<Arc<SlotHold>> {
         let change = |stored: &mut Option<Slot>, now| {
             let slot = stored.as_mut().ok_or_else(|| missing(name))?;
             check_free(slot, now)?;
@@ -119,23 +154,38 @@ impl SlotSession {
             slot.holder = Some(self.holder(now));
             if slot.is_lost { Err(slot.lost_error()) } else { Ok(slot.clone()) }
         };
-        Ok(SlotHold::new(&self.service, self.update_when_free(name, RELEASE_POLLS, change).await?))
+        Ok(SlotHold::new(&self.service, slot::update(&self.service, name, change).await?))
     }
 
-    async fn update_when_free<T>(
+    /// Runs `work` in a task, because its commit may succeed after this future has been dropped. The task then calls `undo`.
+    async fn run_or_undo<T: Send + 'static>(
         &self,
-        name: &str,
-        polls: u32,
-        change: impl Fn(&mut Option<Slot>, Timestamp) -> SqlResult<T> + Copy + Sync,
+        work: BoxFuture<'static, SqlResult<T>>,
+        undo: fn(Arc<Service>, T) -> BoxFuture<'static, SqlResult<()>>,
     ) -> SqlResult<T> {
+        let permit = self.task_permit.clone().acquire_owned().await;
+        let (service, (sender, receiver)) = (self.service.clone(), oneshot::channel::<SqlResult<T>>());
+        self.service.env.spawn("replication slot change", async move {
+            let outcome = work.await;
+            let Err(Ok(abandoned)) = sender.send(outcome) else { return };
+            if let Err(error) = undo(service, abandoned).await {
+                tracing::warn!(%error, "could not undo a cancelled change of a replication slot");
+            }
+            drop(permit);
+        });
+        receiver.await.map_err(|_| SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the node is shutting down"))?
+    }
+
+    /// Repeats `attempt` up to `polls` times while it finds the slot active.
+    async fn when_free<'a, T>(&self, polls: u32, attempt: impl Fn() -> BoxFuture<'a, SqlResult<T>>) -> SqlResult<T> {
         for _ in 0..polls {
-            match slot::update(&self.service, name, change).await {
+            match attempt().await {
                 Err(error) if error.state() == sqlstate::OBJECT_IN_USE => {}
                 outcome => return outcome,
             }
             self.service.env.sleep(WAIT_POLL).await;
         }
-        slot::update(&self.service, name, change).await
+        attempt().await
     }
 
     /// Acquires a slot and starts to decode its changes.
@@ -166,6 +216,15 @@ impl SlotSession {
         let (application, expires_ms) = (self.application.clone(), expiry(&self.service, now));
         Holder { session: self.id, user: self.user.0, application, lease: now.0, expires_ms, sent: None }
     }
+}
+
+/// Deletes a slot whose creation has failed, unless another one has taken its name.
+async fn delete(service: Arc<Service>, created: Slot) -> SqlResult<()> {
+    let change = |stored: &mut Option<Slot>, _: Timestamp| {
+        stored.take_if(|slot| slot.id == created.id);
+        Ok(())
+    };
+    slot::update(&service, &created.name, change).await
 }
 
 fn missing(name: &str) -> SqlError {

@@ -72,10 +72,11 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
         database: state.database.oid,
         application: state.settings(|settings| settings.show("application_name"))?,
         temporary: cx.session().cache::<TemporarySlots>(),
+        task_permit: cx.session().slot_release.clone(),
     })
 }
 
-/// Waits until the slot whose changes the session has consumed is free, and its position is stored.
+/// Waits until the session's last slot is free and its position is stored, or until a cancelled change of it is undone.
 pub async fn wait_for_slot_release(session: &SessionContext) {
     if session.slot_release.available_permits() == 0 {
         let _permit = Box::pin(session.slot_release.acquire()).await;

@@ -36,7 +36,7 @@ pub struct SessionContext {
     pub(super) table_reads: Mutex<TableReads>,
     /// The job of the online rewrite whose rows the session is converting.
     pub(super) converts_for: Mutex<Option<u64>>,
-    /// A task holds the only permit while it stores the position of a slot whose changes the session has consumed.
+    /// A task holds the only permit while it creates, acquires or releases a replication slot for the session.
     pub(super) slot_release: Arc<Semaphore>,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
