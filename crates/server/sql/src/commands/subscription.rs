@@ -82,12 +82,25 @@ async fn commit_and_start(
 
 /// A slot without a subscription would make the publisher keep its log indefinitely.
 async fn commit_with_slot(cx: &StatementContext, mut publisher: Publisher, slot: &str) -> SqlResult<()> {
-    cx.guard(publisher.create_slot(slot)).await?;
+    let may_remain =
+        || format!("replication slot \"{slot}\" may remain on the publisher, and must then be dropped there");
+    match cx.state().cancel.with_grace(cx.env(), publisher.create_slot(slot)).await {
+        Ok(created) => created?,
+        Err(interruption) => {
+            cx.notice(Notice::warning(sqlstate::WARNING, may_remain()));
+            return Err(interruption);
+        }
+    }
     let committed = commit::commit(cx).await;
     match &committed {
         Ok(()) => notice(cx, format!("created replication slot \"{slot}\" on publisher")),
         Err(error) if error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN => {}
-        Err(_) => cx.guard(publisher.drop_slot(slot)).await?,
+        Err(_) => {
+            if let Err(error) = cx.with_grace(Box::pin(publisher.drop_slot(slot))).await {
+                cx.notice(Notice::warning(sqlstate::WARNING, format!("{}: {}", may_remain(), error.0.message)));
+                return committed;
+            }
+        }
     }
     publisher.close().await;
     committed
