@@ -190,6 +190,9 @@ impl Core {
             state.locks.ask(Span::point(key.clone()));
             if may_wait {
                 state.locks.awaited.insert(key.clone());
+                if keep == Keep::Validated && mode >= LockMode::AccessShare {
+                    state.locks.awaited_tables.insert(key.clone());
+                }
             }
             self.may_lock(&mut state);
             let wait = match wait {
@@ -211,7 +214,9 @@ impl Core {
             };
             self.note_waits(reply.waits);
             if may_wait {
-                self.state.lock().locks.awaited.remove(key);
+                let mut state = self.state.lock();
+                state.locks.awaited.remove(key);
+                state.locks.awaited_tables.remove(key);
             }
             if keep == Keep::Validated {
                 let mut state = self.state.lock();

@@ -69,6 +69,8 @@ pub(crate) struct LockSet {
     /// The keys for which [`crate::Transaction::hold`] waits, or has stopped waiting. Their leaders may still have
     /// the requests queued.
     pub awaited: BTreeSet<Key>,
+    /// Those of them with a table lock that a rollback to a savepoint releases. It may have been granted.
+    pub awaited_tables: BTreeSet<Key>,
     /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
     pub reads_latest: bool,
     /// Where keys can be inserted without a lock and without a request.
@@ -370,6 +372,16 @@ impl LockSet {
             self.packed.retain_values(keep_earlier);
         }
         undone
+    }
+
+    /// Adds the table locks whose waits were abandoned to `undone`. Of each, the known grants and `unvalidated` are left.
+    pub fn undo_awaited(&mut self, undone: &mut Undone, unvalidated: &BTreeMap<Key, LockMode>) {
+        for key in std::mem::take(&mut self.awaited_tables) {
+            if !undone.changes(&key) {
+                let known = self.grants(&key).and_then(strongest).into_iter().chain(unvalidated.get(&key).copied());
+                undone.0.insert(&key, &known.reduce(LockMode::with));
+            }
+        }
     }
 
     pub fn forget(&mut self, key: &Key) {

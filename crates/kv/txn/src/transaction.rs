@@ -474,17 +474,19 @@ impl Transaction {
                 let mut undone = state.locks.undo(savepoint.0);
                 state.keep_implicit_locks(&mut undone);
                 state.unvalidated_locks.retain(|key, _| !undone.changes(key));
+                let state = &mut *state;
+                state.locks.undo_awaited(&mut undone, &state.unvalidated_locks);
                 state.charge_locks();
                 (undone, state.take_undone_inserts(), state.locks.take_unanswered())
             };
+            release::unknown(&self.core, unanswered).await?;
+            release::abandoned_waits(&self.core).await?;
             for (key, mode) in kept {
                 // A downgrade needs a lock that includes the mode, and SHARE does not include ROW EXCLUSIVE.
                 if undone.changes(&key) && self.try_hold(&key, mode).await {
                     undone.keep_at_least(&key, mode);
                 }
             }
-            release::unknown(&self.core, unanswered).await?;
-            release::abandoned_waits(&self.core).await?;
             if !inserts.is_empty() {
                 release::keys(&self.core.client, self.core.id, inserts).await?;
             }

@@ -131,3 +131,23 @@ async fn a_slot_whose_creation_times_out_is_removed() {
     }
     panic!("no timeout was long enough");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_table_lock_whose_request_times_out_ends_with_its_savepoint() {
+    let (cluster, observer) = slow_cluster(&["CREATE TABLE t (id int)", "SET lock_timeout = '1s'"]).await;
+    // At least one of the nodes does not lead the system range.
+    for node in [1, 2] {
+        let client = connect(cluster.node(node)).await;
+        for step in 1..1000 {
+            let begin = format!("BEGIN; SAVEPOINT s; SET LOCAL statement_timeout = {}", step * DELAY_MS);
+            client.batch_execute(&begin).await.unwrap();
+            let outcome = run(&client, "LOCK t").await;
+            client.batch_execute("ROLLBACK TO s").await.unwrap();
+            assert_eq!(run(&observer, "SELECT count(*) FROM t").await, "0", "step {step}");
+            client.batch_execute("ROLLBACK").await.unwrap();
+            if outcome != "57014" {
+                break;
+            }
+        }
+    }
+}
