@@ -1,5 +1,6 @@
 //! Connects the PL/pgSQL interpreter to the statement runner.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -16,7 +17,9 @@ use types::{Collation, Datum, Row, SqlType};
 
 use super::cache::find;
 use super::signature;
-use crate::statement::{Execution, PinnedCursor, Prepared, StatementContext, Subtransaction, SuspendedQuery};
+use crate::statement::{
+    Execution, PinnedCursor, Prepared, SessionContext, StatementContext, Subtransaction, SuspendedQuery,
+};
 
 pub(super) struct StatementRuntime {
     cx: StatementContext,
@@ -130,7 +133,11 @@ impl Runtime for StatementRuntime {
         statement: &'a Arc<Prepared>,
         params: &'a [Datum],
     ) -> BoxFuture<'a, SqlResult<StatementRows>> {
-        Box::pin(async move { self.cx.start(statement, params).await.map(StatementRows) })
+        Box::pin(async move {
+            let started = pin!(self.cx.start(statement, params));
+            let execution = self.cx.session().guard_nested(started).await?;
+            Ok(StatementRows(execution, self.cx.session().clone()))
+        })
     }
 
     fn may_commit(&self) -> bool {
@@ -146,7 +153,7 @@ impl Runtime for StatementRuntime {
     }
 
     fn resume(&self, suspended: SuspendedQuery) -> SqlResult<StatementRows> {
-        suspended.resume().map(StatementRows)
+        suspended.resume().map(|execution| StatementRows(execution, self.cx.session().clone()))
     }
 
     fn pin_cursor(&self, name: &str) -> PinnedCursor {
@@ -165,7 +172,7 @@ impl Runtime for StatementRuntime {
             if self.cx.has_cursor(&name) {
                 return Err(SqlError::new(sqlstate::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use")));
             }
-            self.cx.open_cursor(&name, statement, params, scroll).await?;
+            self.cx.session().guard_nested(pin!(self.cx.open_cursor(&name, statement, params, scroll))).await?;
             Ok(name)
         })
     }
@@ -176,7 +183,7 @@ impl Runtime for StatementRuntime {
         direction: FetchDirection,
     ) -> BoxFuture<'a, SqlResult<(RowShape, Vec<Row>)>> {
         Box::pin(async move {
-            let (fields, rows) = self.cx.fetch_cursor(name, direction).await?;
+            let (fields, rows) = self.cx.session().guard_nested(pin!(self.cx.fetch_cursor(name, direction))).await?;
             let planned = self.cx.cursor_plan(name);
             let declarations = planned.as_ref().map_or(&[][..], |planned| &planned.declarations[..]);
             Ok((RowShape::new(columns(&fields).collect(), declarations)?, rows))
@@ -184,7 +191,10 @@ impl Runtime for StatementRuntime {
     }
 
     fn move_cursor<'a>(&'a self, name: &'a str, direction: FetchDirection) -> BoxFuture<'a, SqlResult<u64>> {
-        Box::pin(self.cx.move_cursor(name, direction))
+        Box::pin(async move {
+            let moved = pin!(self.cx.move_cursor(name, direction));
+            self.cx.session().guard_nested(moved).await
+        })
     }
 
     fn close_cursor(&self, name: &str) -> SqlResult<()> {
@@ -271,7 +281,7 @@ impl Variables for Numbered {
     }
 }
 
-pub(super) struct StatementRows(Execution);
+pub(super) struct StatementRows(Execution, Arc<SessionContext>);
 
 impl Rows for StatementRows {
     fn columns(&self) -> Option<Vec<(Arc<str>, SqlType)>> {
@@ -291,7 +301,10 @@ impl Rows for StatementRows {
     }
 
     fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>> {
-        Box::pin(self.0.next(rows_max))
+        Box::pin(async move {
+            let rows = pin!(self.0.next(rows_max));
+            self.1.guard_nested(rows).await
+        })
     }
 
     fn count(&self) -> u64 {

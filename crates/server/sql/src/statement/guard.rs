@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use env::BoxFuture;
 use sqlstate::{Severity, SqlError, SqlResult};
 
-use super::StatementContext;
+use super::{SessionContext, StatementContext};
 
 /// The future of [`StatementContext::guard`]. An `async fn` would hold `work` twice, which doubles the size of a
 /// statement's future at each level of nesting.
@@ -28,6 +28,29 @@ pub(super) struct EndingTransaction(AtomicBool);
 impl EndingTransaction {
     pub fn set(&self, is_ending: bool) {
         self.0.store(is_ending, Ordering::Relaxed);
+    }
+}
+
+impl SessionContext {
+    /// Ends a statement of a routine that is waiting after a cancel request or a timeout, so that the routine's handlers get the
+    /// error. It needs no timer, because an enclosing guard polls its work once more before it abandons it.
+    pub async fn guard_nested<T, F: Future<Output = SqlResult<T>>>(&self, mut work: Pin<&mut F>) -> SqlResult<T> {
+        std::future::poll_fn(|task| {
+            // An interruption that arrives during this poll is left to the next one, which begins with the innermost routine.
+            let was_interrupted = self.state.cancel.check().is_err();
+            let progress = work.as_mut().poll(task);
+            // The deadline of a proxy session is not the client's timeout.
+            if was_interrupted
+                && progress.is_pending()
+                && !self.state.is_proxy()
+                && !self.cache::<EndingTransaction>().0.load(Ordering::Relaxed)
+                && let Err(error) = self.state.cancel.check()
+            {
+                return Poll::Ready(Err(error));
+            }
+            progress
+        })
+        .await
     }
 }
 
@@ -76,9 +99,19 @@ impl StatementContext {
                 std::future::pending::<()>().await;
             }
         };
+        let cancelled = async {
+            loop {
+                let error = self.state().cancel.cancelled().await;
+                // A routine's handler may catch this error too.
+                txn::yield_now().await;
+                if self.state().cancel.check().is_err() {
+                    return error;
+                }
+            }
+        };
         tokio::select! {
             biased;
-            error = self.state().cancel.cancelled() => error,
+            error = cancelled => error,
             error = self.state().advisory.deadlock() => error,
             () = timeout => executor::timed_out(),
         }
