@@ -1,6 +1,9 @@
 //! What the statement runner needs to know about a DDL statement before it runs.
 
-use syntax::ast::{AlterTableAction, Ddl, ObjectKind, ObjectName, ReindexKind};
+use catalog::TableDescriptor;
+use syntax::ast::{
+    AlterTableAction, ColumnChange, ColumnHint, Ddl, ObjectKind, ObjectName, ReindexKind, TableConstraintKind,
+};
 
 /// The statement's command tag. A statement that stores the rows of a query reports `SELECT n` instead when it completes.
 pub fn command_tag(statement: &Ddl) -> String {
@@ -96,6 +99,60 @@ pub fn forbids_pending_events(statement: &Ddl) -> Option<(&'static str, Vec<&Obj
         Ddl::Drop(drop) if drop.kind == ObjectKind::Table => Some(("DROP TABLE", drop.names.iter().collect())),
         Ddl::CreateIndex(create) => Some(("CREATE INDEX", vec![&create.table])),
         _ => None,
+    }
+}
+
+/// Whether a statement on a partitioned table may run while its partitions have deferred events pending. It then keeps their
+/// columns, their row keys and the constraints that the events belong to.
+pub fn keeps_events_of_partitions(statement: &Ddl, parent: &TableDescriptor) -> bool {
+    match statement {
+        Ddl::AlterTable(alter) => alter.actions.iter().all(|action| keeps_events(action, parent, alter.only)),
+        Ddl::CreateIndex(create) => create.only,
+        Ddl::OwnerTo { .. } => true,
+        _ => false,
+    }
+}
+
+fn keeps_events(action: &AlterTableAction, parent: &TableDescriptor, only: bool) -> bool {
+    use AlterTableAction as Action;
+    match action {
+        Action::AddColumn { if_not_exists, column } => {
+            *if_not_exists && parent.column_named(column.name.as_str()).is_some()
+        }
+        Action::AlterColumn { name, change } => match change {
+            ColumnChange::AddIdentity { .. }
+            | ColumnChange::SetIdentity { .. }
+            | ColumnChange::DropIdentity { .. }
+            | ColumnChange::Hint(ColumnHint::Options(_) | ColumnHint::ResetOptions(_)) => true,
+            ColumnChange::SetNotNull => only || parent.column_named(name.as_str()).is_some_and(|it| it.not_null),
+            _ => only,
+        },
+        // A primary key gives the rows other keys.
+        Action::AddConstraint(constraint) => matches!(constraint.kind, TableConstraintKind::Unique { .. }),
+        Action::ValidateConstraint { .. }
+        | Action::SetOptions(_)
+        | Action::ResetOptions(_)
+        | Action::OwnerTo(_)
+        | Action::SetTablespace(_)
+        | Action::SetLogged(_)
+        | Action::SetAccessMethod(_)
+        | Action::ClusterOn(_)
+        | Action::SetWithoutCluster
+        | Action::SetWithoutOids
+        | Action::ReplicaIdentity(_)
+        | Action::SetRowSecurity(_)
+        | Action::ForceRowSecurity(_)
+        | Action::SetTriggerState { .. }
+        | Action::AttachPartition { .. } => true,
+        Action::DropColumn { .. }
+        | Action::DropConstraint { .. }
+        | Action::AlterConstraint { .. }
+        | Action::Inherit(_)
+        | Action::NoInherit(_)
+        | Action::DetachPartition { .. }
+        | Action::AttachIndex(_)
+        | Action::NotSupported(_)
+        | Action::SplitAt(_) => false,
     }
 }
 

@@ -59,7 +59,9 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSchema, Ddl, ObjectKind};
 
 pub use self::access::authorize_before_locking;
-pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
+pub use self::command::{
+    command_tag, forbids_pending_events, keeps_events_of_partitions, needs_own_transaction, runs_query,
+};
 pub use self::context::{
     AfterCommit, DatabaseCopy, DdlContext, DdlHost, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
     Subscriber,

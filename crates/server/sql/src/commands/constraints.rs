@@ -131,25 +131,36 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
             return busy(table, "it is being used by active queries in this session");
         }
     }
-    // The partitions that stay are not affected, and the events of one that joins remain valid.
-    if let Ddl::AlterTable(alter) = statement {
-        match &alter.actions[..] {
-            [AlterTableAction::AttachPartition { .. }] => named.clear(),
-            [AlterTableAction::DetachPartition { partition, .. }] => {
-                // Events from before it joined belong to its own constraints, which it keeps.
-                let parent = cx.find_table(catalog, &alter.name).ok();
-                named = Vec::from_iter(cx.find_table(catalog, partition).ok());
-                named.retain(|table| {
-                    parent.as_ref().is_some_and(|parent| {
-                        cx.session().block_is(|block| block.deferred.concern_partition(parent.oid, table.oid))
-                    })
-                });
-            }
-            _ => {}
-        }
+    if named.first().is_some_and(|it| it.partition_scheme().is_some() && ddl::keeps_events_of_partitions(statement, it))
+    {
+        return Ok(());
     }
-    match named.iter().find(|table| cx.session().block_is(|block| block.deferred.concern(table.oid))) {
-        Some(table) => busy(table, "it has pending trigger events"),
-        None => Ok(()),
+    let pending = if let Ddl::AlterTable(alter) = statement
+        && let [AlterTableAction::DetachPartition { partition, .. }] = &alter.actions[..]
+    {
+        cx.find_table(catalog, partition).ok().filter(|partition| {
+            let lost = constraints_lost_by_detach(catalog, partition);
+            cx.session().block_is(|block| lost.iter().any(|oid| block.deferred.has_pending(*oid)))
+        })
+    } else {
+        named.into_iter().find(|table| cx.session().block_is(|block| block.deferred.concern(table.oid)))
+    };
+    pending.map_or(Ok(()), |table| busy(&table, "it has pending trigger events"))
+}
+
+/// The constraints that are dropped when a partition is detached: the constraint triggers that it has inherited, and the
+/// foreign keys that reference it through its parent. It keeps its own foreign keys and indexes, and their events stay valid.
+fn constraints_lost_by_detach(catalog: &Catalog, partition: &Table) -> Vec<Oid> {
+    let is_inherited =
+        |it: &Constraint<'_>| it.parent.is_some() && partition.triggers.iter().any(|trigger| trigger.oid == it.part);
+    let triggers = constraints_of(partition).into_iter().filter(is_inherited);
+    let mut lost: Vec<Oid> = triggers.flat_map(|trigger| with_copies(catalog, partition, &trigger)).collect();
+    let tree = catalog.partition_tree(partition);
+    let members: BTreeSet<Oid> = tree.iter().map(|member| member.oid).collect();
+    let referencing: BTreeSet<Oid> = tree.iter().flat_map(|member| member.referenced_by.iter().copied()).collect();
+    for table in referencing.into_iter().filter_map(|oid| catalog.table(oid)) {
+        let keys = table.foreign_keys.iter().filter(|key| members.contains(&key.target));
+        lost.extend(keys.filter(|key| !members.contains(&table.declared_key(key).target)).map(|key| key.oid));
     }
+    lost
 }

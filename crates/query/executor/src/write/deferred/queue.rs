@@ -196,13 +196,6 @@ impl DeferredChecks {
             .any(|event| event.constraint.changed == table || event.ancestors.contains(&table))
     }
 
-    /// Like [`DeferredChecks::concern`], for the changes that were made while `table` was a partition of `parent`.
-    pub fn concern_partition(&self, parent: Oid, table: Oid) -> bool {
-        self.0.lock().current.events.iter().any(|event| {
-            event.ancestors.contains(&parent) && (event.constraint.changed == table || event.ancestors.contains(&table))
-        })
-    }
-
     /// Whether a check of this constraint is pending, so that rows may violate it for now.
     pub fn has_pending(&self, constraint: Oid) -> bool {
         self.0.lock().current.events.iter().any(|event| event.constraint.oid == constraint)
