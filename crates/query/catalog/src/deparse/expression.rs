@@ -4,6 +4,7 @@ use functions::{Expr, ExprDefinitions, Quantifier, Routine, SliceBounds};
 use types::{Datum, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
+use super::sharing::Sharing;
 use crate::descriptor::{ArgMode, ColumnReference, TableDescriptor};
 use crate::quote::quote_ident;
 use crate::system_column::SystemColumn;
@@ -134,18 +135,23 @@ impl<'a> ExprWriter<'a> {
             Expr::IsNull { arg, negated } => self.test(arg, *negated, "NULL"),
             Expr::IsBool { arg, value, negated } => self.test(arg, *negated, truth_value(*value)),
             Expr::IsDistinct { left, right, negated, .. } => self.distinct(left, right, *negated),
-            Expr::Case { whens, otherwise, ty } => self.case(None, whens, otherwise.as_deref(), *ty),
-            Expr::Let { slot, value, body }
-                if let Expr::Case { whens, otherwise, ty } = &**body
-                    && whens.iter().all(|(when, _)| compared_with_slot(when, *slot).is_some()) =>
-            {
-                self.case(Some((*slot, &**value)), whens, otherwise.as_deref(), *ty)
+            Expr::Case { whens, otherwise, ty } => {
+                self.case(None, whens.iter().map(|(when, then)| (when, then)).collect(), otherwise.as_deref(), *ty)
             }
-            Expr::Let { slot, value, body } => {
-                self.slots.push((*slot, value));
-                self.expr(body, show_implicit);
-                self.slots.pop();
-            }
+            Expr::Let { slot, value, body } => match Sharing::of(deparser, *slot, value, body) {
+                Some(Sharing::Case { whens, otherwise, ty }) => self.case(Some(&**value), whens, otherwise, ty),
+                Some(Sharing::RowComparison { left, symbol, right }) => self.parenthesized(|writer| {
+                    writer.list("ROW(", left, ")");
+                    writer.list(&format!(" {symbol} ROW("), right, ")");
+                }),
+                Some(Sharing::RowConversion(ty)) => self.cast(value, ty),
+                Some(Sharing::ArgumentCast) => self.expr(value, true),
+                None => {
+                    self.slots.push((*slot, value));
+                    self.expr(body, show_implicit);
+                    self.slots.pop();
+                }
+            },
             Expr::Coalesce { args, .. } => self.list("COALESCE(", args, ")"),
             Expr::NullIf { left, right, .. } => self.list("NULLIF(", [&**left, &**right], ")"),
             Expr::Extreme { args, greatest, .. } => {
@@ -423,23 +429,22 @@ impl<'a> ExprWriter<'a> {
         self.push(format!("\n{}{keyword}", " ".repeat(self.indent)));
     }
 
-    /// `operand` is the slot and the value that each of `whens` compares. It is volatile, so it must be printed only once.
     fn case(
         &mut self,
-        operand: Option<(usize, &'a Expr)>,
-        whens: &'a [(Expr, Expr)],
+        operand: Option<&'a Expr>,
+        whens: Vec<(&'a Expr, &'a Expr)>,
         otherwise: Option<&'a Expr>,
         ty: SqlType,
     ) {
         self.line("CASE");
-        if let Some((_, value)) = operand {
+        if let Some(value) = operand {
             self.push(" ");
             self.expr(value, true);
         }
         self.indent += 4;
         for (when, then) in whens {
             self.line("WHEN ");
-            self.expr(operand.and_then(|(slot, _)| compared_with_slot(when, slot)).unwrap_or(when), false);
+            self.expr(when, false);
             self.push(" THEN ");
             self.expr(then, true);
         }
@@ -530,17 +535,6 @@ fn value_function(expr: &Expr) -> Option<String> {
     Some(if ty.typmod < 0 { keyword.to_owned() } else { format!("{keyword}({})", ty.typmod) })
 }
 
-/// The right operand, if `test` compares the value of a slot with it, as the branches of `CASE value WHEN …` do.
-fn compared_with_slot(test: &Expr, slot: usize) -> Option<&Expr> {
-    let (Expr::Call { args, .. } | Expr::Routine { args, .. }) = test else { return None };
-    let [left, right] = &args[..] else { return None };
-    let mut left = left;
-    while let Expr::Cast { arg, explicit: false, .. } | Expr::CheckDomain { arg, .. } = left {
-        left = arg;
-    }
-    matches!(left, Expr::Param { index, .. } if *index == slot).then_some(right)
-}
-
 /// True for an explicit cast that calls a conversion function. PostgreSQL prints such a cast without parentheses around it.
 fn is_cast_function(expr: &Expr) -> bool {
     matches!(expr, Expr::Cast { method: types::CastMethod::Function, explicit: true, .. })
@@ -564,6 +558,6 @@ fn builtin_name(function: FunctionId) -> &'static str {
 }
 
 /// The operator that a call stands for.
-fn operator_of(function: FunctionId, args: &[Expr]) -> Option<&'static operators::OperatorEntry> {
+pub(super) fn operator_of(function: FunctionId, args: &[Expr]) -> Option<&'static operators::OperatorEntry> {
     operators::by_function(function).filter(|operator| args.len() == 1 + usize::from(operator.left.is_some()))
 }

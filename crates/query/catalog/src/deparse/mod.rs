@@ -7,6 +7,7 @@ mod partition;
 mod query;
 mod relation;
 mod routine;
+mod sharing;
 mod sql_json;
 mod statistics;
 
