@@ -30,7 +30,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         rows.extend(table.named_indexes().map(|i| index(cx, equal.relation, table, i)));
     };
     match schemas {
-        Some(schemas) => schemas.iter().flat_map(|schema| cx.catalog.relations_in(*schema)).for_each(&mut add),
+        Some(schemas) => schemas.iter().flat_map(|schema| cx.relations_in(*schema)).for_each(&mut add),
         None => cx.all_relations().for_each(&mut add),
     }
     rows
@@ -38,10 +38,11 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 fn one(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, oid: Oid) -> Option<Row> {
     if let Some(table) = cx.catalog.table(oid) {
-        return (table.database == cx.database() || table.database == Oid(0)).then(|| relation(cx, pg_class, table));
+        let is_here = table.database == cx.database() || table.database == Oid(0);
+        return (is_here && !cx.catalog.is_shadowed(table)).then(|| relation(cx, pg_class, table));
     }
     let (table, found) = cx.catalog.index(oid)?;
-    (table.database == cx.database()).then(|| index(cx, pg_class, table, found))
+    (table.database == cx.database() && !cx.catalog.is_shadowed(table)).then(|| index(cx, pg_class, table, found))
 }
 
 /// `pg_class.relkind`.

@@ -57,7 +57,17 @@ impl<'a> VirtualContext<'a> {
 
     /// The user relations of this database.
     pub fn own_relations(&self) -> Vec<&'a Table> {
-        self.catalog.relations(self.database())
+        self.unshadowed(self.catalog.relations(self.database()))
+    }
+
+    pub(crate) fn relations_in(&self, schema: Oid) -> Vec<&'a Table> {
+        self.unshadowed(self.catalog.relations_in(schema))
+    }
+
+    /// Leaves one relation for each name: the one that the name means.
+    fn unshadowed(&self, mut relations: Vec<&'a Table>) -> Vec<&'a Table> {
+        relations.retain(|table| !self.catalog.is_shadowed(table));
+        relations
     }
 
     /// The listed system relations, and the user relations of this database.
@@ -69,7 +79,7 @@ impl<'a> VirtualContext<'a> {
     /// The user relations of this database, or only the one with `oid`.
     pub fn relations_with(&self, oid: Option<Oid>) -> Vec<&'a Table> {
         let Some(oid) = oid else { return self.own_relations() };
-        self.catalog.table(oid).filter(|table| table.database == self.database()).into_iter().collect()
+        self.unshadowed(Vec::from_iter(self.catalog.table(oid).filter(|table| table.database == self.database())))
     }
 
     /// All relations, or only those in a schema or with a name.
@@ -84,7 +94,7 @@ impl<'a> VirtualContext<'a> {
             (_, Some(name)) => {
                 schemas.filter_map(|schema| self.catalog.table(self.catalog.name_in(schema.oid, name)?.oid())).collect()
             }
-            (Some(_), None) => schemas.flat_map(|schema| self.catalog.relations_in(schema.oid)).collect(),
+            (Some(_), None) => schemas.flat_map(|schema| self.relations_in(schema.oid)).collect(),
             (None, None) => self.all_relations().collect(),
         }
     }

@@ -235,6 +235,7 @@ impl Catalog {
 
     /// This catalog, in which a name that has passed from one sequence to another means the same as in the committed catalog
     /// `now`; `None` if it is known to already. Sequences have no snapshot, so their use cannot be ordered before the rename.
+    /// Schemas keep their names for the sake of their tables, so a sequence is shown in the schema that has the name of its own.
     pub fn with_sequence_names_of(&self, now: &Catalog) -> Option<Catalog> {
         if self.sequence_names_version.unwrap_or(self.version) >= now.version {
             return None;
@@ -243,23 +244,40 @@ impl Catalog {
         let is_sequence = |table: &TableDescriptor| matches!(table.kind, RelationKind::Sequence(_));
         let mut displaced = Vec::new();
         for old in self.find_all::<TableDescriptor>().filter(|table| is_sequence(table)) {
-            let holder = |catalog: &Catalog| catalog.named(NameClass::Relation, old.schema, &old.name).last().copied();
+            let holder =
+                |catalog: &Catalog, schema| catalog.named(NameClass::Relation, schema, &old.name).last().copied();
             let is_own = |oid: Oid| self.own.contains_key(&(DescriptorKind::Relation, oid));
-            if let Some(oid) = holder(now).filter(|oid| *oid != old.oid && !is_own(*oid) && !is_own(old.oid))
-                && holder(self) == Some(old.oid)
+            let successor = holder(now, self.namesake(old.schema, self, now));
+            if let Some(oid) = successor.filter(|oid| *oid != old.oid && !is_own(*oid) && !is_own(old.oid))
+                && holder(self, old.schema) == Some(old.oid)
                 && let Some((committed, Descriptor::Relation(new))) = now.get(DescriptorKind::Relation, oid)
                 && is_sequence(&new)
             {
                 // It wins the name over a dropped sequence, which older defaults may still use.
-                catalog.put(committed, Descriptor::Relation(new));
+                catalog.put(committed, in_schema(&new, old.schema));
                 catalog.newer.insert(oid);
                 displaced.extend(now.get(DescriptorKind::Relation, old.oid));
             }
         }
         for (committed, descriptor) in displaced {
-            catalog.put_newer(committed, descriptor);
+            if let Descriptor::Relation(sequence) = descriptor {
+                catalog.put_newer(committed, in_schema(&sequence, self.namesake(sequence.schema, now, self)));
+            }
         }
         Some(catalog)
+    }
+
+    /// The schema of `to` that has the name which `schema` has in `from`. It is `schema` itself if there is none, or if the
+    /// transaction has changed either schema.
+    fn namesake(&self, schema: Oid, from: &Catalog, to: &Catalog) -> Oid {
+        let is_own = |oid: Oid| self.own.contains_key(&(DescriptorKind::Schema, oid));
+        let found = from.schema_by_oid(schema).and_then(|it| to.schema(it.database, &it.name)).map(|it| it.oid);
+        found.filter(|oid| !is_own(*oid) && !is_own(schema)).unwrap_or(schema)
+    }
+
+    /// True if another relation has won this one's name, which happens only in a catalog that mixes two versions.
+    pub fn is_shadowed(&self, table: &TableDescriptor) -> bool {
+        self.named(NameClass::Relation, table.schema, &table.name).last().is_some_and(|oid| *oid != table.oid)
     }
 
     /// True if `then` has a committed version of the descriptor, which was replaced or dropped by this catalog's version.
@@ -313,6 +331,10 @@ impl Catalog {
         };
         self.changed_relations().filter(|table| table.stores_rows()).find(was_rewritten)
     }
+}
+
+fn in_schema(table: &TableDescriptor, schema: Oid) -> Descriptor {
+    Descriptor::Relation(Arc::new(TableDescriptor { schema, ..table.clone() }))
 }
 
 fn is_used_by_queries(kind: DescriptorKind) -> bool {
