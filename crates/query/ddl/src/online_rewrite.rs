@@ -104,8 +104,10 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
         editor.presplit_target(&source, &plan.target);
         let (settings, sequences) = (settings.to_vec(), sequences.clone());
         let (target, values) = (plan.target, plan.values);
-        let mut rewrite = TableRewrite { job, target, values, settings, sequences, uses: Vec::new() };
+        let mut rewrite =
+            TableRewrite { job, target, values, settings, sequences, uses: Vec::new(), relations_hash: None };
         rewrite.uses = Vec::from_iter(rewrite_uses::objects(&editor.catalog, &rewrite));
+        rewrite.relations_hash = Some(rewrite_uses::relations_hash(&editor.catalog, &rewrite)?);
         editor.save_table(TableDescriptor { rewrite: Some(Arc::new(rewrite)), ..TableDescriptor::clone(&source) });
     }
     Ok(())
@@ -113,9 +115,11 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
 
 /// Restores the catalog on which the statement was planned. Returns the stand-in sequences, whose values are still stored.
 pub fn prepare_finish(editor: &mut Editor<'_>, job: u64) -> SqlResult<BTreeMap<ColumnId, Table>> {
-    // A transaction that was open when the job began may have created a function that the names in a body now mean.
+    // A transaction that was open when the job began may have changed what the names in a function's body mean.
     for table in rewritten_tables(&editor.catalog, editor.database(), job) {
-        if table.rewrite.as_ref().is_some_and(|rewrite| rewrite_uses::have_grown(&editor.catalog, rewrite)) {
+        if let Some(rewrite) = &table.rewrite
+            && rewrite_uses::have_changed(&editor.catalog, rewrite)?
+        {
             return Err(rewrites::outdated(&table));
         }
     }

@@ -461,6 +461,23 @@ async fn the_row_types_that_a_body_declares_stay_as_they_are() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_older_transaction_that_changes_a_declared_row_type_fails_the_job() {
+    let (cluster, client) = start(1).await;
+    let objects = "CREATE SCHEMA root; CREATE TABLE public.shape (x int);
+        CREATE FUNCTION public.wrap(int) RETURNS text LANGUAGE plpgsql
+            AS 'DECLARE r shape; BEGIN r.x := $1; RETURN r::text; END'";
+    client.batch_execute(&format!("{SCHEMA}; {objects}")).await.unwrap();
+    for change in ["CREATE TABLE root.shape (x int, y int)", "DROP TABLE root.shape"] {
+        client.batch_execute(&format!("BEGIN; {change}")).await.unwrap();
+        let rewrite = begin_rewrite(connect(cluster.node(0)).await, "ALTER code TYPE text USING wrap(code)").await;
+        client.batch_execute("COMMIT").await.unwrap();
+        client.batch_execute("DELETE FROM closed").await.unwrap();
+        assert_eq!(rewrite.await.unwrap(), "55000", "{change}");
+        client.batch_execute("CHECK TABLE t; INSERT INTO closed VALUES (1)").await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_old_types_of_converted_columns_stay_as_they_are() {
     let (cluster, client) = start(1).await;
     let columns = "CREATE TYPE mood AS ENUM ('calm'); CREATE TYPE spot AS (x int);

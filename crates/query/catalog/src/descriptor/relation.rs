@@ -93,6 +93,8 @@ pub struct TableRewrite {
     pub sequences: Vec<(Oid, ColumnId)>,
     /// The objects that `target` and `values` need. DDL cannot change them meanwhile.
     pub uses: Vec<ObjectId>,
+    /// A hash of the relations that the functions could name when the rewrite began, and of their definitions.
+    pub relations_hash: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]

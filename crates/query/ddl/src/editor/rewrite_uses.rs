@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use catalog::quote::split_identifiers;
 use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, Table, TableRewrite};
 use planner::optimise::incremental::UsedDefinitions;
-use types::Oid;
+use sqlstate::SqlResult;
+use types::{Datum, Oid, SqlType};
 
 /// See [`TableRewrite::uses`].
 pub fn objects(catalog: &Catalog, rewrite: &TableRewrite) -> BTreeSet<ObjectId> {
@@ -17,9 +18,19 @@ pub fn objects(catalog: &Catalog, rewrite: &TableRewrite) -> BTreeSet<ObjectId> 
     objects
 }
 
-/// True if the functions of a rewrite may use an object that they did not use when it began.
-pub fn have_grown(catalog: &Catalog, rewrite: &TableRewrite) -> bool {
-    indirect_uses(catalog, rewrite).iter().any(|object| !rewrite.uses.contains(object))
+/// See [`TableRewrite::relations_hash`].
+pub fn relations_hash(catalog: &Catalog, rewrite: &TableRewrite) -> SqlResult<i64> {
+    let used = definitions(catalog, rewrite);
+    let relations: Vec<String> = used.relations().map(|(oid, definition)| format!("{} {definition}", oid.0)).collect();
+    types::hash::value(&Datum::text(relations.join("\n")), SqlType::TEXT, 0)
+}
+
+/// True if the functions of a rewrite may use an object that they did not use when it began, or if a relation that they name
+/// has changed.
+pub fn have_changed(catalog: &Catalog, rewrite: &TableRewrite) -> SqlResult<bool> {
+    let hash = relations_hash(catalog, rewrite)?;
+    Ok(rewrite.relations_hash.is_some_and(|known| known != hash)
+        || indirect_uses(catalog, rewrite).iter().any(|object| !rewrite.uses.contains(object)))
 }
 
 /// The tables, each with its job, whose rows would be converted differently under `after`. That includes a new function or

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, Descriptor, DescriptorId, ObjectId, RelationKind, StoredQuery, TextSearchKind};
+use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, StoredQuery, TextSearchKind};
 use functions::Expr;
 use types::{Datum, Oid};
 
@@ -40,6 +40,12 @@ impl UsedDefinitions {
 
     pub fn ids(&self) -> impl Iterator<Item = DescriptorId> {
         self.0.keys().copied()
+    }
+
+    /// The OIDs and definitions of the relations among them.
+    pub fn relations(&self) -> impl Iterator<Item = (Oid, &str)> {
+        let relations = self.0.iter().filter(|((kind, _), _)| *kind == DescriptorKind::Relation);
+        relations.map(|((_, oid), definition)| (*oid, definition.as_str()))
     }
 
     pub(super) fn are_those_of(&self, catalog: &Catalog) -> bool {
