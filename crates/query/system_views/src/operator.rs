@@ -1,5 +1,6 @@
 //! `pg_operator`, `pg_cast`, `pg_am`, `pg_opclass` and `pg_opfamily`.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use catalog::builtin::{PG_CATALOG, ROOT};
@@ -25,8 +26,26 @@ pub(super) fn operators(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
     let of_extensions =
         operators::all().iter().filter_map(|entry| Some(describe(entry, cx.extension_schema(entry.extension)?)));
     rows.extend(of_extensions.map(|found| operator(equal.relation, &found)));
-    rows.extend(cx.catalog.operators(cx.database()).into_iter().map(|found| operator(equal.relation, found)));
+    rows.extend(user_operators(cx).iter().map(|found| operator(equal.relation, found)));
     rows
+}
+
+/// A descriptor can name only an older operator as its commutator or negator. The link holds in both directions, and ends when
+/// either operator is dropped.
+fn user_operators(cx: &VirtualContext<'_>) -> Vec<OperatorDescriptor> {
+    let stored = cx.catalog.operators(cx.database());
+    let exists = |oid: &Oid| cx.catalog.operator(*oid).is_some() || operators::by_oid(*oid).is_some();
+    let (mut commutators, mut negators) = (BTreeMap::new(), BTreeMap::new());
+    for operator in stored.iter().rev() {
+        commutators.extend(operator.commutator.map(|other| (other, operator.oid)));
+        negators.extend(operator.negator.map(|other| (other, operator.oid)));
+    }
+    let linked = stored.into_iter().map(|operator| OperatorDescriptor {
+        commutator: operator.commutator.filter(exists).or(commutators.get(&operator.oid).copied()),
+        negator: operator.negator.filter(exists).or(negators.get(&operator.oid).copied()),
+        ..OperatorDescriptor::clone(operator)
+    });
+    linked.collect()
 }
 
 /// A built-in operator in the form of a user-defined one.
