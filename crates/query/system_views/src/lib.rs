@@ -33,6 +33,7 @@ pub mod row;
 mod sequence;
 mod statistics;
 mod text_search;
+mod toast;
 mod trigger;
 mod updatable;
 mod view;
