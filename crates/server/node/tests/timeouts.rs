@@ -151,3 +151,21 @@ async fn a_table_lock_whose_request_times_out_ends_with_its_savepoint() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deadlock_is_detected_after_a_handler_has_caught_the_timeout_of_an_advisory_lock() {
+    let (cluster, other) = slow_cluster(&["CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (1)"]).await;
+    other.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(2); SELECT FROM t FOR UPDATE").await.unwrap();
+    let client = connect(cluster.node(1)).await;
+    client.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(1); SET statement_timeout = '1s'").await.unwrap();
+    let handles = "DO $$ BEGIN PERFORM pg_advisory_xact_lock(2);
+                   EXCEPTION WHEN query_canceled THEN PERFORM id FROM t FOR UPDATE; END $$";
+    let closes_cycle = async {
+        sleep(Duration::from_secs(3)).await;
+        run(&other, "SELECT pg_advisory_xact_lock(1)").await
+    };
+    // The clock is virtual.
+    let both = async { tokio::join!(run(&client, handles), closes_cycle) };
+    let outcomes = tokio::time::timeout(Duration::from_secs(60), both).await.expect("the deadlock is detected");
+    assert!(outcomes.0 == "40P01" || outcomes.1 == "40P01", "{outcomes:?}");
+}

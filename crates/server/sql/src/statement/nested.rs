@@ -239,7 +239,10 @@ pub struct Subtransaction {
 
 impl Subtransaction {
     pub async fn rollback(self) -> SqlResult<()> {
-        transaction::rollback_to(&self.session, self.depth).await
+        transaction::rollback_to(&self.session, self.depth).await?;
+        // An interrupted wait for an advisory lock has left the session's edge in the waits-for graph reversed.
+        transaction::resume_statement(&self.session);
+        Ok(())
     }
 }
 
