@@ -63,11 +63,26 @@ impl Binder<'_> {
         Ok(Item { plan, scope, bindings })
     }
 
-    fn table_functions(&mut self, written: &ast::FunctionsRef) -> SqlResult<Vec<TableFunction>> {
-        if let Some(at) = written.second_definitions.filter(|_| !self.is_stored()) {
-            let message = "multiple column definition lists are not allowed for the same function";
-            return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
+    /// Fails unless a column definition list at the end of the item describes all of its columns, and is the only one.
+    fn check_trailing_definitions(&self, written: &ast::FunctionsRef) -> SqlResult<()> {
+        // Earlier releases applied the list to the first function, and their views must keep working.
+        let Some(list) = written.trailing_definitions.filter(|_| !self.is_stored()) else { return Ok(()) };
+        let error = |message: &'static str| self.error_at(list.at, sqlstate::SYNTAX_ERROR, message);
+        if written.calls.len() > 1 {
+            Err(error("ROWS FROM() with multiple functions cannot have a column definition list")
+                .with_hint("Put a separate column definition list for each function inside ROWS FROM()."))
+        } else if list.replaces_own {
+            Err(error("multiple column definition lists are not allowed for the same function"))
+        } else if written.ordinality {
+            Err(error("WITH ORDINALITY cannot be used with a column definition list")
+                .with_hint("Put the column definition list inside ROWS FROM()."))
+        } else {
+            Ok(())
         }
+    }
+
+    fn table_functions(&mut self, written: &ast::FunctionsRef) -> SqlResult<Vec<TableFunction>> {
+        self.check_trailing_definitions(written)?;
         let mut functions = Vec::with_capacity(written.calls.len());
         for function in &written.calls {
             match &function.expr.kind {

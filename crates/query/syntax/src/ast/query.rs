@@ -181,8 +181,15 @@ pub struct FunctionsRef {
     pub calls: Vec<FunctionRef>,
     pub ordinality: bool,
     pub alias: Option<Alias>,
-    /// The position of a column definition list that has replaced the function's own. Only a stored query may have one.
-    pub second_definitions: Option<At>,
+    pub trailing_definitions: Option<TrailingDefinitions>,
+    pub at: At,
+}
+
+/// A column definition list after the functions of a FROM item. Its columns are stored in the first function.
+#[derive(Clone, Copy, Debug)]
+pub struct TrailingDefinitions {
+    /// The function had a list of its own. Only a stored query may have both.
+    pub replaces_own: bool,
     pub at: At,
 }
 

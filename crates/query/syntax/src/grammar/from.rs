@@ -148,7 +148,7 @@ impl Parser<'_> {
 
     fn functions(&mut self, calls: Vec<FunctionRef>, lateral: bool, at: At) -> SyntaxResult<TableRef> {
         let mut functions =
-            FunctionsRef { lateral, calls, ordinality: false, alias: None, second_definitions: None, at };
+            FunctionsRef { lateral, calls, ordinality: false, alias: None, trailing_definitions: None, at };
         functions.ordinality = self.take_kws(&[Kw::With, Kw::Ordinality]);
         let with_as = self.take_kw(Kw::As);
         if with_as && self.peek() == TokenKind::LeftParen {
@@ -173,7 +173,7 @@ impl Parser<'_> {
         let at = self.at();
         let columns = self.parenthesized(Self::attribute_definition)?;
         if let Some(call) = functions.calls.first_mut() {
-            functions.second_definitions = (!call.columns.is_empty()).then_some(at);
+            functions.trailing_definitions = Some(TrailingDefinitions { replaces_own: !call.columns.is_empty(), at });
             call.columns = columns;
         }
         Ok(())
