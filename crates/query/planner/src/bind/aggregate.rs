@@ -18,6 +18,7 @@ use super::collation::settles_to;
 use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::ordered_set::is_ordered_set;
+use super::ordering::sorted_by_bytes;
 use super::pending::{aggregate_exprs, same_value};
 use super::placeholder::Placeholder;
 use super::scope::Clause;
@@ -82,10 +83,13 @@ impl Binder<'_> {
             self.check_grouped_order(&call.order_by, order_by.iter(), args.iter())?;
         }
         let subqueries = &self.level().pending.subqueries;
-        let position = |key: &SortKey| {
-            args.iter().position(|arg| same_value(arg, &key.expr, subqueries) || settles_to(arg, &key.expr))
-        };
-        let sorted_args: Option<Vec<usize>> = order_by.iter().map(position).collect();
+        let position =
+            |value: &Expr| args.iter().position(|arg| same_value(arg, value, subqueries) || settles_to(arg, value));
+        let sorted_args: Option<Vec<usize>> = order_by
+            .iter()
+            .zip(&call.order_by)
+            .map(|(key, item)| position(&key.expr).or_else(|| position(sorted_by_bytes(item, &key.expr)?)))
+            .collect();
         // PostgreSQL removes duplicates by sorting, which shows in aggregates that depend on the order of their input.
         let shows_order = matches!(found.function, Function::User(_)) || found.function.name().ends_with("_agg");
         if call.distinct && converts_to_json(&found.function) && args.iter().any(|arg| self.needs_json_cast(arg.ty())) {

@@ -6,7 +6,7 @@ use functions::{Expr, Operator, SortKey};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Direction, OrderItem};
 use types::operators::{self, OperatorEntry};
-use types::{Collation, SqlType};
+use types::{CastMethod, Collation, SqlType};
 
 use super::Binder;
 use super::collation::under_collation;
@@ -110,6 +110,15 @@ impl Binder<'_> {
         let hint = "Ordering operators must be \"<\" or \">\" members of btree operator families.";
         self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message).with_hint(hint)
     }
+}
+
+/// The value of a key that a pattern operator sorts by its bytes, if that key has the same duplicates as the value.
+pub(super) fn sorted_by_bytes<'e>(item: &OrderItem, key: &'e Expr) -> Option<&'e Expr> {
+    let Direction::Using(operator, _) = &item.direction else { return None };
+    let Expr::Cast { arg, method: CastMethod::Relabel, ty, explicit: false } = key else { return None };
+    let own = arg.ty();
+    let has_same_duplicates = own.collation.is_deterministic() && own.with_collation(Collation::C) == *ty;
+    (operator.symbol.starts_with('~') && has_same_duplicates).then_some(&**arg)
 }
 
 /// The `citext` value that a sort key converts implicitly to another type.

@@ -9,9 +9,11 @@ use types::Datum;
 pub(super) use self::locking::Locked;
 use self::shared_values::{share_aggregate_inputs, share_window_keys, window_sequence};
 use super::Binder;
+use super::collation::under_collation;
 use super::columns::ColumnIds;
 use super::cursor::TableKey;
 use super::grouping::Grouping;
+use super::ordering::sorted_by_bytes;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::placeholder::Placeholder;
 use super::query::RowUse;
@@ -217,8 +219,14 @@ impl Binder<'_> {
                     let (expr, position) = self.clause_item(written, &mut targets, Clause::DistinctOn)?;
                     self.require_equality(expr.ty(), written.at)?;
                     let subqueries = &self.level().pending.subqueries;
-                    let sorted = order_by.iter().find(|(key, _)| same_value(&key.expr, &expr, subqueries));
-                    distinct_on.push((sorted.map_or(expr, |(key, _)| key.expr.clone()), position));
+                    let is_same = |value: &Expr| same_value(value, &expr, subqueries);
+                    let sorted = order_by.iter().zip(around.order_by).find_map(|((key, _), item)| {
+                        if is_same(&key.expr) {
+                            return Some((key.expr.clone(), position));
+                        }
+                        sorted_by_bytes(item, &key.expr).is_some_and(is_same).then(|| (key.expr.clone(), None))
+                    });
+                    distinct_on.push(sorted.unwrap_or((expr, position)));
                 }
             }
         }
@@ -332,6 +340,14 @@ impl Binder<'_> {
         let mut keys = Vec::with_capacity(upper.order_by.len());
         for ((key, position), item) in upper.order_by.into_iter().zip(around.order_by) {
             let ty = key.expr.ty();
+            if distinct
+                && let Some(value) = sorted_by_bytes(item, &key.expr)
+                && let Some(index) = exprs.iter().position(|target| target.same_as(value))
+            {
+                let expr = under_collation(Expr::Column { index, ty: value.ty() }, ty.collation);
+                keys.push(SortKey { expr, ..key });
+                continue;
+            }
             let index = place(&mut exprs, key.expr, position);
             if distinct && index >= width {
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
