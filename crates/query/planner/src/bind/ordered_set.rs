@@ -8,6 +8,7 @@ use types::{AggregateKind, Datum, SqlType, aggregates};
 
 use super::aggregate::guard_subqueries;
 use super::lookup::QualifiedName;
+use super::ordering::converted_citext;
 use super::row::anonymous_row;
 use super::scope::Clause;
 use super::{Binder, literal};
@@ -45,6 +46,9 @@ impl Binder<'_> {
         let (direct, mut keys) = self.in_clause(Clause::AggregateArguments, |binder| {
             Ok((binder.exprs(&call.args)?, binder.sort_keys(&call.order_by)?))
         })?;
+        let sorts_citext_as_text = keys.iter().zip(&call.order_by).any(|(key, item)| {
+            matches!(item.direction, ast::Direction::Using(..)) && converted_citext(&key.expr).is_some()
+        });
         let filter = self.aggregate_filter(call)?;
         guard_subqueries(keys.iter_mut().map(|key| &mut key.expr), filter.as_ref());
         let args: Vec<Expr> = direct.iter().chain(keys.iter().map(|key| &key.expr)).cloned().collect();
@@ -67,7 +71,13 @@ impl Binder<'_> {
         let call = self.function_call(found, args, at)?;
         keys[0].expr = call.args[direct.len()].clone();
         let aggregate = Aggregate { filter, order_by: keys, ..self.plain_aggregate(call, at)? };
-        self.add_aggregate(aggregate, &known_slots, at)
+        let result = self.add_aggregate(aggregate, &known_slots, at)?;
+        if !sorts_citext_as_text {
+            return Ok(result);
+        }
+        // The result is one of the sorted values, or an array of them.
+        let ty = result.ty().element().and(SqlType::CITEXT.array()).unwrap_or(SqlType::CITEXT);
+        self.coerce(result, ty, CastContext::Assignment, at)
     }
 
     /// Computes the rank of a hypothetical row by counting the rows that sort before it.

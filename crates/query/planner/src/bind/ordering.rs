@@ -122,7 +122,7 @@ pub(super) fn sorted_by_bytes<'e>(item: &OrderItem, key: &'e Expr) -> Option<&'e
 }
 
 /// The `citext` value that a sort key converts implicitly to another type.
-fn converted_citext(key: &Expr) -> Option<&Expr> {
+pub(super) fn converted_citext(key: &Expr) -> Option<&Expr> {
     match key {
         Expr::Cast { ty, .. } if ty.oid == SqlType::CITEXT.oid => None,
         Expr::Cast { arg, explicit: false, .. } if arg.ty().oid == SqlType::CITEXT.oid => Some(arg.as_ref()),
