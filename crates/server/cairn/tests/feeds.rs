@@ -121,6 +121,25 @@ fn the_login_at_one_broker_does_not_wait_for_another() {
 
 #[test]
 #[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
+fn kafka_accepts_a_scram_login_with_the_right_password() {
+    let operator = Operator::new();
+    psql(&operator.node.url, "CREATE TABLE t AS SELECT 1 AS id");
+    for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
+        let broker = Broker::start(1, 3000);
+        broker.lock().scram_account = Some(("feed", "right"));
+        let address = broker.lock().address;
+        let create = |password: &str| {
+            let options = format!("sasl_mechanism = '{mechanism}', sasl_user = 'feed', sasl_password = '{password}'");
+            format!("CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{address}' WITH ({options})")
+        };
+        operator.fails_with(&format!("psql -Xc \"{}\"", create("wrong")), "to the login");
+        psql(&operator.node.url, &create("right"));
+        wait_until(|| !broker.lock().partitions[0].is_empty());
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
 fn a_truncated_scram_message_is_shown_as_an_error() {
     let (operator, broker) = (Operator::new(), Broker::start(1, 3000));
     let (url, address) = (&operator.node.url, broker.lock().address);

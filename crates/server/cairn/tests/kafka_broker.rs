@@ -2,10 +2,14 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::{Buf, BufMut, Bytes};
 use env::sync::Mutex;
+use ring::{digest, hmac, pbkdf2};
 use serde_json::Value;
 
 const TOPIC: &str = "cairn.public.t";
@@ -21,6 +25,7 @@ const VERSIONS: [(i16, i16); 5] =
     [(PRODUCE, 3), (METADATA, 4), (SASL_HANDSHAKE, 1), (API_VERSIONS, 3), (SASL_AUTHENTICATE, 0)];
 
 const MESSAGE_TOO_LARGE: i16 = 10;
+const SASL_AUTHENTICATION_FAILED: i16 = 58;
 const INVALID_RECORD: i16 = 87;
 
 pub struct Broker {
@@ -31,6 +36,8 @@ pub struct Broker {
     pub leaders: Vec<u16>,
     /// The last SASL message.
     pub login: String,
+    /// The user and the password that SCRAM accepts. Without them, a login gets a truncated challenge.
+    pub scram_account: Option<(&'static str, &'static str)>,
     /// The metadata lacks the topic, as just after it was created.
     pub hides_topic: bool,
     /// The throttle time of each response to a produce request.
@@ -47,6 +54,7 @@ impl Broker {
             partitions,
             leaders: vec![address.port()],
             login: String::new(),
+            scram_account: None,
             hides_topic: false,
             throttle_ms: 0,
             batch_bytes_max,
@@ -78,12 +86,17 @@ impl Broker {
                 put_string(&mut out, "OAUTHBEARER");
             }
             SASL_AUTHENTICATE => {
-                self.login = String::from_utf8_lossy(&request).into_owned();
-                out.extend([0; 4]); // no error
-                // A login with SCRAM gets a truncated challenge.
-                let challenge = if self.login.contains("n,,n=") { "r=x," } else { "" };
-                out.put_u32(challenge.len() as u32);
-                out.extend(challenge.bytes());
+                self.login = String::from_utf8_lossy(&request[4..]).into_owned();
+                let response = match self.scram_account {
+                    Some((user, password)) => scram(user, password, &self.login),
+                    None if self.login.starts_with("n,,n=") => Some("r=x,".to_owned()),
+                    None => Some(String::new()),
+                };
+                out.put_i16(if response.is_some() { 0 } else { SASL_AUTHENTICATION_FAILED });
+                put_string(&mut out, ""); // the text of the error
+                let response = response.unwrap_or_default();
+                out.put_u32(response.len() as u32);
+                out.extend(response.bytes());
             }
             METADATA => self.describe(&mut out),
             PRODUCE => self.produce(request, &mut out),
@@ -152,6 +165,31 @@ fn serve(broker: &Mutex<Broker>, mut stream: TcpStream) -> std::io::Result<()> {
         let response = broker.lock().respond(request.into());
         stream.write_all(&[&(response.len() as u32).to_be_bytes()[..], &response[..]].concat())?;
     }
+}
+
+/// The response to either message of a SCRAM client; `None` if the login fails. The length of the proof tells the mechanism.
+fn scram(user: &str, password: &str, message: &str) -> Option<String> {
+    const SALT: &[u8] = b"salt";
+    const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
+    let challenge = |nonce: &str| format!("r={nonce}-broker,s={},i={ITERATIONS}", BASE64.encode(SALT));
+    if let Some(nonce) = message.strip_prefix(format!("n,,n={user},r=").as_str()) {
+        return Some(challenge(nonce));
+    }
+    let (without_proof, proof) = message.split_once(",p=")?;
+    let nonce = without_proof.strip_prefix("c=biws,r=")?.strip_suffix("-broker")?;
+    let transcript = format!("n={user},r={nonce},{},{without_proof}", challenge(nonce));
+    let proof = BASE64.decode(proof).ok()?;
+    let (derivation, algorithm) = match proof.len() {
+        32 => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
+        _ => (pbkdf2::PBKDF2_HMAC_SHA512, hmac::HMAC_SHA512),
+    };
+    let mut salted = vec![0; proof.len()];
+    pbkdf2::derive(derivation, ITERATIONS, SALT, password.as_bytes(), &mut salted);
+    let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(algorithm, key), text.as_bytes()).as_ref().to_vec();
+    let client_key = sign(&salted, "Client Key");
+    let signature = sign(digest::digest(algorithm.digest_algorithm(), &client_key).as_ref(), &transcript);
+    let expected: Vec<u8> = client_key.iter().zip(signature).map(|(key, signature)| key ^ signature).collect();
+    (proof == expected).then(|| format!("v={}", BASE64.encode(sign(&sign(&salted, "Server Key"), &transcript))))
 }
 
 /// The values of a record batch. `None` if a record has no key.
