@@ -6,5 +6,6 @@ mod encryption;
 mod engines;
 mod ingest;
 mod kill;
+mod long_keys;
 mod names;
 mod space;

@@ -156,11 +156,14 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_metadata_block_size(8 << 10);
-    table.set_pin_top_level_index_and_filter(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    // A key that is longer than a block has an index partition to itself, so even the top level has an entry for each of its
+    // versions. The entries therefore share their prefixes, and none is pinned, which would override the cache's capacity.
+    table.set_index_block_restart_interval(16);
+    table.set_pin_top_level_index_and_filter(false);
+    table.set_pin_l0_filter_and_index_blocks_in_cache(false);
     table.set_whole_key_filtering(family != Family::Data);
 
-    let mut cf = common_options(options);
+    let mut cf = common_options(options).get_options_from_string(COUNT_INDEX_SIZE).expect("RocksDB knows the option");
     if family == Family::Data {
         cf = cf.get_options_from_string(DELAY_BOTTOMMOST_REWRITES).expect("RocksDB knows the option");
     }
@@ -191,6 +194,10 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     cf
 }
 
+/// A compaction keeps the index of its output in memory, and a reader loads the whole top level. Long keys can compress so well
+/// that a file of the target size would have gigabytes of index. With this, the uncompressed index counts towards that size.
+const COUNT_INDEX_SIZE: &str = "target_file_size_is_upper_bound=true";
+
 /// RocksDB rewrites each file of the last level whose entries have sequence numbers, as those of an ingested file do. That
 /// would repeat every load, and frees little, because no version is overwritten. The delay is in seconds. After it, only
 /// the files that `small_files.rs` has not joined are left to rewrite.
@@ -215,6 +222,8 @@ fn forward_log(level: LogLevel, message: &str) {
         LogLevel::Error | LogLevel::Fatal => tracing::error!(target: "rocksdb", "{message}"),
         // Each ingested file causes these.
         LogLevel::Warn if message.contains("Tail prefetch size") || message.contains("without unique ID") => {}
+        // With `COUNT_INDEX_SIZE`, each file that a compaction writes causes this.
+        LogLevel::Warn if message.contains("Estimated tail size") => {}
         LogLevel::Warn => tracing::warn!(target: "rocksdb", "{message}"),
         // At each start RocksDB prints hundreds of lines of options, whatever the log level.
         LogLevel::Info | LogLevel::Debug | LogLevel::Header => tracing::debug!(target: "rocksdb", "{message}"),
