@@ -5,7 +5,7 @@
 //! expression is a step too.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use env::{Env, Mono};
@@ -26,6 +26,7 @@ const CHECKS_PER_SLICE: u32 = 1024;
 pub struct Pace {
     steps: AtomicU32,
     checks: AtomicU32,
+    key_bytes: AtomicUsize,
     /// [`Mono`] time; 0 before the first check.
     slice_began: AtomicU64,
 }
@@ -57,6 +58,15 @@ impl Pace {
     /// The calls of [`Pace::yield_if_due`] so far, which measure work without a clock. The count wraps around.
     pub(crate) fn checks(&self) -> u32 {
         self.checks.load(Relaxed)
+    }
+
+    /// The bytes of all keys and bounds that the statement has computed for its scans.
+    pub(crate) fn key_bytes(&self) -> usize {
+        self.key_bytes.load(Relaxed)
+    }
+
+    pub(crate) fn count_key_bytes(&self, bytes: usize) {
+        self.key_bytes.store(self.key_bytes() + bytes, Relaxed);
     }
 
     /// Counts a step, and says whether it is time for [`Pace::yield_if_due`].

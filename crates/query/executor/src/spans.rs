@@ -47,6 +47,13 @@ impl Targets {
         }
     }
 
+    pub fn key_bytes(&self) -> usize {
+        match self {
+            Targets::Points(keys) => keys.iter().map(|key| key.len()).sum(),
+            Targets::Spans(spans) => spans.iter().map(|span| span.start.len() + span.end.len()).sum(),
+        }
+    }
+
     fn of(index: &IndexFormat, mut points: Vec<Key>, mut spans: Vec<Span>) -> Targets {
         if spans.is_empty() {
             points.sort_unstable_by(|a, b| index.order_of(a).cmp(index.order_of(b)));
@@ -140,7 +147,9 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
             }
         }
     }
-    Ok(Targets::of(index, points, spans))
+    let targets = Targets::of(index, points, spans);
+    ctx.shared.pace.count_key_bytes(targets.key_bytes());
+    Ok(targets)
 }
 
 /// The values that the range's leading columns may have, in the key encodings of those columns.

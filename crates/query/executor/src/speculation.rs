@@ -17,6 +17,9 @@ pub const WIDTH_MAX: usize = 256;
 const BYTES_MAX: usize = 16 << 20;
 const MEMORY_DIVISOR: usize = 4;
 
+/// A scan holds its bounds about so many times: as values, as keys, in its request and in the read set.
+const KEY_COPIES: usize = 4;
+
 /// The most [checks](crate::Pace::checks) of one future. It may be an endless subquery of a row beyond a LIMIT.
 const CHECKS_MAX: u32 = 8192;
 
@@ -45,7 +48,7 @@ pub async fn run_ahead<F: Future>(ctx: &Context, futures: Vec<F>) -> Vec<F::Outp
 }
 
 fn bytes_used(ctx: &Context) -> usize {
-    ctx.shared.memory.used_bytes() + ctx.txn().reads_sent().bytes as usize
+    ctx.shared.memory.used_bytes() + ctx.txn().reads_sent().bytes as usize + KEY_COPIES * ctx.shared.pace.key_bytes()
 }
 
 impl Allowance<'_> {

@@ -17,8 +17,9 @@ use crate::{Batch, Context, PlanRef};
 /// About so many bytes of large values are loaded for the entries of one request.
 const LARGE_BYTES_MAX: usize = 16 << 20;
 
-/// No further input row is looked up beside this many keys and spans.
+/// No further input row is looked up beside this many keys and spans, or this many bytes of them.
 const TARGETS_MAX: usize = 4096;
+const KEY_BYTES_MAX: usize = 4 << 20;
 
 /// An input row with more keys reads them page by page.
 const POINTS_MAX: usize = 16;
@@ -112,11 +113,13 @@ impl Lookups {
             _ => quota,
         };
         let (Quota::ForEach(expected) | Quota::InAll(expected)) = self.quota;
-        let (mut points, mut targets) = (Vec::new(), 0);
+        let (mut points, mut targets, mut key_bytes) = (Vec::new(), 0, 0);
         self.pending.reserve(outer.len() - first);
         for at in first..outer.len() {
             let mut matches = Matches::default();
-            match scan_targets(ctx, &self.scan, self.reader.index(), outer.row(at)).await {
+            let found = scan_targets(ctx, &self.scan, self.reader.index(), outer.row(at)).await;
+            key_bytes += found.as_ref().map_or(0, Targets::key_bytes);
+            match found {
                 Ok(Targets::Points(mut keys)) if keys.len() <= POINTS_MAX => {
                     if self.scan.reverse {
                         keys.reverse();
@@ -129,7 +132,8 @@ impl Lookups {
                 }
                 Err(error) => matches.fail(error),
             }
-            let is_last = matches.error.is_some() || targets + points.len() >= TARGETS_MAX;
+            let is_last =
+                matches.error.is_some() || targets + points.len() >= TARGETS_MAX || key_bytes >= KEY_BYTES_MAX;
             self.pending.push_back(matches);
             if is_last {
                 break;
