@@ -4,17 +4,12 @@ use catalog::OperatorDescriptor;
 use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectName, ObjectReference, Signature};
-use types::{Oid, SqlType};
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::lookup::schema_of;
 use crate::options::definition::DefinitionList;
 use crate::routine::signature;
-
-/// The parameters of the selectivity estimators that `RESTRICT` and `JOIN` name.
-const RESTRICT_PARAMETERS: [SqlType; 4] = [SqlType::INTERNAL, SqlType::OID, SqlType::INTERNAL, SqlType::INT4];
-const JOIN_PARAMETERS: [SqlType; 5] =
-    [SqlType::INTERNAL, SqlType::OID, SqlType::INTERNAL, SqlType::INT2, SqlType::INTERNAL];
 
 /// The user-defined operator that a DROP, ALTER or COMMENT names.
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> {
@@ -83,10 +78,10 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
         let Some(related) = list.name(attribute)? else { return Ok(None) };
         Ok(find(editor, editor.qualifier(&related)?, related.name.as_str(), left, right))
     };
-    let estimator = |attribute, parameters: &[SqlType]| -> SqlResult<Option<Oid>> {
-        let Some(name) = list.name(attribute)? else { return Ok(None) };
-        let types: Vec<Oid> = parameters.iter().map(|ty| ty.oid).collect();
-        Ok(Some(Oid(signature::exact(editor, &name, &types)?.id().0)))
+    let estimator = |attribute| -> SqlResult<Option<Oid>> {
+        Ok(list
+            .text(attribute)?
+            .and_then(|name| editor.definitions().functions(None, &name).first().map(|it| Oid(it.id().0))))
     };
     let is_own_schema = |written: &str| schema_of(name) == Some(written) || editor.schema_name(schema) == written;
     let is_own_name =
@@ -108,8 +103,8 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
             related("commutator", Some(right), left.unwrap_or(right))?
         },
         negator: related("negator", left, right)?,
-        restrict: estimator("restrict", &RESTRICT_PARAMETERS)?,
-        join: estimator("join", &JOIN_PARAMETERS)?,
+        restrict: estimator("restrict")?,
+        join: estimator("join")?,
         hashes: list.flag("hashes")?,
         merges: list.flag("merges")?,
     };
