@@ -148,19 +148,11 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
     pending.map_or(Ok(()), |table| busy(&table, "it has pending trigger events"))
 }
 
-/// The constraints that are dropped when a partition is detached: the constraint triggers that it has inherited, and the
-/// foreign keys that reference it through its parent. It keeps its own foreign keys and indexes, and their events stay valid.
+/// The constraint triggers that a partition has inherited, which are dropped when it is detached. The events of a foreign key
+/// stay valid, because they belong to the declared key, not to its copy for a referenced partition.
 fn constraints_lost_by_detach(catalog: &Catalog, partition: &Table) -> Vec<Oid> {
     let is_inherited =
         |it: &Constraint<'_>| it.parent.is_some() && partition.triggers.iter().any(|trigger| trigger.oid == it.part);
     let triggers = constraints_of(partition).into_iter().filter(is_inherited);
-    let mut lost: Vec<Oid> = triggers.flat_map(|trigger| with_copies(catalog, partition, &trigger)).collect();
-    let tree = catalog.partition_tree(partition);
-    let members: BTreeSet<Oid> = tree.iter().map(|member| member.oid).collect();
-    let referencing: BTreeSet<Oid> = tree.iter().flat_map(|member| member.referenced_by.iter().copied()).collect();
-    for table in referencing.into_iter().filter_map(|oid| catalog.table(oid)) {
-        let keys = table.foreign_keys.iter().filter(|key| members.contains(&key.target));
-        lost.extend(keys.filter(|key| !members.contains(&table.declared_key(key).target)).map(|key| key.oid));
-    }
-    lost
+    triggers.flat_map(|trigger| with_copies(catalog, partition, &trigger)).collect()
 }
