@@ -1,6 +1,5 @@
 //! `pg_class`, `pg_namespace`, `pg_sequence`.
 
-use catalog::builtin::PG_TOAST;
 use catalog::virtual_relations::{self, VirtualRelation};
 use catalog::{
     IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
@@ -9,10 +8,10 @@ use types::{Oid, Row, SqlType};
 
 use crate::node_tree::NodeTree;
 use crate::row::{Equal, row};
-use crate::{VirtualContext, statistics, toast};
+use crate::{VirtualContext, statistics};
 
 /// The access method of tables.
-pub(super) const HEAP: Oid = Oid(2);
+const HEAP: Oid = Oid(2);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let of_row_type = || equal.oid("reltype").and_then(|ty| SqlType::from(ty).user_id()).map(|id| id.object);
@@ -20,14 +19,10 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         return one(cx, equal.relation, oid).into_iter().collect();
     }
     let schemas = equal.oid("relnamespace").map(|schema| vec![schema]);
-    let has_toast = schemas.as_ref().is_none_or(|schemas| schemas.contains(&PG_TOAST));
     if let Some(name) = equal.text("relname") {
         let schemas = schemas.unwrap_or_else(|| cx.schemas().iter().map(|schema| schema.oid).collect());
         let oids = schemas.into_iter().filter_map(|schema| cx.catalog.name_in(schema, name)).map(Named::oid);
-        return oids
-            .chain(toast::named(cx, name).filter(|_| has_toast))
-            .filter_map(|oid| one(cx, equal.relation, oid))
-            .collect();
+        return oids.filter_map(|oid| one(cx, equal.relation, oid)).collect();
     }
     let mut rows = Vec::new();
     let mut add = |table: &Table| {
@@ -38,9 +33,6 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         Some(schemas) => schemas.iter().flat_map(|schema| cx.relations_in(*schema)).for_each(&mut add),
         None => cx.all_relations().for_each(&mut add),
     }
-    if has_toast {
-        rows.extend(cx.own_relations().into_iter().filter_map(|table| toast::class_row(equal.relation, table)));
-    }
     rows
 }
 
@@ -48,9 +40,6 @@ fn one(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, oid: Oid) -> Option<
     if let Some(table) = cx.catalog.table(oid) {
         let is_here = table.database == cx.database() || table.database == Oid(0);
         return (is_here && !cx.catalog.is_shadowed(table)).then(|| relation(cx, pg_class, table));
-    }
-    if let Some(table) = toast::owner(cx, oid) {
-        return toast::class_row(pg_class, table);
     }
     let (table, found) = cx.catalog.index(oid)?;
     (table.database == cx.database() && !cx.catalog.is_shadowed(table)).then(|| index(cx, pg_class, table, found))
@@ -78,7 +67,7 @@ pub(super) fn is_populated(table: &TableDescriptor) -> bool {
     !matches!(table.kind, RelationKind::MaterializedView { populated: false, .. })
 }
 
-pub(super) fn persistence(table: &TableDescriptor) -> char {
+fn persistence(table: &TableDescriptor) -> char {
     match table.persistence {
         Persistence::Permanent => 'p',
         Persistence::Unlogged => 'u',
@@ -91,9 +80,7 @@ fn has_partitions(table: &TableDescriptor) -> bool {
 }
 
 fn option_list(options: &[(String, String)]) -> Option<Vec<String>> {
-    let own = options.iter().filter(|(name, _)| !name.starts_with(toast::PREFIX));
-    let list: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
-    (!list.is_empty()).then_some(list)
+    (!options.is_empty()).then(|| options.iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
 fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
@@ -116,7 +103,7 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
         relpages: pages,
         reltuples: rows,
         relallvisible: 0,
-        reltoastrelid: toast::oid_of(table).unwrap_or_default(),
+        reltoastrelid: Oid(0),
         relhasindex: table.named_indexes().next().is_some(),
         relisshared: builtin.is_some_and(|relation| relation.is_shared),
         relpersistence: persistence(table),

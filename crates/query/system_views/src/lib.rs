@@ -33,7 +33,6 @@ pub mod row;
 mod sequence;
 mod statistics;
 mod text_search;
-mod toast;
 mod trigger;
 mod updatable;
 mod view;

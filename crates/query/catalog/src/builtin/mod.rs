@@ -16,8 +16,8 @@ pub const PG_CATALOG: Oid = Oid(11);
 pub const INFORMATION_SCHEMA: Oid = Oid(13_207);
 pub const CAIRN: Oid = CAIRN_SCHEMA;
 
-/// It has no relations. `pg_class` shows the `toast.*` parameters of tables in it.
-pub const PG_TOAST: Oid = Oid(99);
+/// It is always empty, but tools refer to it by name in order to exclude it.
+const PG_TOAST: Oid = Oid(99);
 
 /// The bootstrap superuser, with PostgreSQL's OID.
 pub const ROOT: Oid = Oid(10);

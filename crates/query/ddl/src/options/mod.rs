@@ -51,14 +51,6 @@ pub fn value_of(setting: &Setting) -> String {
     setting.value.as_ref().map_or_else(|| "true".to_owned(), SettingValue::to_text)
 }
 
-/// The name of a parameter with its namespace, such as `toast.vacuum_truncate`.
-fn stored_name(setting: &Setting) -> String {
-    match &setting.namespace {
-        Some(namespace) => format!("{}.{}", namespace.as_str(), setting.name.as_str()),
-        None => setting.name.text.clone(),
-    }
-}
-
 pub fn check_no_namespace(setting: &Setting) -> SqlResult<()> {
     match &setting.namespace {
         Some(namespace) => Err(invalid(format!("unrecognized parameter namespace \"{namespace}\""))),
@@ -112,6 +104,6 @@ pub fn reset(stored: &mut Vec<(String, String)>, settings: &[Setting]) -> SqlRes
     if settings.iter().any(|setting| setting.value.is_some()) {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "RESET must not include values for parameters"));
     }
-    stored.retain(|(name, _)| !settings.iter().any(|it| stored_name(it) == *name));
+    stored.retain(|(name, _)| !settings.iter().any(|it| it.namespace.is_none() && it.name.text == *name));
     Ok(())
 }

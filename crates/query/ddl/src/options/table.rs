@@ -1,13 +1,11 @@
 //! The storage parameters of a table.
 
-use catalog::cluster_version::V8;
 use catalog::{Persistence, RelationKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
-use crate::Editor;
 use crate::options::{
-    Values, check_distinct, check_no_namespace, check_value, index, invalid, placement, stored_name, ttl, value_of,
+    Values, check_distinct, check_no_namespace, check_value, index, invalid, placement, ttl, value_of,
 };
 
 /// The parameters of a table that exist in the `toast` namespace too.
@@ -47,7 +45,6 @@ fn table_parameter(name: &str) -> Option<Values> {
 /// The parameters of a table as its descriptor stores them. They include Cairn's placement and TTL parameters.
 /// A partitioned table stores no rows, and has no parameters.
 pub fn of_table(
-    editor: &Editor<'_>,
     kind: &RelationKind,
     persistence: Persistence,
     settings: &[Setting],
@@ -58,10 +55,6 @@ pub fn of_table(
         let (name, value) = (setting.name.as_str(), value_of(setting));
         if setting.namespace.as_ref().is_some_and(|namespace| namespace.as_str() == "toast") {
             check_value(name, &value, vacuum_parameter(name))?;
-            // An older node would list it among the table's own parameters, and its dump would not load.
-            if editor.cx.txn.cluster_version() >= V8 && !matches!(kind, RelationKind::Partitioned(_)) {
-                options.push((stored_name(setting), value));
-            }
             continue;
         }
         check_no_namespace(setting)?;

@@ -77,7 +77,7 @@ pub async fn start(
     }
     options::check_table_access_method(storage.access_method.as_ref())?;
     options::check_tablespace(storage.tablespace.as_ref())?;
-    let options = options::table::of_table(editor, &kind, destination.persistence, &storage.options)?;
+    let options = options::table::of_table(&kind, destination.persistence, &storage.options)?;
     Ok(TableDescriptor { options, ..editor.new_relation(&destination, name.as_str(), kind).await? })
 }
 

@@ -17,7 +17,7 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
             let is_view = matches!(table.kind, RelationKind::View { .. });
             let given = match is_view {
                 true => options::view::of_view(settings)?,
-                false => options::table::of_table(editor, &table.kind, table.persistence, settings)?,
+                false => options::table::of_table(&table.kind, table.persistence, settings)?,
             };
             options::merge(&mut table.options, given);
             if is_view {
