@@ -114,11 +114,6 @@ pub trait Host: Send + Sync {
         None
     }
 
-    /// The number of writes and other changes so far that a rollback would undo. `None` without a session.
-    fn changes_so_far(&self, _ctx: &Context) -> Option<u64> {
-        None
-    }
-
     /// `None` without a session.
     fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
         None

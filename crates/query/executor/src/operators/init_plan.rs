@@ -36,15 +36,13 @@ impl InitPlan {
         })
     }
 
-    /// Replaces the body by one that fails where it needs the value. `is_unchanged` is true if the subquery has left nothing that
-    /// only a rollback would undo.
-    fn defer(&mut self, error: SqlError, is_unchanged: bool) -> SqlResult<()> {
+    /// Replaces the body by one that fails where it needs the value.
+    fn defer(&mut self, error: SqlError) -> SqlResult<()> {
         let (value, body) = (self.plan.input(0), self.plan.input(1));
+        // Nothing would undo the writes and locks that preceded the error, including those of a CTE's functions.
         let may_have_effects = !value.is_repeatable()
             || self.scope.runs_statements && value.nodes().any(|node| matches!(node, Node::CteScan { .. }));
-        // The error of a volatile subquery may be its purpose, so it is raised wherever PostgreSQL would run the subquery.
-        let must_raise = may_have_effects && (!is_unchanged || body.needs_slot_before_rows(self.slot));
-        if must_raise || !is_confined_to_subquery(&error) || body.nodes().any(Node::is_write) {
+        if may_have_effects || !is_confined_to_subquery(&error) || body.nodes().any(Node::is_write) {
             return Err(error);
         }
         let mut failing = Plan::clone(&body);
@@ -67,14 +65,11 @@ impl Operator for InitPlan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if self.body_ctx.is_none() {
-                let changes = ctx.shared.host.changes_so_far(ctx);
                 let outcome = self.value.next(ctx).await;
                 let mut body_ctx = ctx.clone();
                 match outcome {
                     Ok(batch) => body_ctx.bind(self.slot, batch.expect("the plan returns one row").row(0)[0].clone()),
-                    Err(error) => {
-                        self.defer(error, changes.is_some() && changes == ctx.shared.host.changes_so_far(ctx))?
-                    }
+                    Err(error) => self.defer(error)?,
                 }
                 self.body_ctx = Some(body_ctx);
             }

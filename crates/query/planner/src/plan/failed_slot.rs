@@ -7,16 +7,11 @@ use std::ops::Range;
 use functions::Expr;
 use types::{CastMethod, Datum, SqlType};
 
-use super::expression::{boolean, conjunction, conjuncts, constant, is_row_free, with_slot_filled};
+use super::expression::{boolean, conjunction, conjuncts, constant, with_slot_filled};
 use super::failure::can_fail;
 use super::{Append, Join, JoinKind, KeyRanges, Node, Plan, deeper};
 
 impl Plan {
-    /// Whether a lowered plan uses the slot in a key, or in a condition without columns. PostgreSQL computes these before any row too.
-    pub fn needs_slot_before_rows(&self, slot: usize) -> bool {
-        self.any_expr(|expr| expr.filter_terms().iter().any(|term| is_row_free(term) && reads(term, slot)))
-    }
-
     /// Makes a lowered plan raise a data exception where it would read the slot, which has the type `ty`, and as late as possible.
     pub fn fail_at_slot(&mut self, slot: usize, ty: SqlType) {
         // The slot may be in a condition that hides rows, and an expression that can fail would reveal them.

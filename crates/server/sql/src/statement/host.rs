@@ -303,10 +303,6 @@ impl Host for SessionHost {
         Some(Box::new(MarkedSettings::new(self.functions.state.clone())))
     }
 
-    fn changes_so_far(&self, ctx: &Context) -> Option<u64> {
-        Some(self.change_count(ctx))
-    }
-
     fn adopt_settings(&self) -> SqlResult<()> {
         self.functions.settings.adopt(self.cx.state())
     }
