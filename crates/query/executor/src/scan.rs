@@ -252,8 +252,10 @@ impl Scan {
             unreachable!("only a running scan has a page");
         };
         let pending = slot.as_mut().expect("the page has rows left");
-        let mut rows = pending.take(ctx, reader, self.demand.rows()).await?;
         let filter = self.filter.as_mut().filter(|_| !pending.is_pushed);
+        // Each step of a locking scan would take a request for its locks.
+        let most = if filter.is_some() && self.lock.is_none() { self.step.rows().max(1) } else { usize::MAX };
+        let mut rows = pending.take(ctx, reader, self.demand.rows(), most).await?;
         let outcome = filter_and_lock(ctx, &mut rows, filter, self.lock.filter(|_| !pending.is_locked)).await?;
         pending.complete(ctx, reader, &mut rows).await?;
         slot.take_if(|pending| pending.is_empty());

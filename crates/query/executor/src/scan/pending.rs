@@ -69,10 +69,16 @@ impl PendingRows {
         !self.unused.contains(&position) && !self.filter_only.contains(&position)
     }
 
-    /// The next rows, with the columns of the filter loaded. The first are as many as the consumer demands.
-    pub async fn take(&mut self, ctx: &Context, reader: &Reader, demand: usize) -> SqlResult<Vec<KeyedRow>> {
+    /// The next rows, at most `most`, with the columns of the filter loaded. The first are as many as the consumer demands.
+    pub async fn take(
+        &mut self,
+        ctx: &Context,
+        reader: &Reader,
+        demand: usize,
+        most: usize,
+    ) -> SqlResult<Vec<KeyedRow>> {
         let is_loaded = |position: usize| self.filtered.contains(&position) || self.is_returned(position);
-        let fitting = group_len(self.rows.iter().map(|keyed| unread_bytes(&keyed.row, &is_loaded)));
+        let fitting = group_len(self.rows.iter().take(most).map(|keyed| unread_bytes(&keyed.row, &is_loaded)));
         self.taken_last = demand.max(self.taken_last * 2).max(1).min(fitting);
         let mut rows: Vec<KeyedRow> = self.rows.drain(..self.taken_last).collect();
         reader.load(ctx, &mut rows, &|position| self.filtered.contains(&position)).await?;
