@@ -1,4 +1,4 @@
--- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once or in an upsert.
+-- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once or counts an upsert's rows.
 CREATE TABLE parent (id int PRIMARY KEY, name text);
 CREATE TABLE visit (id int PRIMARY KEY, name text, at timestamptz);
 CREATE TABLE child (id int PRIMARY KEY, parent_id int REFERENCES parent, n int UNIQUE);

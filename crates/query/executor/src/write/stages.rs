@@ -12,7 +12,7 @@ use catalog::{
 use env::FastPath;
 use planner::plan::expression::{calls_volatile_routine, may_run_statements, reads_settings};
 use planner::plan::write::{ConflictAction, Operation, inverted_classes};
-use planner::plan::{Modify, Node, Plan};
+use planner::plan::{Modify, Plan};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stage {
@@ -272,20 +272,15 @@ impl Stages {
     }
 }
 
-/// Whether each row is written before `set_config` runs for the next. An upsert then needs requests for each row, so it
-/// does that only if its clauses read settings. A condition that itself calls `set_config` does not count: with one, clients such
-/// as PostgREST count the rows of their bulk upserts.
+/// Whether each row is written before `set_config` runs for the next. The exception is an upsert whose DO UPDATE condition calls
+/// `set_config` too, if its other clauses read no settings. Clients such as PostgREST count the rows of their bulk upserts in that
+/// way, and would need requests for each row.
 pub fn follows_set_config(node: &Modify) -> bool {
     let Operation::Insert(Some(clause)) = &node.operation else { return true };
-    node.returning.iter().any(reads_settings)
-        || match &clause.action {
-            ConflictAction::DoNothing => false,
-            ConflictAction::Update { assignments, condition } => {
-                assignments.iter().any(|assignment| reads_settings(&assignment.value))
-                    || condition.as_ref().is_some_and(|it| reads_settings(it) && !may_run_statements(it))
-            }
-            ConflictAction::UpdateByQuery { query, .. } => query.plan.nodes().any(Node::reads_settings),
-        }
+    let ConflictAction::Update { assignments, condition: Some(condition) } = &clause.action else { return true };
+    !may_run_statements(condition)
+        || node.returning.iter().any(reads_settings)
+        || assignments.iter().any(|assignment| reads_settings(&assignment.value))
 }
 
 impl Stage {
