@@ -33,11 +33,13 @@ impl Reader {
 
     /// The next row's fields into `out`; false until more has been fed, or at the end.
     pub fn next(&mut self, columns: usize, out: &mut Fields) -> SqlResult<bool> {
-        if self.is_done {
-            return Ok(false);
+        if !self.is_done {
+            let Some(after) = self.try_next(columns, out)? else { return Ok(false) };
+            self.start = after;
         }
-        let Some(after) = self.try_next(columns, out)? else { return Ok(false) };
-        self.start = after;
+        if self.is_done && self.start < self.buffer.len() {
+            return Err(bad_format("received copy data after EOF marker"));
+        }
         Ok(!self.is_done)
     }
 
@@ -46,7 +48,7 @@ impl Reader {
         if !self.has_header {
             return Err(bad_format("COPY file signature not recognized"));
         }
-        if !self.is_done && self.start < self.buffer.len() {
+        if self.start < self.buffer.len() {
             return Err(bad_format("unexpected EOF in COPY data"));
         }
         Ok(())
@@ -155,6 +157,22 @@ mod tests {
             }
             reader.end().unwrap();
             assert_eq!(rows, [Some(b"ab".to_vec()), None, Some(Vec::new())], "in pieces of {size}");
+        }
+    }
+
+    #[test]
+    fn data_after_the_trailer_is_refused() {
+        let mut data = Vec::new();
+        put_header(&mut data);
+        put_trailer(&mut data);
+        data.push(b'x');
+        for size in [1, data.len()] {
+            let mut reader = Reader::default();
+            let outcome = data.chunks(size).try_for_each(|piece| {
+                reader.feed(piece);
+                reader.next(1, &mut Fields::default()).map(drop)
+            });
+            assert_eq!(outcome.unwrap_err().state(), "22P04", "in pieces of {size}");
         }
     }
 
