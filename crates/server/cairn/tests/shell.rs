@@ -131,6 +131,8 @@ fn an_empty_statement_does_not_repeat_the_previous_one() {
     let script =
         "select 1;\n/* c */ \\g\n\\g\nselect 2;\n-- c\n\\g\nselect 3; /* c */\n\\g\nselect 4;\n/* c */;\n\\g\n";
     assert_eq!(shell(&node.url, &["-At"], script), ("1\n2\n2\n3\n4\n".to_owned(), String::new()));
+    let script = "select 1;\n; \\r\n\\g\nselect 2;\n/* c */ \\r\n\\g\nselect 3;\n; ; select 9 \\r\n\\g\n";
+    assert_eq!(shell(&node.url, &["-At"], script), ("1\n2\n2\n3\n".to_owned(), String::new()));
 }
 
 #[test]

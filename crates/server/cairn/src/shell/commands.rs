@@ -144,7 +144,12 @@ impl Shell {
             ("o" | "out", _) => self.redirect(argument)?,
             ("password", _) => self.change_password(argument).map_err(|Failure(why)| why)?,
             ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument, is_quiet)?,
-            ("r" | "reset", "") => drop(buffer.take()),
+            ("r" | "reset", "") => {
+                if buffer.follows_empty_statement() {
+                    self.previous_statement = Some(String::new());
+                }
+                drop(buffer.take());
+            }
             ("ranges", "") => self.execute(RANGES, input),
             ("restrict", key) if !key.is_empty() => self.restriction = Some(key.to_owned()),
             ("set", _) => match &self.variables.value_parts(argument)?[..] {

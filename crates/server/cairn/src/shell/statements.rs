@@ -21,8 +21,10 @@ pub struct Statements {
     parentheses: u32,
     /// There was something other than space and comments.
     has_code: bool,
-    /// There was a block comment, or a semicolon without a statement. psql takes either for an empty statement.
-    has_empty_statement: bool,
+    /// There was a block comment, which psql takes for an empty statement.
+    has_block_comment: bool,
+    /// The last semicolon ended an empty statement.
+    follows_empty_statement: bool,
     /// The last word was BEGIN.
     follows_begin: bool,
     /// Open `BEGIN ATOMIC` bodies of routines, and the CASE expressions within them. END closes both.
@@ -75,7 +77,7 @@ impl Statements {
             if is_end {
                 match self.take() {
                     Some(statement) => return Some(Item::Statement(statement)),
-                    None => self.has_empty_statement = true,
+                    None => self.follows_empty_statement = true,
                 }
             }
         }
@@ -85,6 +87,11 @@ impl Statements {
     /// True if no statement or comment is open.
     pub fn is_empty(&self) -> bool {
         !self.has_code && matches!(self.inside, Inside::Code)
+    }
+
+    /// True if the last statement that was completed is empty, and nothing has been taken since.
+    pub fn follows_empty_statement(&self) -> bool {
+        self.follows_empty_statement
     }
 
     /// True if something other than space follows the last statement or command.
@@ -102,7 +109,7 @@ impl Statements {
 
     /// Like [`Statements::take`], but an empty statement counts too. Its text is empty.
     pub fn take_even_empty(&mut self) -> Option<String> {
-        let has_empty_statement = self.has_empty_statement;
+        let has_empty_statement = self.has_block_comment || self.follows_empty_statement;
         self.take().or_else(|| has_empty_statement.then(String::new))
     }
 
@@ -168,7 +175,7 @@ impl Statements {
             return 2;
         }
         if rest.starts_with("/*") {
-            (self.inside, self.has_empty_statement) = (Inside::Comment(1), true);
+            (self.inside, self.has_block_comment) = (Inside::Comment(1), true);
             return 2;
         }
         self.has_code |= !first.is_ascii_whitespace() && first != ';';
