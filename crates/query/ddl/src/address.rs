@@ -12,6 +12,18 @@ use crate::routine::{cast, operator, signature};
 use crate::user_type::domain;
 use crate::{Editor, collation, command, event_trigger, extension, policy, statistics, text_search};
 
+/// The OID of a language or of the extension `plpgsql`. These have no descriptor, and the same OID in every database.
+pub fn built_in(object: &ObjectReference) -> Option<i16> {
+    match (object.kind, object.name.name.as_str()) {
+        (ObjectKind::Language, "internal") => Some(12),
+        (ObjectKind::Language, "c") => Some(13),
+        (ObjectKind::Language, "sql") => Some(14),
+        (ObjectKind::Language, "plpgsql") => Some(13_563),
+        (ObjectKind::Extension, extension::PLPGSQL) => i16::try_from(extension::PLPGSQL_OID.0).ok(),
+        _ => None,
+    }
+}
+
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<ObjectId> {
     let name = &object.name;
     let member = object.member.as_ref().map_or("", Name::as_str);

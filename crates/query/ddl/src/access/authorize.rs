@@ -269,7 +269,7 @@ impl Check<'_, '_> {
                 }
                 _ => Ok(()),
             },
-            kind if crate::object::comment::built_in(object).is_some() => {
+            kind if address::built_in(object).is_some() => {
                 let kind = crate::command::keywords(kind).to_lowercase();
                 editor.require_owner(builtin::ROOT, || format!("{kind} {name}"))
             }

@@ -7,11 +7,11 @@ use types::UserTypeKind;
 
 use crate::editor::comments::{CommentKey, put};
 use crate::editor::{kinds, roles};
-use crate::{Editor, address, database, extension};
+use crate::{Editor, address, database};
 
 pub fn set(editor: &mut Editor<'_>, object: &ObjectReference, text: Option<&str>) -> SqlResult<()> {
-    match built_in(object) {
-        // The empty text hides the comment that the object has by default.
+    match address::built_in(object) {
+        // Its OID takes the place of a column number of the database. The empty text hides its default comment.
         Some(oid) => {
             let key = (editor.database(), oid);
             put(editor, key, Some(text.unwrap_or_default()));
@@ -22,19 +22,6 @@ pub fn set(editor: &mut Editor<'_>, object: &ObjectReference, text: Option<&str>
         }
     }
     Ok(())
-}
-
-/// The OID of a language or of the extension `plpgsql`. Such an object has the same OID in every database, so its comment is
-/// stored with that of the database, under this OID in place of a column number.
-pub fn built_in(object: &ObjectReference) -> Option<i16> {
-    match (object.kind, object.name.name.as_str()) {
-        (ObjectKind::Language, "internal") => Some(12),
-        (ObjectKind::Language, "c") => Some(13),
-        (ObjectKind::Language, "sql") => Some(14),
-        (ObjectKind::Language, "plpgsql") => Some(13_563),
-        (ObjectKind::Extension, extension::PLPGSQL) => i16::try_from(extension::PLPGSQL_OID.0).ok(),
-        _ => None,
-    }
 }
 
 fn resolve(editor: &mut Editor<'_>, object: &ObjectReference) -> SqlResult<CommentKey> {
