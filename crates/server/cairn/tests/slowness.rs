@@ -7,7 +7,7 @@ use crate::browser::Browser;
 use crate::certs::eventually;
 use crate::console::Client;
 use crate::process::operator::Operator;
-use crate::process::{Node, command, psql};
+use crate::process::{Node, binary, command, psql};
 
 const ORDERS: &str = "CREATE TABLE orders (id int PRIMARY KEY, customer int, is_paid bool);
     INSERT INTO orders SELECT n, n % 500, n % 2 = 0 FROM generate_series(1, 2000) n";
@@ -85,7 +85,7 @@ fn a_saturated_node_a_slow_disk_and_an_old_statement_are_found_in_two_clicks() {
     let (mut on_one_core, mut on_a_slow_disk) = (Command::new("taskset"), command());
     // SAFETY: the call only returns a number.
     let core = unsafe { libc::sched_getcpu() };
-    on_one_core.arg("--cpu-list").arg(core.to_string()).arg(env!("CARGO_BIN_EXE_cairn"));
+    on_one_core.arg("--cpu-list").arg(core.to_string()).arg(binary());
     on_a_slow_disk.env("LD_PRELOAD", &library);
     let first = Node::start(&folder.path().join("1"), &[]);
     let second = Node::start_with(on_one_core, &folder.path().join("2"), &["--join", &first.rpc]);

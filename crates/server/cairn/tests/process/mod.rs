@@ -4,7 +4,7 @@
 pub mod operator;
 
 use std::io::{BufRead, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 pub use scratch_postgres::free_address;
@@ -82,8 +82,13 @@ impl Drop for Node {
     }
 }
 
+/// The binary that cargo built with the tests, or the one that `CAIRN_UNDER_TEST` names.
+pub fn binary() -> PathBuf {
+    std::env::var_os("CAIRN_UNDER_TEST").map_or_else(|| env!("CARGO_BIN_EXE_cairn").into(), PathBuf::from)
+}
+
 pub fn command() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_cairn"))
+    Command::new(binary())
 }
 
 /// Runs statements with psql, and returns their rows unaligned and without headers. Panics if one fails.

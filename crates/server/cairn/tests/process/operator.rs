@@ -1,6 +1,5 @@
 //! Runs shell commands, such as those of the manual, against a node.
 
-use std::path::Path;
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -24,7 +23,8 @@ impl Operator {
 
     /// The standard output of a script, or its standard error if it fails.
     pub fn shell(&self, script: &str) -> Result<String, String> {
-        let binaries = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap();
+        let binary = super::binary();
+        let binaries = binary.parent().unwrap();
         let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap_or_default());
         let (host, port) = self.node.sql.rsplit_once(':').unwrap();
         let variables =
