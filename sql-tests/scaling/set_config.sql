@@ -1,4 +1,4 @@
--- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once or counts an upsert's rows.
+-- A call of set_config neither takes a statement's joins away, nor its batches of writes if it runs only once or counts rows for PostgREST.
 CREATE TABLE parent (id int PRIMARY KEY, name text);
 CREATE TABLE visit (id int PRIMARY KEY, name text, at timestamptz);
 CREATE TABLE child (id int PRIMARY KEY, parent_id int REFERENCES parent, n int UNIQUE);
@@ -14,7 +14,7 @@ SELECT set_config('app.count', count(*)::text, true) FROM added;
 UPDATE visit SET name = s.name FROM (SELECT set_config('app.name', 'x', true) AS name) s;
 WITH written AS (
   INSERT INTO visit SELECT i, 'y', now() FROM generate_series(251, 750) i
-  WHERE set_config('app.new', (coalesce(nullif(current_setting('app.new', true), '')::int, 0) + 1)::text, true) <> '0'
+  WHERE set_config('pgrst.inserted', (coalesce(nullif(current_setting('pgrst.inserted', true), '')::int, 0) + 1)::text, true) <> '0'
   ON CONFLICT (id) DO UPDATE SET name = excluded.name
-  WHERE set_config('app.new', (current_setting('app.new')::int - 1)::text, true) <> '-1' RETURNING 1)
-SELECT count(*), current_setting('app.new') FROM written;
+  WHERE set_config('pgrst.inserted', (coalesce(nullif(current_setting('pgrst.inserted', true), '')::int, 0) - 1)::text, true) <> '-1' RETURNING 1)
+SELECT count(*), current_setting('pgrst.inserted') FROM written;

@@ -37,7 +37,8 @@ impl With {
         for cte in ctes.each() {
             let of_readers = Demand::adjustable();
             let mut own = scope.clone();
-            own.returns_single_rows |= modifies_rows(&cte.plan) && plan.observes_writes();
+            own.returns_single_rows |=
+                modifies_rows(&cte.plan) && (plan.observes_writes() || observes_set_config(&body, &cte.plan));
             own.stepping.allow_batches_for(plan.nodes());
             let operator = opener(&cte.map(|cte| &cte.plan), &own, &of_readers)?;
             let buffer = CteBuffer::shared(operator, of_readers, &scope.meter(plan));
@@ -71,6 +72,11 @@ fn modifies_rows(plan: &Plan) -> bool {
         Node::Project { .. } | Node::With { .. } => plan.node.inputs().into_iter().any(modifies_rows),
         node => node.is_write(),
     }
+}
+
+/// Whether `body` may read a setting that `cte` changes for each row. A subquery in RETURNING is planned as such a body.
+fn observes_set_config(body: &Plan, cte: &Plan) -> bool {
+    cte.repeats_set_config() && cte.sets_more_than_row_count() && body.nodes().any(Node::reads_settings)
 }
 
 impl Operator for With {

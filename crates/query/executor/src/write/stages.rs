@@ -10,7 +10,7 @@ use catalog::{
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
-use planner::plan::expression::{calls_volatile_routine, may_run_statements, reads_settings};
+use planner::plan::expression::{calls_volatile_routine, may_run_statements, reads_settings, sets_more_than_row_count};
 use planner::plan::write::{ConflictAction, Operation, inverted_classes};
 use planner::plan::{Modify, Plan};
 
@@ -272,13 +272,16 @@ impl Stages {
     }
 }
 
-/// Whether each row is written before `set_config` runs for the next. The exception is an upsert whose DO UPDATE condition calls
-/// `set_config` too, if its other clauses read no settings. Clients such as PostgREST count the rows of their bulk upserts in that
-/// way, and would need requests for each row.
+/// Whether each row is written before `set_config` runs for the next. The exception is PostgREST's bulk upsert, which would need
+/// requests for each row. It only adds 1 to a private setting for each proposed row and subtracts 1 for each conflict, and the
+/// order of those steps does not affect the sum.
 pub fn follows_set_config(node: &Modify) -> bool {
     let Operation::Insert(Some(clause)) = &node.operation else { return true };
     let ConflictAction::Update { assignments, condition: Some(condition) } = &clause.action else { return true };
     !may_run_statements(condition)
+        || calls_volatile_routine(condition)
+        || sets_more_than_row_count(condition)
+        || node.input.sets_more_than_row_count()
         || node.returning.iter().any(reads_settings)
         || assignments.iter().any(|assignment| reads_settings(&assignment.value))
 }

@@ -78,6 +78,17 @@ pub(super) fn is_set_config(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { function: SET_CONFIG, .. })
 }
 
+/// Whether the expression may call `set_config` for another setting than `pgrst.inserted`, in which PostgREST counts the rows
+/// that an upsert inserts.
+pub fn sets_more_than_row_count(expr: &Expr) -> bool {
+    any_evaluated(expr, |part| match part {
+        Expr::Call { function: SET_CONFIG, args, .. } => {
+            !matches!(args.first(), Some(Expr::Const { value: Datum::Text(name), .. }) if &**name == "pgrst.inserted")
+        }
+        _ => false,
+    })
+}
+
 /// Whether the value of the expression may depend on the settings under which it is evaluated.
 pub fn reads_settings(expr: &Expr) -> bool {
     // A cast of these to text is immutable, although `bytea_output` or `extra_float_digits` affects it.
