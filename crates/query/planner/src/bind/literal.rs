@@ -88,8 +88,12 @@ impl Binder<'_> {
             };
         if value.is_none() && depends_on_settings(&text, ty) {
             self.findings.has_dependent_literals = true;
+            // A literal that refers to the clock is read at each execution, unless that would change the meaning of its NULLs.
+            let fixed = self.environment.literal_context.filter(|(context, array_nulls)| {
+                !reads_clock(&text) || *array_nulls != context.environment.array_nulls()
+            });
             // The cast reports an error in the text.
-            value = self.environment.literal_context.and_then(|(context, array_nulls)| {
+            value = fixed.and_then(|(context, array_nulls)| {
                 let environment = WithArrayNulls { session: context.environment, array_nulls };
                 Datum::parse(&text, ty, &EvalContext { environment: &environment, ..context }).ok()
             });
@@ -285,7 +289,14 @@ fn mentions_null(text: &str) -> bool {
     text.as_bytes().windows(4).any(|word| word.eq_ignore_ascii_case(b"null"))
 }
 
-/// Whether `DateStyle`, `IntervalStyle`, `TimeZone` or `array_nulls` may decide the meaning of a literal that does not refer to the clock.
+fn reads_clock(text: &str) -> bool {
+    let is_relative =
+        |word: &str| ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    text.split(|character: char| !character.is_ascii_alphabetic()).any(is_relative)
+}
+
+/// Whether `DateStyle`, `IntervalStyle`, `TimeZone` or `array_nulls` may decide the meaning of a literal. Only the last counts if the
+/// literal refers to the clock.
 fn depends_on_settings(text: &str, ty: SqlType) -> bool {
     const RANGES: [&str; 6] = ["daterange", "tsrange", "tstzrange", "datemultirange", "tsmultirange", "tstzmultirange"];
     let may_have_nulls = ty.element().is_some() && mentions_null(text);
@@ -293,11 +304,9 @@ fn depends_on_settings(text: &str, ty: SqlType) -> bool {
     if ty == SqlType::INTERVAL {
         return may_have_nulls || text.contains('-');
     }
-    let reads_clock =
-        |word: &str| ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it));
     // A user-defined type may have parts of any type.
     if is_time(ty) || !ty.is_enum() && ty.entry().is_none_or(|entry| RANGES.contains(&entry.name)) {
-        return !text.split(|character: char| !character.is_ascii_alphabetic()).any(reads_clock);
+        return mentions_null(text) || !reads_clock(text);
     }
     may_have_nulls
 }
