@@ -3,7 +3,9 @@
 //! PostgreSQL has separate objects for a view's rule and a relation's row type. The dependency graph does not, so their
 //! rows are derived here.
 
-use catalog::{Catalog, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor};
+use catalog::{
+    CastConversion, Catalog, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor,
+};
 use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
@@ -18,7 +20,9 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let catalog = cx.catalog;
     let (stored, relations) = candidates(cx, equal);
     let here = stored.into_iter().filter(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
-    let mut edges: Vec<Edge> = here.filter_map(|edge| translate(catalog, edge)).collect();
+    let mut here: Vec<Dependency> = here.collect();
+    here.extend(on_implied_casts(cx, &here));
+    let mut edges: Vec<Edge> = here.into_iter().filter_map(|edge| translate(catalog, edge)).collect();
     edges.extend(relations.into_iter().flat_map(|table| implied_by(table)));
     let user_types = catalog.user_types(cx.database()).into_iter();
     edges.extend(user_types.flat_map(|ty| {
@@ -69,12 +73,38 @@ fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency
             (dependents.flat_map(|object| catalog.dependencies_of(object)).collect(), relation_of(dependent))
         }
         (None, Some(ObjectId::Extension(_))) => (Vec::new(), Vec::new()),
+        (None, Some(ObjectId::Cast(_))) => (catalog.dependencies(), Vec::new()),
         (None, Some(referenced)) => (catalog.dependents(referenced), relation_of(referenced)),
         (None, None) if equal.text("deptype") == Some("e") || equal.oid("objid").is_some_and(is_built_in) => {
             (Vec::new(), Vec::new())
         }
         (None, None) => (catalog.dependencies(), cx.own_relations()),
     }
+}
+
+/// The edges that make `pg_dump` create a cast to `json` or `text` before the expressions that call its function. Their text
+/// may leave the cast to `to_json` or `||`, which apply it only if it exists when the expression is created.
+fn on_implied_casts(cx: &VirtualContext<'_>, edges: &[Dependency]) -> Vec<Dependency> {
+    let mut implied = Vec::new();
+    for cast in cx.catalog.casts(cx.database()) {
+        if let CastConversion::Function(function) = cast.conversion
+            && [SqlType::JSON.oid, SqlType::TEXT.oid].contains(&cast.to)
+        {
+            let calls = edges
+                .iter()
+                .filter(|edge| edge.referenced == ObjectId::Routine(function) && may_precede_casts(edge.dependent));
+            implied.extend(calls.map(|edge| Dependency { referenced: ObjectId::Cast(cast.oid), ..*edge }));
+        }
+    }
+    implied
+}
+
+/// Whether a dump may define the expression of an object together with the types, which come before the casts.
+fn may_precede_casts(object: ObjectId) -> bool {
+    matches!(
+        object,
+        ObjectId::Type(_) | ObjectId::DomainConstraint { .. } | ObjectId::Default { .. } | ObjectId::Constraint { .. }
+    )
 }
 
 fn is_built_in(oid: Oid) -> bool {

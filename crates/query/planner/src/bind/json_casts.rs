@@ -64,16 +64,23 @@ impl Binder<'_> {
             let error = self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
             return Err(error.with_hint("Apply json_agg to the results of unnest."));
         }
-        if matches!(value, Expr::Row { .. }) {
+        let unless_null = |binder: &mut Self, value: Expr| -> SqlResult<Expr> {
+            let converted = binder.convert_for_json(value.clone(), at)?;
+            let (exists, ty) = (binder.is_null_value(value, true, at)?, converted.ty());
+            Ok(Expr::Case { whens: vec![(exists, converted)], otherwise: None, ty })
+        };
+        let is_constructor = matches!(value, Expr::Row { .. });
+        let has_names = value.ty().is_composite() || (value.ty().is_row() && !is_constructor);
+        // SQL has no text for a record with field names, so a stored expression keeps the original row, which is printed.
+        if has_names && self.is_definition && self.level().clause.without_subqueries().is_some() {
+            return self.in_slot(value, unless_null);
+        }
+        if is_constructor {
             let convert = |binder: &mut Self, row| binder.convert_for_json(row, at);
             // In a query the row may be a key of GROUP BY, which its fields are not.
             return if self.is_definition { convert(self, value) } else { self.in_slot(value, convert) };
         }
-        self.evaluated_once(value, |binder, value| {
-            let converted = binder.convert_for_json(value.clone(), at)?;
-            let (exists, ty) = (binder.is_null_value(value, true, at)?, converted.ty());
-            Ok(Expr::Case { whens: vec![(exists, converted)], otherwise: None, ty })
-        })
+        self.evaluated_once(value, unless_null)
     }
 
     /// Converts a value that is not NULL. A row becomes a record with the same field names.
