@@ -157,7 +157,8 @@ impl Binder<'_> {
             }
             "<" | "<=" | ">" | ">=" | "~<~" | "~<=~" | "~>~" | "~>=~" => {
                 let strict = symbol.replace('=', "");
-                pairs.into_iter().rev().try_fold(last, |rest, (a, b)| self.ordered_by_field(&strict, a, b, rest, at))
+                let strict = QualifiedName { schema: name.schema, name: &strict };
+                pairs.into_iter().rev().try_fold(last, |rest, (a, b)| self.ordered_by_field(strict, a, b, rest, at))
             }
             _ => {
                 let message = format!("could not determine interpretation of row comparison operator {symbol}");
@@ -166,9 +167,22 @@ impl Binder<'_> {
         }
     }
 
-    /// `a < b OR a = b AND rest`, with the operator `strict`.
-    fn ordered_by_field(&mut self, strict: &str, a: Expr, b: Expr, rest: Expr, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, equals) = self.equality(a, b, "a row comparison", at)?;
+    /// `a < b OR a = b AND rest`, with the operator `strict`. Its schema applies to each of the two operators that it has
+    /// for these fields.
+    fn ordered_by_field(
+        &mut self,
+        strict: QualifiedName<'_>,
+        a: Expr,
+        b: Expr,
+        rest: Expr,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let [schema, equals_schema] = [strict.name, "="].map(|name| {
+            let qualified = QualifiedName { schema: strict.schema, name };
+            strict.schema.filter(|_| self.find_operator(qualified, Some(a.ty()), b.ty(), at).is_ok())
+        });
+        let strict = QualifiedName { schema, name: strict.name };
+        let (left, right, equals) = self.equality(equals_schema, a, b, "a row comparison", at)?;
         self.both_evaluated_once(unchecked(left), unchecked(right), |binder, a, b| {
             let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
             let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
@@ -246,7 +260,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, found) = self.equality_operands(left, right, "IS DISTINCT FROM", at)?;
+        let (left, right, found) = self.equality_operands(None, left, right, "IS DISTINCT FROM", at)?;
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals: equals.id, negated });
         }
@@ -256,7 +270,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn null_if(&mut self, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, found) = self.equality_operands(left, right, "NULLIF", at)?;
+        let (left, right, found) = self.equality_operands(None, left, right, "NULLIF", at)?;
         let ty = left.ty();
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals: equals.id, ty });

@@ -87,24 +87,26 @@ impl Binder<'_> {
     /// The operands converted for `=`, and the function of that operator, which must be built in.
     pub(super) fn equality(
         &mut self,
+        schema: Option<&str>,
         left: Expr,
         right: Expr,
         construct: &str,
         at: ast::At,
     ) -> SqlResult<(Expr, Expr, FunctionId)> {
-        let (left, right, found) = self.equality_operands(left, right, construct, at)?;
+        let (left, right, found) = self.equality_operands(schema, left, right, construct, at)?;
         Ok((left, right, self.builtin_operator(&found, construct, at)?))
     }
 
     /// Chooses the operator `=` for a construct that implies it, and converts its operands.
     pub(super) fn equality_operands(
         &mut self,
+        schema: Option<&str>,
         left: Expr,
         right: Expr,
         construct: &str,
         at: ast::At,
     ) -> SqlResult<(Expr, Expr, OperatorMatch)> {
-        let (left, right, found) = self.operands("=".into(), left, right, at)?;
+        let (left, right, found) = self.operands(QualifiedName { schema, name: "=" }, left, right, at)?;
         if found.result != SqlType::BOOL.oid {
             let message = format!("{construct} requires = operator to yield boolean");
             return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));

@@ -286,7 +286,7 @@ impl Binder<'_> {
         let fields =
             left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
         let test = self.compare_rows(name, fields, inner.row_exprs(), at)?;
-        let (always, _, equals) = self.equality(literal::boolean(true), literal::boolean(true), "ANY", at)?;
+        let (always, _, equals) = self.equality(None, literal::boolean(true), literal::boolean(true), "ANY", at)?;
         let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
         // The subquery now includes the left operand, so its position identifies it, not its text.
         Ok(self.pend(at.into(), self.ids.project(inner, vec![test]), bindings, kind, SqlType::BOOL))
