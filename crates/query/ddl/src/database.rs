@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use catalog::cluster_version::V3;
 use catalog::locale::Locale;
-use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, builtin, public_schema};
+use catalog::{
+    Catalog, CommentDescriptor, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, builtin, public_schema,
+};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
 use types::{Oid, SqlType};
@@ -97,8 +99,20 @@ async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: Databa
             left_out.insert(member.oid());
         }
     }
+    // The comments on languages are stored with that of the database, under other numbers than 0.
+    let mut texts = Vec::new();
+    for member in &members {
+        if let Descriptor::Comment(comment) = member
+            && comment.object == new.oid
+        {
+            texts.extend(comment.texts.iter().filter(|(number, _)| *number != 0).cloned());
+        }
+    }
     // A comment has the OID of its object.
     members.retain(|member| !left_out.contains(&member.oid()));
+    if !texts.is_empty() {
+        members.push(Descriptor::Comment(Arc::new(CommentDescriptor { object: new.oid, texts })));
+    }
     save(editor, new).await?;
     editor.save_copies(&members);
     notice_of_plain_oids(editor, &members);

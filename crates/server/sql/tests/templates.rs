@@ -40,12 +40,15 @@ fn a_copy_has_the_content_of_its_template_and_is_independent() {
         cluster.connect("root", "template1").await;
         cluster.run(CONTENT).await;
         cluster.run("ALTER DATABASE template1 SET work_mem = '9MB'; COMMENT ON DATABASE template1 IS 'own'").await;
+        cluster.run("COMMENT ON LANGUAGE sql IS 'queries'").await;
         for create in ["first", "second TEMPLATE first", "empty TEMPLATE template0"] {
             cluster.run(&format!("CREATE DATABASE {create}")).await;
         }
         for database in ["template1", "first", "second"] {
             check_and_change(&mut cluster, database).await;
             assert_eq!(cluster.run("SELECT nextval('items_id_seq')").await, "2");
+            let of_language = "SELECT obj_description(oid, 'pg_language') FROM pg_language WHERE lanname = 'sql'";
+            assert_eq!(cluster.run(of_language).await, "queries");
         }
         let own =
             "SELECT current_setting('work_mem') = '9MB', datistemplate, datacl, shobj_description(oid, 'pg_database')
