@@ -1,6 +1,6 @@
 //! Finds the object that a DROP, ALTER or COMMENT names. Databases and roles are not objects in this sense.
 
-use catalog::{ObjectId, RelationKind, TableDescriptor};
+use catalog::{ObjectId, RelationKind, TableDescriptor, builtin};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectKind, ObjectName, ObjectReference};
 use types::SqlType;
@@ -14,14 +14,12 @@ use crate::{Editor, collation, command, event_trigger, extension, policy, statis
 
 /// The OID of a language or of the extension `plpgsql`. These have no descriptor, and the same OID in every database.
 pub fn built_in(object: &ObjectReference) -> Option<i16> {
-    match (object.kind, object.name.name.as_str()) {
-        (ObjectKind::Language, "internal") => Some(12),
-        (ObjectKind::Language, "c") => Some(13),
-        (ObjectKind::Language, "sql") => Some(14),
-        (ObjectKind::Language, "plpgsql") => Some(13_563),
-        (ObjectKind::Extension, extension::PLPGSQL) => i16::try_from(extension::PLPGSQL_OID.0).ok(),
-        _ => None,
-    }
+    let oid = match (object.kind, object.name.name.as_str()) {
+        (ObjectKind::Language, name) => builtin::LANGUAGES.iter().find(|(_, known)| *known == name)?.0,
+        (ObjectKind::Extension, extension::PLPGSQL) => extension::PLPGSQL_OID,
+        _ => return None,
+    };
+    i16::try_from(oid.0).ok()
 }
 
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<ObjectId> {

@@ -22,6 +22,15 @@ const PG_TOAST: Oid = Oid(99);
 /// The bootstrap superuser, with PostgreSQL's OID.
 pub const ROOT: Oid = Oid(10);
 
+/// The OIDs and names of the languages in `pg_language`.
+pub const LANGUAGES: [(Oid, &str); 4] = [(Oid(12), "internal"), (Oid(13), "c"), SQL, PLPGSQL];
+
+/// The languages that any role may use.
+pub(crate) const TRUSTED_LANGUAGES: [(Oid, &str); 2] = [SQL, PLPGSQL];
+
+const SQL: (Oid, &str) = (Oid(14), "sql");
+const PLPGSQL: (Oid, &str) = (Oid(13_563), "plpgsql");
+
 pub fn schemas() -> &'static [Arc<SchemaDescriptor>] {
     static SCHEMAS: LazyLock<Vec<Arc<SchemaDescriptor>>> = LazyLock::new(|| {
         let names = [

@@ -5,11 +5,8 @@ use std::borrow::Cow;
 use types::{FunctionId, Oid, SqlType};
 
 use super::Catalog;
-use crate::builtin::{self, ROOT};
+use crate::builtin::{self, ROOT, TRUSTED_LANGUAGES};
 use crate::descriptor::*;
-
-/// The OIDs and names of the languages in `pg_language` that any role may use.
-const TRUSTED_LANGUAGES: [(Oid, &str); 2] = [(Oid(14), "sql"), (Oid(13_563), "plpgsql")];
 
 const TABLESPACES: [(Oid, &str); 2] = [(Oid(1663), "pg_default"), (Oid(1664), "pg_global")];
 
