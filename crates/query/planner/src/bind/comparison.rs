@@ -190,7 +190,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Like [`Binder::evaluated_once`] for two values. They form one row, because all `Let` expressions share a slot.
+    /// Like [`Binder::evaluated_once`] for two values. They form one row, which takes one slot.
     fn both_evaluated_once(
         &mut self,
         left: Expr,

@@ -251,20 +251,12 @@ impl Binder<'_> {
             stored.freeze_defaults();
             self.catalog().guard_builtin_calls(self.environment.path.database, stored);
         }
-        stored.walk_mut(&mut |node| match node {
-            Expr::Routine { routine, .. } => {
+        stored.walk(&mut |node| {
+            if let Expr::Routine { routine, .. } = node {
                 self.findings.needs.routines.insert(routine.oid);
                 self.findings.calls_volatile_routine |= routine.volatility == Volatility::Volatile;
             }
-            Expr::Let { slot, body, .. } => {
-                let (old, new) = (*slot, self.slots.for_let());
-                body.walk_mut(&mut |node| match node {
-                    Expr::Param { index, .. } if *index == old => *index = new,
-                    _ => {}
-                });
-                *slot = new;
-            }
-            _ => {}
         });
+        self.slots.adopt_lets(stored, &mut Vec::new());
     }
 }

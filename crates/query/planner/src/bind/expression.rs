@@ -224,7 +224,7 @@ impl Binder<'_> {
         value: Expr,
         build: impl FnOnce(&mut Self, Expr) -> SqlResult<Expr>,
     ) -> SqlResult<Expr> {
-        let slot = self.slots.for_let();
+        let slot = self.slots.for_let(0);
         let body = build(self, Expr::Param { index: slot, ty: value.ty() })?;
         Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
     }

@@ -102,7 +102,7 @@ impl Binder<'_> {
             if !matches!(default, Expr::Const { .. }) {
                 // The guard repeats the operands.
                 for arg in args.iter_mut().filter(|arg| is_volatile(arg)) {
-                    let (slot, ty) = (self.slots.for_let(), arg.ty());
+                    let (slot, ty) = (self.slots.for_let(shared.len()), arg.ty());
                     shared.push((slot, std::mem::replace(arg, Expr::Param { index: slot, ty })));
                 }
                 let applies = Form { probe: Some(event), ..form }.call(args.clone(), SqlType::BOOL, is_immutable);

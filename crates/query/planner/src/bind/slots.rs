@@ -19,13 +19,13 @@ pub(super) struct Slots {
     next: usize,
     /// The number of parameters after `reserved` that are displaced.
     displaced: usize,
-    /// The slot that all `Let` expressions share. The body of one never refers to the value of another.
-    shared_let: Option<usize>,
+    /// The slots that all `Let` expressions share. Most need only the first.
+    shared_lets: Vec<usize>,
 }
 
 impl Slots {
     pub fn new(reserved: usize) -> Slots {
-        Slots { reserved, next: reserved, displaced: 0, shared_let: None }
+        Slots { reserved, next: reserved, displaced: 0, shared_lets: Vec::new() }
     }
 
     /// The slot of the parameter with this index.
@@ -55,9 +55,37 @@ impl Slots {
         self.next = self.next.max(count);
     }
 
-    pub fn for_let(&mut self) -> usize {
-        let slot = self.shared_let.unwrap_or_else(|| self.allocate());
-        *self.shared_let.insert(slot)
+    /// The slot of a `Let` whose body may also refer to the values of `enclosing` others.
+    pub fn for_let(&mut self, enclosing: usize) -> usize {
+        while self.shared_lets.len() <= enclosing {
+            let slot = self.allocate();
+            self.shared_lets.push(slot);
+        }
+        self.shared_lets[enclosing]
+    }
+
+    /// Gives slots of this statement to the `Let` expressions of a stored expression. `visible` has the stored slots of the
+    /// enclosing ones.
+    pub fn adopt_lets(&mut self, stored: &mut Expr, visible: &mut Vec<usize>) {
+        match stored {
+            Expr::Param { index, .. } => {
+                if let Some(position) = visible.iter().position(|slot| slot == index) {
+                    *index = self.for_let(position);
+                }
+            }
+            Expr::Let { slot, value, body } => {
+                self.adopt_lets(value, visible);
+                let enclosing = visible.len();
+                let position = visible.iter().position(|outer| outer == slot).unwrap_or(enclosing);
+                if position == enclosing {
+                    visible.push(*slot);
+                }
+                self.adopt_lets(body, visible);
+                visible.truncate(enclosing);
+                *slot = self.for_let(position);
+            }
+            _ => stored.for_each_child_mut(&mut |part| self.adopt_lets(part, visible)),
+        }
     }
 
     /// The number of slots that belong to the caller in the end.
