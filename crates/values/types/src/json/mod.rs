@@ -186,6 +186,7 @@ mod tests {
             ("[1 2]", "Expected \",\" or \"]\", but found \"2\"."),
             ("{\"a\":1,}", "Expected string, but found \"}\"."),
             ("\"\\x\"", "Escape sequence \"\\x\" is invalid."),
+            (r#""\ud83d\ud0e0""#, "Unicode low surrogate must follow a high surrogate."),
             ("01", "Token \"01\" is invalid."),
             ("1.", "Token \"1.\" is invalid."),
         ] {

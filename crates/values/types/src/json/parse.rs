@@ -258,8 +258,8 @@ impl<'a> Parser<'a> {
                 if (0xd800..=0xdbff).contains(&low) {
                     return Err(syntax("Unicode high surrogate must not follow a high surrogate."));
                 }
-                let code = 0x10000 + ((high - 0xd800) << 10) + low.wrapping_sub(0xdc00);
-                let valid = (0xdc00..=0xdfff).contains(&low).then(|| char::from_u32(code)).flatten();
+                let code = || 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
+                let valid = (0xdc00..=0xdfff).contains(&low).then(code).and_then(char::from_u32);
                 valid.ok_or_else(|| syntax("Unicode low surrogate must follow a high surrogate."))
             }
             _ => char::from_u32(high).ok_or_else(|| syntax("Unicode low surrogate must follow a high surrogate.")),
