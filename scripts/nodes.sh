@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by scripts that need a cluster on loopback. It provides `start_nodes COUNT [FLAGS]`, `stop_nodes`, and $work, a
+# Sourced by scripts that need a cluster on loopback. It provides `start_nodes COUNT [FLAGS]`, `stop_nodes [--keep]`, and $work, a
 # directory that is kept only if the script fails. Node N takes clients at port BASE + N.
 # shellcheck source=scripts/binary.sh
 . "$(dirname "${BASH_SOURCE[0]}")/binary.sh"
@@ -10,7 +10,8 @@ export CAIRN=$cairn BASE CAIRN_CLUSTER_DIR="$work/cluster" PGHOST=127.0.0.1 PGPO
 cluster="$PWD/deploy/local-cluster"
 
 start_nodes() { "$cluster" up "$1" -- "${@:2}"; }
-stop_nodes() { "$cluster" down; }
+# shellcheck disable=SC2120 # --keep is optional
+stop_nodes() { "$cluster" down "$@"; }
 
 # Starts the PostgreSQL that is on the PATH, and sets $postgres_url.
 start_postgres() {
