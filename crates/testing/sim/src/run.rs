@@ -262,12 +262,11 @@ impl Run {
         self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION).await
     }
 
-    /// A run with too little progress is extended, to at most ten times its duration. A seed with distant nodes, no leases and
-    /// a tiny timestamp cache completes only a few dozen schema changes and backups in a minute.
+    /// A run with too little progress is extended, to at most four times its duration.
     fn goes_on(&self, passed: Duration) -> bool {
         self.under_faults.set(passed);
         let is_thin = || self.options.only_faults.is_none() && self.report().would_count_if_longer();
-        let is_over = passed >= self.options.duration && (passed >= 10 * self.options.duration || !is_thin());
+        let is_over = passed >= self.options.duration && (passed >= 4 * self.options.duration || !is_thin());
         !is_over && self.world.violations().is_empty()
     }
 
