@@ -7,8 +7,8 @@ use storage::{Engine, Family};
 
 use crate::shared::Shared;
 
-/// Stops the node if its disk hangs. Otherwise it would look alive to its peers, and its replicas would not be
-/// replaced.
+/// Stops the node if a write hangs. Otherwise it would look alive to its peers, and its replicas would not be
+/// replaced. A writer that waits for a core looks the same from here as one that waits for the disk.
 pub async fn detect_stalls(shared: Weak<Shared>) {
     let (mut last, mut silence) = (None, Duration::ZERO);
     loop {
@@ -21,7 +21,8 @@ pub async fn detect_stalls(shared: Weak<Shared>) {
         silence = if last == Some(moved_at) { silence + pause } else { Duration::ZERO };
         last = Some(moved_at);
         if silence >= env.knobs().disk_stall_timeout {
-            let why = format!("the disk has not answered for {} s", silence.as_secs());
+            let seconds = silence.as_secs();
+            let why = format!("the disk has not answered for {seconds} s, or the node gets too little processor time");
             return (shared.on_fatal)(storage::Error::Unusable(why));
         }
     }
