@@ -39,7 +39,7 @@ pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, KeyLimits, Named, Principal, Protection, Published, RequiredColumns,
-    Requirement, RoleUse, RowTracer, SearchPath, check_job_count, check_other_nodes,
+    Requirement, RoleUse, RowTracer, SearchPath, check_job_count, check_other_nodes, converts_to_json,
 };
 pub use system_column::SystemColumn;
 pub use table_use::{TableUse, TableUses};

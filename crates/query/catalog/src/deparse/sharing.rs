@@ -1,8 +1,7 @@
 //! The constructs that the binder expands into several uses of one operand.
 //!
 //! It binds a volatile operand in an [`Expr::Let`]. SQL has no such expression, so the text evaluates the operand once only if
-//! it has the original construct. A row that is converted for JSON is bound in the same way, because only its own text has the
-//! names of its fields.
+//! it has the original construct.
 
 use functions::Expr;
 use types::SqlType;

@@ -167,6 +167,7 @@ impl CatalogDefinitions<'_> {
         } else {
             condition.restore_part_types(self);
         }
+        self.apply_json_casts(&mut condition);
         self.catalog.guard_builtin_calls(self.path.database, &mut condition);
         Some(DomainCheck { name: check.name.clone(), condition })
     }

@@ -12,6 +12,7 @@ mod dependencies;
 mod derived;
 mod edges;
 mod inheritance;
+mod json_casts;
 mod key_limits;
 mod lookup;
 mod newer_constraints;
@@ -39,6 +40,7 @@ use parking_lot::Mutex;
 use types::Oid;
 
 pub use self::definitions::CatalogDefinitions;
+pub use self::json_casts::converts_to_json;
 pub use self::key_limits::KeyLimits;
 pub use self::lookup::Named;
 use self::objects::{Entry, Objects};

@@ -75,6 +75,7 @@ impl Editor<'_> {
         let mut expr = self.bind_definition(self.cx.source, written, usage)?;
         // These are evaluated as they are, and not stored.
         if matches!(usage, Definition::Transform(_) | Definition::PartitionBound) {
+            self.catalog.definitions(&self.path).try_apply_json_casts(&mut expr)?;
             self.catalog.guard_builtin_calls(self.database(), &mut expr);
         }
         Ok(expr)

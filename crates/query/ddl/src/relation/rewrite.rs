@@ -205,6 +205,7 @@ pub fn is_null(value: Expr) -> Expr {
 pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) -> SqlResult<bool> {
     table.expand_virtual_columns(&mut condition, 0)?;
     condition.try_refresh(&editor.definitions())?;
+    editor.catalog.definitions(&editor.path).try_apply_json_casts(&mut condition)?;
     editor.catalog.guard_builtin_calls(table.database, &mut condition);
     let rows = scan(table, table.row_columns()).filter(condition);
     let (fields, one) = (rows.fields.clone(), Expr::Const { value: Datum::Int8(1), ty: SqlType::INT8 });

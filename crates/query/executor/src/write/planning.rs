@@ -177,14 +177,17 @@ fn generated_columns(ctx: &Context, table: &Table) -> SqlResult<Vec<(usize, Expr
     Ok(generated)
 }
 
-/// A stored expression over a table row, with the current definitions of the domains and functions that it uses.
+/// A stored expression over a table row, with the current definitions of the domains, functions and casts that it uses.
 pub(super) fn evaluable(ctx: &Context, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
     evaluable_in(&ctx.shared.catalog, table, stored)
 }
 
 fn evaluable_in(catalog: &Catalog, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
     let mut expr = stored.over_row(table)?;
-    expr.try_refresh(&catalog.definitions(&SearchPath::empty(table.database)))?;
+    let path = SearchPath::empty(table.database);
+    let definitions = catalog.definitions(&path);
+    expr.try_refresh(&definitions)?;
+    definitions.try_apply_json_casts(&mut expr)?;
     catalog.guard_builtin_calls(table.database, &mut expr);
     Ok(expr)
 }

@@ -73,6 +73,22 @@ impl Definition<'_> {
         }
     }
 
+    /// Whether it takes the casts to `json` that exist when it is evaluated. One that must be immutable keeps those that it has.
+    fn follows_json_casts(self) -> bool {
+        match self {
+            Definition::Default
+            | Definition::Check(_)
+            | Definition::DomainCheck(_)
+            | Definition::TriggerWhen(_)
+            | Definition::Transform(_)
+            | Definition::PartitionBound => true,
+            Definition::Generated(_)
+            | Definition::IndexKey(_)
+            | Definition::IndexPredicate(_)
+            | Definition::PartitionKey(_) => false,
+        }
+    }
+
     /// The keyword that errors name, if the expression is a condition.
     fn condition(self) -> Option<&'static str> {
         match self {
@@ -87,9 +103,11 @@ impl Definition<'_> {
 /// Binds the expression of a definition. A condition is converted to boolean. Any other result has its own type, which
 /// is unknown for a bare literal; see [`coerce_definition`].
 ///
-/// Literals become constants, and calls of SQL functions are not inlined.
+/// Literals become constants, and calls of SQL functions are not inlined. Before the result is evaluated, it needs
+/// [`catalog::CatalogDefinitions::apply_json_casts`].
 pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: Environment<'_>) -> SqlResult<Expr> {
-    let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
+    let defers_json_casts = kind.follows_json_casts();
+    let mut binder = Binder { is_definition: true, defers_json_casts, ..Binder::new(environment) };
     let scope = binder.definition_scope(kind);
     let (mut expr, _) = binder.run(|binder| {
         binder.in_level(scope, kind.clause(), |binder| {
@@ -247,6 +265,9 @@ impl Binder<'_> {
     /// Prepares an expression from the catalog for use in this statement.
     pub(super) fn refresh(&mut self, stored: &mut Expr) {
         stored.refresh(&self.definitions());
+        if !self.defers_json_casts && !self.is_of_earlier_release() {
+            self.definitions().apply_json_casts(stored);
+        }
         if !self.is_definition {
             stored.freeze_defaults();
             self.catalog().guard_builtin_calls(self.environment.path.database, stored);

@@ -76,7 +76,9 @@ impl Binder<'_> {
                 .error_at(at, sqlstate::DATATYPE_MISMATCH, message)
                 .with_hint("Try returning a string type or bytea."));
         }
-        let is_immutable = args.iter().all(|arg| converts_immutably(arg.ty(), SqlType::TEXT));
+        // A cast that is still to be applied can change.
+        let is_immutable =
+            args.iter().map(Expr::ty).all(|ty| converts_immutably(ty, SqlType::TEXT) && !self.needs_json_cast(ty));
         let made = if clauses.returning.is_none() || holds_json(ty) { ty } else { SqlType::JSON };
         self.coerce(form_of(clauses).call(args, made, is_immutable), declared, CastContext::Explicit, at)
     }

@@ -173,6 +173,8 @@ struct Binder<'a> {
     recorder: Option<view::Recorder>,
     /// The result will be stored in the catalog, not run.
     is_definition: bool,
+    /// User-defined casts to `json` are left to the code that evaluates the result.
+    defers_json_casts: bool,
 }
 
 impl<'a> Binder<'a> {
@@ -193,6 +195,7 @@ impl<'a> Binder<'a> {
             system_time: None,
             recorder: None,
             is_definition: false,
+            defers_json_casts: false,
         }
     }
 
