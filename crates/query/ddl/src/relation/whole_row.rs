@@ -48,6 +48,16 @@ pub fn is_checked_or_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool
     is_indexed(catalog, table) || is_read_by(catalog, table, table.checks.iter().map(|check| &check.condition))
 }
 
+/// True if a check or an index on the whole row cannot follow a change of the column's type. Until the statement ends, routines
+/// see the old row type. So does the binder, which a check needs again if it also names the column.
+pub fn prevents_retyping(catalog: &Catalog, table: &TableDescriptor, id: ColumnId) -> bool {
+    let conditions = table.checks.iter().map(|check| &check.condition);
+    let need_row_type = conditions.filter(|stored| {
+        names_column(catalog, table, stored, id) || stored.to_expr().is_ok_and(|expr| expr.calls_routine())
+    });
+    is_indexed(catalog, table) || is_read_by(catalog, table, need_row_type)
+}
+
 /// True if the entries of an index depend on which columns the table has, and those differ in `after`.
 pub fn changes_entries(catalog: &Catalog, before: &TableDescriptor, after: &TableDescriptor) -> bool {
     visible_ids(before) != visible_ids(after) && is_indexed(catalog, before)

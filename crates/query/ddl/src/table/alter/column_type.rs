@@ -56,8 +56,7 @@ impl Alteration {
         }
         check_unused(editor, &before, column)?;
         composite::check_not_stored(editor, &before)?;
-        // The functions that they call would still see the old row type while the rows are rewritten.
-        if whole_row::is_checked_or_indexed(&editor.catalog, &before) {
+        if whole_row::prevents_retyping(&editor.catalog, &before, id) {
             return Err(SqlError::not_supported("changing a column's type while a check or index uses the whole row"));
         }
         row_type::check_not_computed(editor, &before)?;
@@ -91,7 +90,8 @@ impl Alteration {
     ) -> SqlResult<()> {
         let after = table.clone();
         let rebind = |usage, expr: &mut StoredExpr| -> SqlResult<bool> {
-            let uses_column = expr.columns().contains(&id);
+            let uses_column =
+                expr.columns().contains(&id) && whole_row::names_column(&editor.catalog, &after, expr, id);
             if uses_column {
                 *expr = StoredExpr::of_row(&after, editor.rebind(expr, before, usage)?);
             }
