@@ -119,6 +119,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// True only if the server itself gives the setting no meaning and no limits.
+    fn is_custom_setting(&self, _name: &str) -> bool {
+        false
+    }
+
     /// Makes the rest of the statement run under the session's present settings.
     fn adopt_settings(&self) -> SqlResult<()> {
         Ok(())

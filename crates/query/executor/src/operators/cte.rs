@@ -4,7 +4,8 @@
 //! recursion under a LIMIT therefore ends. As in PostgreSQL, a data-modifying CTE runs as far as it is read, and to
 //! completion after the main query.
 
-use planner::plan::{Node, Plan};
+use planner::plan::counter::hides_count;
+use planner::plan::{Cte, Node, Plan};
 use sqlstate::SqlResult;
 
 use crate::plan_ref::node_part;
@@ -38,7 +39,7 @@ impl With {
             let of_readers = Demand::adjustable();
             let mut own = scope.clone();
             own.returns_single_rows |=
-                modifies_rows(&cte.plan) && (plan.observes_writes() || observes_set_config(&body, &cte.plan));
+                modifies_rows(&cte.plan) && (plan.observes_writes() || observes_set_config(&cte, &ctes, &body));
             own.stepping.allow_batches_for(plan.nodes());
             let operator = opener(&cte.map(|cte| &cte.plan), &own, &of_readers)?;
             let buffer = CteBuffer::shared(operator, of_readers, &scope.meter(plan));
@@ -74,9 +75,12 @@ fn modifies_rows(plan: &Plan) -> bool {
     }
 }
 
-/// Whether `body` may read a setting that `cte` changes for each row. A subquery in RETURNING is planned as such a body.
-fn observes_set_config(body: &Plan, cte: &Plan) -> bool {
-    cte.repeats_set_config() && cte.sets_more_than_row_count() && body.nodes().any(Node::reads_settings)
+/// Whether `body` or another CTE may read a setting that `cte` changes for each row. A subquery in RETURNING is planned as such a body.
+fn observes_set_config(cte: &Cte, ctes: &[Cte], body: &Plan) -> bool {
+    let others = ctes.iter().filter(|other| other.id != cte.id).map(|other| &other.plan);
+    cte.plan.repeats_set_config()
+        && others.chain([body]).flat_map(Plan::nodes).any(Node::reads_settings)
+        && !hides_count(cte, ctes, body)
 }
 
 impl Operator for With {

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use catalog::TriggerEvent;
+use env::FastPath;
 use functions::Expr;
+use planner::plan::counter::Counter;
 use planner::plan::expression::{calls_volatile_routine, is_volatile, reads_last_value};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
@@ -19,8 +21,9 @@ use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
 use super::direct;
 use super::plan::{WritePlan, has_before_row_trigger};
+use super::planning::uses_setting;
 use super::policy::Policies;
-use super::stages::{Stage, Stages, follows_set_config};
+use super::stages::{Stage, Stages};
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
@@ -39,10 +42,13 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
         || !table.checks.is_empty()
         || table.partition_scheme().is_some()
         || statement_observes_input(&node);
-    let demand = if input_runs_statements || returns_single_rows(&node, &subplans) && has_volatile_input(&node) {
+    let has_counter = Counter::of(&node).is_some();
+    let demand = if input_runs_statements && !has_counter
+        || returns_single_rows(&node, &subplans) && has_volatile_input(&node)
+    {
         Demand::at_most(1)
-    } else if may_observe_input && has_volatile_input(&node) {
-        // The triggers of partitions are known only when the statement runs.
+    } else if has_counter || may_observe_input && has_volatile_input(&node) {
+        // A counter's first value and the triggers of partitions are known only when the statement runs.
         Demand::adjustable()
     } else {
         Demand::default()
@@ -60,7 +66,20 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
 }
 
 fn runs_statements_between_rows(node: &plan::Modify) -> bool {
-    node.input.calls_volatile_routine() || follows_set_config(node) && node.input.repeats_set_config()
+    node.input.calls_volatile_routine() || node.input.repeats_set_config()
+}
+
+/// Whether the node has a [`Counter`] that may run ahead of the writes, given its present value and the table.
+fn may_batch_counter(ctx: &Context, node: &plan::Modify, root: &WritePlan) -> bool {
+    /// A count that is ahead must not overflow.
+    const START_MAX: i32 = i32::MAX / 2;
+    let Some(counter) = Counter::of(node) else { return false };
+    // The general path raises the error of a value that is no integer.
+    let Ok(Datum::Int4(start)) = counter.count().eval(&[], &ctx.eval()) else { return false };
+    (counter.start_min()..=START_MAX).contains(&start)
+        && ctx.shared.host.is_custom_setting(counter.name())
+        && !root.is_row_at_a_time()
+        && !uses_setting(&ctx.shared.catalog, &root.table, counter.name())
 }
 
 /// Whether the consumer must get each row before the next one is written.
@@ -124,7 +143,7 @@ impl Operator for Modify {
                 modification.is_last_write = !self.input_runs_statements
                     && !self.subplans.scope.writes.is_shared()
                     && direct::may_check_at_commit(ctx, &self.node, modification.stages);
-                if modification.observes_input(ctx) {
+                if self.input_runs_statements && !modification.batches_counter || modification.observes_input(ctx) {
                     self.demand.set(1);
                 }
                 self.state = State::Running(modification);
@@ -162,6 +181,8 @@ pub struct Modification {
     stages: Stages,
     may_repeat_rows: bool,
     is_last_write: bool,
+    /// The only calls of `set_config` are those of a [`Counter`], and they may run ahead of the writes.
+    batches_counter: bool,
     /// The locked input rows that wait until the consumer has got the row before them.
     waiting: InputRows,
     count: u64,
@@ -184,9 +205,24 @@ impl Modification {
         if !writer.root.triggers.is_empty() {
             Box::pin(queue.lock().await.begin(ctx, &writer.root, &writer.assigned, &node.operation.events())).await?;
         }
+        // Those triggers may have changed the counter.
+        let batches_counter =
+            may_batch_counter(ctx, &node, &writer.root) && ctx.fast_paths().take(FastPath::BatchedCounter);
+        let stages = stages - Stage::NestedStatements.when(batches_counter);
         let (may_repeat_rows, is_last_write) = (false, false);
         let waiting = InputRows::default();
-        Ok(Modification { node, subplans, writer, queue, stages, may_repeat_rows, is_last_write, waiting, count: 0 })
+        Ok(Modification {
+            node,
+            subplans,
+            writer,
+            queue,
+            stages,
+            may_repeat_rows,
+            is_last_write,
+            batches_counter,
+            waiting,
+            count: 0,
+        })
     }
 
     /// Whether COPY must write each line before it reads the next. A default or a trigger may also change the settings under which
@@ -202,7 +238,7 @@ impl Modification {
 
     /// Whether each input row must be written before the next one is computed.
     fn needs_single_rows(&self, ctx: &Context) -> bool {
-        runs_statements_between_rows(&self.node) || self.observes_input(ctx)
+        !self.batches_counter && runs_statements_between_rows(&self.node) || self.observes_input(ctx)
     }
 
     /// Whether the stages of a row could see the side effects of computing later rows, for example through `currval`.

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, PublishedAction, SearchPath, StoredExpr, Table};
 use functions::Expr;
+use planner::plan::counter::may_use_setting;
 use planner::plan::expression::may_run_statements;
 use sqlstate::SqlResult;
 use types::{Datum, Oid, SqlType};
@@ -22,6 +23,7 @@ use crate::Context;
 enum TreeProperty {
     RunsStatements,
     RoutesByRoutine,
+    UsesSetting(String),
 }
 
 impl WritePlan {
@@ -118,12 +120,28 @@ impl WritePlan {
 
 /// Whether a trigger or a condition of the table may run statements between two rows.
 fn runs_statements(catalog: &Catalog, table: &Table) -> bool {
-    let checks = table.listed_checks().filter(|check| !check.not_enforced).map(|check| &check.condition);
-    let mut conditions = checks.chain(table.triggers.iter().filter_map(|trigger| trigger.condition.as_ref()));
     // The result is cached, so an interrupted test must return the value that is always safe.
     table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
-        || conditions
+        || conditions(table)
             .any(|stored| evaluable_in(catalog, table, stored).ok().is_none_or(|expr| may_run_statements(&expr)))
+}
+
+/// Whether a condition or a generated column of the table, or of a partition, may use the custom setting `name`.
+pub(super) fn uses_setting(catalog: &Catalog, table: &Table, name: &str) -> bool {
+    *catalog.derived(table, TreeProperty::UsesSetting(name.to_owned()), |catalog| {
+        catalog.partition_tree(table).into_iter().any(|member| {
+            let generated = member.visible_columns().filter_map(|column| column.generated.as_ref());
+            conditions(member).chain(generated).any(|stored| {
+                evaluable_in(catalog, member, stored).ok().is_none_or(|expr| may_use_setting(&expr, name))
+            })
+        })
+    })
+}
+
+/// The conditions of the table's enforced checks and of its triggers.
+fn conditions(table: &Table) -> impl Iterator<Item = &StoredExpr> {
+    let checks = table.listed_checks().filter(|check| !check.not_enforced).map(|check| &check.condition);
+    checks.chain(table.triggers.iter().filter_map(|trigger| trigger.condition.as_ref()))
 }
 
 /// Whether a stored row may have had another partition key: from a user function, or under an earlier release.

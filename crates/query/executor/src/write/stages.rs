@@ -10,8 +10,8 @@ use catalog::{
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
-use planner::plan::expression::{calls_volatile_routine, may_run_statements, reads_settings, sets_more_than_row_count};
-use planner::plan::write::{ConflictAction, Operation, inverted_classes};
+use planner::plan::expression::may_run_statements;
+use planner::plan::write::{Operation, inverted_classes};
 use planner::plan::{Modify, Plan};
 
 #[derive(Clone, Copy, Debug)]
@@ -257,8 +257,7 @@ impl Stages {
             | Stage::ViewChecks.when(!view_checks.is_empty())
             | Stage::Policies.when(!policy_checks.is_empty())
             | Stage::Returning.when(!returning.is_empty());
-        let runs_statements = if follows_set_config(node) { may_run_statements } else { calls_volatile_routine };
-        node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(runs_statements(expr)));
+        node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(may_run_statements(expr)));
         let mut subplans = node.inputs().skip(1);
         stages = stages | Stage::NestedStatements.when(subplans.any(Plan::may_run_statements));
         match operation {
@@ -270,20 +269,6 @@ impl Stages {
             Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
         }
     }
-}
-
-/// Whether each row is written before `set_config` runs for the next. The exception is PostgREST's bulk upsert, which would need
-/// requests for each row. It only adds 1 to a private setting for each proposed row and subtracts 1 for each conflict, and the
-/// order of those steps does not affect the sum.
-pub fn follows_set_config(node: &Modify) -> bool {
-    let Operation::Insert(Some(clause)) = &node.operation else { return true };
-    let ConflictAction::Update { assignments, condition: Some(condition) } = &clause.action else { return true };
-    !may_run_statements(condition)
-        || calls_volatile_routine(condition)
-        || sets_more_than_row_count(condition)
-        || node.input.sets_more_than_row_count()
-        || node.returning.iter().any(reads_settings)
-        || assignments.iter().any(|assignment| reads_settings(&assignment.value))
 }
 
 impl Stage {

@@ -52,16 +52,16 @@ pub fn is_volatile(expr: &Expr) -> bool {
 
 /// Whether the expression calls a user function that may write, or see the writes of the running statement.
 pub fn calls_volatile_routine(expr: &Expr) -> bool {
-    any_evaluated(expr, is_volatile_routine)
+    any_evaluated(expr, &is_volatile_routine)
 }
 
 /// Like [`calls_volatile_routine`], but `set_config` counts too, because it runs the equivalent of SET.
 pub fn may_run_statements(expr: &Expr) -> bool {
-    any_evaluated(expr, |part| is_volatile_routine(part) || is_set_config(part))
+    any_evaluated(expr, &|part| is_volatile_routine(part) || is_set_config(part))
 }
 
 /// Tests the parts of an expression, and those of its domains' checks.
-fn any_evaluated(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
+pub(super) fn any_evaluated(expr: &Expr, test: &dyn Fn(&Expr) -> bool) -> bool {
     expr.any(&mut |part| match part {
         Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| any_evaluated(&check.condition, test)),
         _ => test(part),
@@ -76,17 +76,6 @@ pub(super) const SET_CONFIG: FunctionId = FunctionId(2078);
 
 pub(super) fn is_set_config(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { function: SET_CONFIG, .. })
-}
-
-/// Whether the expression may call `set_config` for another setting than `pgrst.inserted`, in which PostgREST counts the rows
-/// that an upsert inserts.
-pub fn sets_more_than_row_count(expr: &Expr) -> bool {
-    any_evaluated(expr, |part| match part {
-        Expr::Call { function: SET_CONFIG, args, .. } => {
-            !matches!(args.first(), Some(Expr::Const { value: Datum::Text(name), .. }) if &**name == "pgrst.inserted")
-        }
-        _ => false,
-    })
 }
 
 /// Whether the value of the expression may depend on the settings under which it is evaluated.

@@ -7,6 +7,7 @@
 //! optimiser turns most of them into joins.
 
 mod build;
+pub mod counter;
 mod deparse;
 mod depth;
 pub mod explain;

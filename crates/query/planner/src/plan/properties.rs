@@ -5,7 +5,6 @@ use types::SqlType;
 
 use super::expression::{
     SET_CONFIG, calls_volatile_routine, is_set_config, is_volatile, reads_last_value, reads_settings,
-    sets_more_than_row_count,
 };
 use super::{ApplyKind, Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
 
@@ -40,11 +39,6 @@ impl Plan {
 
     pub fn calls_set_config(&self) -> bool {
         self.nodes().any(Node::calls_set_config)
-    }
-
-    /// See [`sets_more_than_row_count`].
-    pub fn sets_more_than_row_count(&self) -> bool {
-        self.any_expr(sets_more_than_row_count) || self.nodes().any(Node::scans_set_config)
     }
 
     /// Whether `set_config` may be called for each of several rows, unlike in `WITH s AS (SELECT set_config(…))`.
@@ -114,12 +108,8 @@ impl Node {
     }
 
     fn calls_set_config(&self) -> bool {
-        self.any_expr(|expr| expr.any(&mut is_set_config)) || self.scans_set_config()
-    }
-
-    /// Whether `set_config` is a source of rows, as in `FROM set_config(…)`.
-    fn scans_set_config(&self) -> bool {
-        self.set_calls().any(|call| matches!(call.function, Callee::Builtin(SET_CONFIG)))
+        self.any_expr(|expr| expr.any(&mut is_set_config))
+            || self.set_calls().any(|call| matches!(call.function, Callee::Builtin(SET_CONFIG)))
     }
 
     /// True only if the node returns exactly one row, whatever the tables contain.

@@ -303,6 +303,10 @@ impl Host for SessionHost {
         Some(Box::new(MarkedSettings::new(self.functions.state.clone())))
     }
 
+    fn is_custom_setting(&self, name: &str) -> bool {
+        crate::settings::find(name).is_none()
+    }
+
     fn adopt_settings(&self) -> SqlResult<()> {
         self.functions.settings.adopt(self.cx.state())
     }
