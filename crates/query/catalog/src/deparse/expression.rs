@@ -4,7 +4,7 @@ use functions::{Expr, ExprDefinitions, Quantifier, Routine, SliceBounds};
 use types::{Datum, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
-use super::sharing::Sharing;
+use super::sharing::{FirstPair, Sharing};
 use crate::descriptor::{ArgMode, ColumnReference, TableDescriptor};
 use crate::quote::quote_ident;
 use crate::system_column::SystemColumn;
@@ -144,6 +144,7 @@ impl<'a> ExprWriter<'a> {
                     writer.list("ROW(", left, ")");
                     writer.list(&format!(" {symbol} ROW("), right, ")");
                 }),
+                Some(Sharing::FirstPair(pair)) => self.first_pair(pair),
                 Some(Sharing::RowConversion(ty)) => self.cast(value, ty),
                 Some(Sharing::ArgumentCast) => self.expr(value, true),
                 None => {
@@ -276,6 +277,23 @@ impl<'a> ExprWriter<'a> {
                 writer.operand(right, true, Parent::Other);
             });
         });
+    }
+
+    fn first_pair(&mut self, pair: FirstPair<'a>) {
+        let (left, right, rest) = (self.captured(pair.left), self.captured(pair.right), self.captured(pair.rest));
+        let (left, right) = match pair.three_way {
+            Some(name) => (format!("{name}({left}, {right})"), "0".to_owned()),
+            None => (left, right),
+        };
+        let symbol = pair.symbol;
+        // The operators for patterns compare only strings, and 'false' sorts before 'true'.
+        let (low, rest) =
+            if symbol.contains('~') { ("'false'::text", format!("({rest})::text")) } else { ("false", rest) };
+        let text = match symbol.contains('<') {
+            true => format!("ROW({left}, {low}) {symbol} ROW({right}, {rest})"),
+            false => format!("ROW({left}, {rest}) {symbol} ROW({right}, {low})"),
+        };
+        self.parenthesized(|writer| writer.push(text));
     }
 
     fn symbol(&self, function: FunctionId) -> Option<String> {
