@@ -216,7 +216,11 @@ fn check_writable(table: &Table) -> SqlResult<()> {
         RelationKind::MaterializedView { .. } => {
             (sqlstate::WRONG_OBJECT_TYPE, format!("cannot change materialized view \"{name}\""))
         }
-        _ => return Ok(()),
+        RelationKind::Composite => (sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is a composite type")),
+        RelationKind::Table { .. }
+        | RelationKind::Partitioned(_)
+        | RelationKind::Hierarchy { .. }
+        | RelationKind::View { .. } => return Ok(()),
     };
     Err(SqlError::new(state, message))
 }
