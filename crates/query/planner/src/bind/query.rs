@@ -165,6 +165,7 @@ impl Binder<'_> {
     }
 
     /// The plan with its columns converted to `types` and their collations, so that conditions on the result can move into it.
+    /// The columns keep their names.
     pub(super) fn convert(&mut self, mut plan: Plan, types: &[SqlType], at: ast::At) -> SqlResult<Plan> {
         for (column, ty) in types.iter().enumerate() {
             self.type_literals(&mut plan, column, ty.base(), at)?;
@@ -183,7 +184,10 @@ impl Binder<'_> {
             let value = self.implicit(column, ty.base(), at)?;
             exprs.push(if needs_collation(value.ty(), ty) { under_collation(value, ty.collation) } else { value });
         }
-        Ok(self.ids.project(plan, exprs))
+        let names: Vec<String> = plan.outputs().iter().map(|column| column.field.name.clone()).collect();
+        let mut converted = self.ids.project(plan, exprs);
+        converted.fields.iter_mut().zip(names).for_each(|(field, name)| field.name = name);
+        Ok(converted)
     }
 
     /// Gives the literals and parameters behind a column of unknown type the type `ty`.
