@@ -11,7 +11,7 @@ use functions::{Domain, ExprDefinitions, Function, Operator};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, OperatorName};
 use types::casts::CastEntry;
-use types::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, UserType};
+use types::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, TypeCategory, UserType};
 
 use super::choices::cast_of_stored;
 use super::{Binder, Environment};
@@ -374,7 +374,12 @@ impl<'a> Binder<'a> {
     /// Whether a type, or the element type of an array, has a built-in comparison operator. As with PostgreSQL's default
     /// operator classes, the search path plays no part.
     pub(super) fn has_comparison(&self, symbol: &str, ty: SqlType) -> bool {
-        let oid = ty.element().unwrap_or(ty).oid;
+        let compared = ty.element().unwrap_or(ty);
+        // These have polymorphic operator classes. An implicit cast to another type would make their operators ambiguous.
+        if matches!(compared.category(), TypeCategory::Enum | TypeCategory::Composite | TypeCategory::Range) {
+            return true;
+        }
+        let oid = compared.oid;
         // The operator class of hstore has its own names for the operators that order.
         let symbol = if oid == SqlType::HSTORE.oid && symbol == "<" { "#<#" } else { symbol };
         let operators = BuiltIn.operators(None, symbol);
