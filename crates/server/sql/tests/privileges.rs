@@ -88,6 +88,62 @@ fn a_new_grant_does_not_open_the_past() {
     });
 }
 
+/// The outcome of ann's `query` AS OF a time between `before` and `after`. `t` has the rows 1 and 2, and she may read it.
+/// Her open transaction has seen the change first, which must make no difference.
+fn outcome_in_the_past(before: &str, after: &str, query: &str) -> String {
+    block_on(async {
+        const START_MS: u64 = 1_795_233_600_000;
+        let (server, cluster) = cluster(Vec::new()).await;
+        let mut root = connect(&server).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+        execute(&mut root, SETUP).await;
+        execute(&mut root, "CREATE TABLE other (n int); GRANT SELECT ON other TO ann; CREATE SCHEMA closed").await;
+        execute(&mut root, before).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+        let mut ann = log_in(&server, "ann").await;
+        execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_class").await;
+        execute(&mut root, after).await;
+        execute(&mut ann, "SELECT FROM pg_class; COMMIT").await;
+        let past = format!("{query} AS OF SYSTEM TIME '-5s'");
+        let seen = outcome(&mut ann, &past).await;
+        assert_eq!(outcome(&mut log_in(&server, "ann").await, &past).await, seen, "{after}");
+        seen
+    })
+}
+
+#[test]
+fn a_row_of_the_past_must_pass_the_policies_of_then_and_now() {
+    let policy = "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id < 2)";
+    let owned = &format!("{policy}; ALTER TABLE t OWNER TO ann")[..];
+    let forced = &format!("{owned}; ALTER TABLE t FORCE ROW LEVEL SECURITY")[..];
+    let function = "FUNCTION f(int) RETURNS bool LANGUAGE sql AS";
+    let calling = &format!("{policy}; CREATE {function} 'SELECT $1 < 2'; ALTER POLICY p ON t USING (f(id))")[..];
+    let replace = &format!("CREATE OR REPLACE {function} 'SELECT true'")[..];
+    for (before, after, expected) in [
+        (policy, "ALTER TABLE t ADD unrelated int", "1"),
+        (policy, "ALTER POLICY p ON t USING (true)", "1"),
+        (policy, "ALTER POLICY p ON t USING (id = 2)", ""),
+        (policy, "CREATE POLICY q ON t USING (id = 2)", "1"),
+        (policy, "ALTER TABLE t DISABLE ROW LEVEL SECURITY", "1"),
+        (policy, "ALTER TABLE t OWNER TO ann", "1"),
+        (policy, "ALTER TABLE other ADD id int; ALTER POLICY p ON t USING (EXISTS (SELECT id FROM other))", "42703"),
+        (owned, "ALTER POLICY p ON t USING (false)", "1 2"),
+        (forced, "ALTER TABLE t NO FORCE ROW LEVEL SECURITY", "1"),
+        (calling, replace, "42501"),
+    ] {
+        assert_eq!(outcome_in_the_past(before, after, "SELECT id FROM t"), expected, "{after}");
+    }
+}
+
+#[test]
+fn the_past_needs_usage_on_the_schema_of_then_and_now() {
+    let (close, open) = ("ALTER TABLE t SET SCHEMA closed", "GRANT USAGE ON SCHEMA closed TO ann");
+    assert_eq!(outcome_in_the_past(close, open, "SELECT id FROM closed.t"), "42501");
+    assert_eq!(outcome_in_the_past("SELECT", close, "SELECT id FROM t"), "42P01");
+    assert_eq!(outcome_in_the_past(open, close, "SELECT id FROM t"), "1 2");
+    assert_eq!(outcome_in_the_past("SELECT", "GRANT CREATE ON SCHEMA public TO ann", "SELECT id FROM t"), "1 2");
+}
+
 #[test]
 fn an_open_transaction_uses_todays_views_and_functions() {
     block_on(async {

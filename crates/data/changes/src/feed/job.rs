@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::Catalog;
+use catalog::{Catalog, Privileges, Securable};
 use env::Mono;
 use jobs::{Job, JobKind, Lease, NewJob, protection_owner};
 use keyspace::{Key, Span, Timestamp};
@@ -73,7 +73,13 @@ impl Feed {
     /// Checks the tables and the options, and creates the job.
     pub async fn create(&self, service: &Service, user: &str) -> SqlResult<u64> {
         let _until_the_job_protects_it = service.txn.protect_reads(Timestamp(self.start));
-        self.projections(&service.catalog_at(Timestamp(self.start)).await?)?;
+        let then = service.catalog_at(Timestamp(self.start)).await?;
+        self.projections(&then)?;
+        // The statement has found the tables in today's schemas.
+        for table in self.tables.iter().filter_map(|followed| then.table(Oid(followed.oid))) {
+            let principal = then.principal(table.database, Oid(self.owner));
+            principal.require(&Securable::Schema(table.schema), Privileges::USAGE)?;
+        }
         let description = self.describe(service)?;
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
         let new = NewJob { kind: JOB_KIND, description, user, details, role: Some(self.owner), ..NewJob::default() };

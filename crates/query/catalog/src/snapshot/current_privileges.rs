@@ -5,6 +5,9 @@
 //!
 //! Today's owner and grants must not apply to a definition that they were not meant for. Views and routines therefore have
 //! today's definitions, and a grant does not open rows or columns that were removed before it.
+//!
+//! A read AS OF SYSTEM TIME needs each right both then and now: the grants on relations and schemas are intersected, and a row
+//! must pass the policies of both times. So does an open transaction, for the tables that have lost data since its snapshot.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -23,27 +26,30 @@ impl Catalog {
         if self.privileges_version.unwrap_or(self.version) == now.version {
             return None;
         }
-        let mut catalog = Catalog { privileges_version: Some(now.version), ..self.clone() };
+        let mut catalog = Catalog { privileges_version: Some(now.version), is_historic, ..self.clone() };
+        catalog.moved.clear();
         let is_committed = |id: &DescriptorId| !self.own.contains_key(id);
-        let outdated = self.relations_with_lost_data(now);
+        let mut outdated = self.relations_with_lost_data(now);
+        let schemas: Vec<Oid> = outdated.iter().filter_map(|oid| self.table(*oid)).map(|table| table.schema).collect();
+        outdated.extend(schemas);
         for (id, entry) in now.differences_from(self).filter(|(id, _)| is_committed(id)) {
             match self.objects.descriptors.get(id) {
                 _ if id.0 == DescriptorKind::Role => catalog.put(entry.committed, entry.descriptor.clone()),
                 Some(old) => {
                     let mut descriptor = with_privileges(&old.descriptor, &entry.descriptor);
-                    if let (Descriptor::Relation(shown), Descriptor::Relation(then)) =
-                        (&mut descriptor, &old.descriptor)
-                        && (is_historic || outdated.contains(&id.1))
+                    if is_historic || outdated.contains(&id.1) {
+                        catalog.keep_common_rights(&mut descriptor, &old.descriptor, now);
+                    }
+                    if let Some(schema) = entry.descriptor.schema()
+                        && old.descriptor.schema() != Some(schema)
+                        && let Some((_, schema)) = now.get(DescriptorKind::Schema, schema)
                     {
-                        now.keep_common_grants(Arc::make_mut(shown), then);
+                        catalog.moved.insert(id.1, schema);
                     }
                     if is_reassigned(&old.descriptor, &entry.descriptor) {
                         catalog.reassigned.insert(id.1);
                     }
-                    if let (Descriptor::Routine(then), Descriptor::Routine(present)) =
-                        (&old.descriptor, &entry.descriptor)
-                        && then.source != present.source
-                    {
+                    if is_redefined(&old.descriptor, &entry.descriptor) {
                         catalog.redefined.insert(id.1);
                     }
                     catalog.put(old.committed, descriptor);
@@ -70,6 +76,50 @@ impl Catalog {
             }
         }
         Some(catalog)
+    }
+
+    /// True if [`Catalog::with_privileges_of`] has made this catalog for the other kind of read, whose rules differ.
+    pub fn has_privileges_for_other_read(&self, is_historic: bool) -> bool {
+        self.privileges_version.is_some() && self.is_historic != is_historic
+    }
+
+    /// True if the policies of the table, or those that it had in the snapshot, may restrict a role.
+    pub fn has_row_security(&self, table: &TableDescriptor) -> bool {
+        table.row_security || self.earlier_policies.get(&table.oid).is_some_and(|then| then.row_security)
+    }
+
+    /// Fails with 42501 if a read AS OF SYSTEM TIME cannot tell which rows the condition of a policy hid at that time, because
+    /// a function or view in it has been replaced.
+    pub fn check_earlier_policy(&self, table: &Table, condition: &Arc<StoredQuery>) -> SqlResult<()> {
+        let is_replaced = |object: &ObjectId| self.redefined.contains(&object.descriptor().1);
+        if !self.is_historic || !condition.depends_on.iter().any(is_replaced) {
+            return Ok(());
+        }
+        let then = self.earlier_policies.get(&table.oid).unwrap_or(table);
+        if !then.row_security || then.policies.iter().all(|policy| policy.using.as_ref() != Some(condition)) {
+            return Ok(());
+        }
+        Err(SqlError::permission_denied(format!("permission denied for table {}", table.name))
+            .with_detail("A function or view in one of its policies has been replaced since the time of the read."))
+    }
+
+    /// Fails with 42703 if the condition of one of today's policies reads a column that the snapshot lacks. In a subquery,
+    /// the name would otherwise mean a column of the outer query.
+    pub fn check_policy_columns(&self, condition: &StoredQuery) -> SqlResult<()> {
+        if self.privileges_version.is_none() {
+            return Ok(());
+        }
+        for object in &condition.depends_on {
+            if let ObjectId::Column { table, column } = *object
+                && let Some(table) = self.table(table)
+                && table.column(column).is_none()
+            {
+                let message = format!("a column of relation \"{}\" does not exist in the snapshot", table.name);
+                return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message)
+                    .with_detail("A row-level security policy needs the column, which was added later."));
+            }
+        }
+        Ok(())
     }
 
     /// The tables that have rows or columns here which `now` lacks, and the parents and views that show them.
@@ -139,6 +189,32 @@ impl Catalog {
         }
     }
 
+    /// Limits `shown`, which has the privileges and policies of `now`, to what its earlier version `then` allowed too.
+    fn keep_common_rights(&mut self, shown: &mut Descriptor, then: &Descriptor, now: &Catalog) {
+        match (shown, then) {
+            (Descriptor::Relation(shown), Descriptor::Relation(then)) => {
+                now.keep_common_grants(Arc::make_mut(shown), then);
+                // If an earlier statement has made an entry, `then` no longer has the snapshot's policies.
+                if !has_same_policies(then, shown) && !self.earlier_policies.contains_key(&then.oid) {
+                    self.earlier_policies.insert(then.oid, then.clone());
+                }
+            }
+            (Descriptor::Schema(shown), Descriptor::Schema(then)) => {
+                let items_of = |schema: &SchemaDescriptor| {
+                    let protection =
+                        Protection { class: AclClass::Schema, owner: schema.owner, acl: Cow::Borrowed(&schema.acl) };
+                    protection.items().into_owned()
+                };
+                let shown = Arc::make_mut(shown);
+                let (old, new) = (items_of(then), items_of(shown));
+                if old != new {
+                    shown.acl = Acl::of(now.common_grants(then.database, &old, &new));
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Reduces the grants on `table` and its columns to those that held for `then` too.
     fn keep_common_grants(&self, table: &mut TableDescriptor, then: &TableDescriptor) {
         let items_of = |table: &TableDescriptor| {
@@ -196,6 +272,22 @@ fn is_reassigned(then: &Descriptor, now: &Descriptor) -> bool {
         }
         _ => false,
     }
+}
+
+fn is_redefined(then: &Descriptor, now: &Descriptor) -> bool {
+    match (then, now) {
+        (Descriptor::Relation(then), Descriptor::Relation(now)) => {
+            then.query().map(|query| &query.text) != now.query().map(|query| &query.text)
+        }
+        (Descriptor::Routine(then), Descriptor::Routine(now)) => then.source != now.source,
+        _ => false,
+    }
+}
+
+/// True if both versions of a table restrict the same roles to the same rows.
+fn has_same_policies(then: &TableDescriptor, now: &TableDescriptor) -> bool {
+    (then.row_security, then.force_row_security, then.owner) == (now.row_security, now.force_row_security, now.owner)
+        && then.policies == now.policies
 }
 
 /// True if a schema change has removed a column, or has replaced the storage or the partitions.

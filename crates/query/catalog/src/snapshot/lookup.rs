@@ -100,7 +100,14 @@ impl Catalog {
 
     /// A relation or index by its name.
     pub fn resolve_name(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Named> {
-        self.searched(path, schema).into_iter().find_map(|schema| self.name_in(schema, name))
+        let found = self.searched(path, schema).into_iter().find_map(|schema| self.name_in(schema, name));
+        found.filter(|found| self.is_found_by_old_name(path, found.oid()))
+    }
+
+    /// False if the object has moved since the snapshot, to a schema in which the path's role could not find it.
+    fn is_found_by_old_name(&self, path: &SearchPath, object: Oid) -> bool {
+        self.moved.is_empty()
+            || path.role.is_none_or(|role| self.principal(path.database, role).may_use_new_schema_of(object))
     }
 
     pub fn name_in(&self, schema: Oid, name: &str) -> Option<Named> {
@@ -341,6 +348,7 @@ impl Catalog {
                 found.push(routine);
             }
         }
+        found.retain(|routine| self.is_found_by_old_name(path, routine.oid));
         found
     }
 

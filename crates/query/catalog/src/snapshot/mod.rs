@@ -55,7 +55,7 @@ pub use self::row_tracer::RowTracer;
 pub use self::search_path::SearchPath;
 pub use self::size::{check_job_count, check_other_nodes};
 use crate::builtin;
-use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
+use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass, Table};
 
 /// Lookups by OID and name also find these. Listings do not.
 static BUILT_IN: LazyLock<Objects> = LazyLock::new(|| {
@@ -82,9 +82,15 @@ pub struct Catalog {
     newer: OrdSet<Oid>,
     /// The later version whose privileges [`Catalog::with_privileges_of`] has applied.
     privileges_version: Option<Timestamp>,
+    /// It has applied them for a read AS OF SYSTEM TIME.
+    is_historic: bool,
+    /// The snapshot's own version of each table whose policies apply in addition to those of that later version.
+    earlier_policies: OrdMap<Oid, Table>,
+    /// The objects that are in another schema in that later version, each with that schema.
+    moved: OrdMap<Oid, Descriptor>,
     /// The last version that was given to [`Catalog::with_sequence_names_of`].
     sequence_names_version: Option<Timestamp>,
-    /// The routines to which it has given a later body.
+    /// The routines and views to which [`Catalog::with_privileges_of`] has given a later body.
     redefined: OrdSet<Oid>,
     /// The tables and routines whose code it has made run as another role.
     reassigned: OrdSet<Oid>,

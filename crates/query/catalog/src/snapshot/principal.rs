@@ -165,6 +165,14 @@ impl<'a> Principal<'a> {
         if self.has(object, privileges) { Ok(()) } else { Err(self.denied(object)) }
     }
 
+    /// False if the object has moved since the snapshot, to a schema on which the role has no USAGE.
+    pub(super) fn may_use_new_schema_of(&self, object: Oid) -> bool {
+        let Some(schema) = self.catalog.moved.get(&object) else { return true };
+        let granted = schema.protection().map_or(Privileges::NONE, |protection| self.granted_by(&protection.items()).0);
+        let held = granted | self.implicit_privileges(&Securable::Schema(schema.oid()));
+        self.is_superuser() || held.intersects(Privileges::USAGE)
+    }
+
     /// `permission denied for table t`.
     pub fn denied(&self, object: &Securable) -> SqlError {
         let (kind, name) = self.catalog.securable_name(self.database, object);
@@ -187,6 +195,20 @@ impl<'a> Principal<'a> {
 
     /// True if the table's policies restrict this role.
     pub fn is_subject_to_policies(&self, table: &TableDescriptor) -> bool {
+        self.restricting_versions(table).into_iter().any(|version| version.is_some())
+    }
+
+    /// The snapshot's version of the table and today's, each if its policies restrict this role. A row must pass those of both.
+    pub fn restricting_versions<'t>(&self, table: &'t TableDescriptor) -> [Option<&'t TableDescriptor>; 2]
+    where
+        'a: 't,
+    {
+        let catalog: &'t Catalog = self.catalog;
+        let earlier = catalog.earlier_policies.get(&table.oid).map(|then| &**then);
+        [earlier, Some(table)].map(|version| version.filter(|version| self.is_restricted_by(version)))
+    }
+
+    fn is_restricted_by(&self, table: &TableDescriptor) -> bool {
         table.row_security
             && !self.has_attribute(|role| role.bypass_rls)
             && (table.force_row_security || !self.has_privileges_of(table.owner))

@@ -56,15 +56,17 @@ impl Test<'_> {
 }
 
 /// The tests of the policies for all of `parts`. A policy FOR ALL is tested once.
-fn tests<'t>(principal: &Principal<'_>, table: &'t Table, parts: &[(PolicyCommand, Part)]) -> Vec<Test<'t>> {
+fn tests<'t>(principal: &Principal<'t>, table: &'t Table, parts: &[(PolicyCommand, Part)]) -> Vec<Test<'t>> {
     let mut tests: Vec<Test<'t>> = Vec::new();
-    for (command, part) in parts {
+    let versions = principal.restricting_versions(table);
+    let each = parts.iter().flat_map(|part| versions.into_iter().flatten().map(move |version| (part, version)));
+    for ((command, part), version) in each {
         let condition = |policy: &'t PolicyDescriptor| match part {
             Part::Using => Some((policy.oid, policy.using.as_ref()?)),
             Part::WithCheck => Some((policy.oid, policy.with_check.as_ref().or(policy.using.as_ref())?)),
         };
         let (permissive, restrictive): (Vec<_>, Vec<_>) =
-            principal.policies(table, *command).into_iter().partition(|policy| policy.permissive);
+            principal.policies(version, *command).into_iter().partition(|policy| policy.permissive);
         let permissive = Test { name: None, any_of: permissive.into_iter().filter_map(condition).collect() };
         let restrictive = restrictive
             .into_iter()
@@ -82,7 +84,8 @@ impl<'a> Binder<'a> {
     /// The role with its privileges, if the table's policies restrict it. `None` as `role` is the current role.
     pub(super) fn restricted(&self, table: &Table, role: Option<Oid>) -> SqlResult<Option<Principal<'a>>> {
         let path = self.environment.path;
-        let Some(current) = path.role.filter(|_| table.row_security && !self.is_definition) else { return Ok(None) };
+        let applies = self.catalog().has_row_security(table) && !self.is_definition;
+        let Some(current) = path.role.filter(|_| applies) else { return Ok(None) };
         let principal = self.catalog().principal(path.database, role.unwrap_or(current));
         if !principal.is_subject_to_policies(table) {
             return Ok(None);
@@ -156,6 +159,8 @@ impl<'a> Binder<'a> {
                 let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
                 return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
+            self.catalog().check_policy_columns(stored)?;
+            self.catalog().check_earlier_policy(table, stored)?;
             let written = syntax::parse_expression(&stored.text)?;
             self.expansion.policies.push(*policy);
             let bound = self.in_stored(stored, role, |it| it.policy_condition(table, &rows, &written, &mut subqueries));

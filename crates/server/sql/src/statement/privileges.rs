@@ -60,6 +60,14 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     if open.txn.is_fresh(open.txn.snapshot()) {
         return Ok(catalog);
     }
+    // The session may still hold what an earlier transaction has made of the same version.
+    let catalog = if catalog.has_privileges_for_other_read(open.txn.is_historic()) {
+        let stored = Box::pin(cx.guard(server.catalogs.to_change(open.txn.timestamp(), Some(&catalog)))).await?;
+        cx.session.set_catalog(Some(stored.clone()));
+        stored
+    } else {
+        catalog
+    };
     let catalog = latest_schema::include_names(cx, open, catalog).await?;
     let role = cx.state().role().oid;
     if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
