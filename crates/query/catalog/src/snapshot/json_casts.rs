@@ -11,13 +11,10 @@ use std::collections::BTreeSet;
 use functions::sql_json::{Construct, Form};
 use functions::{Expr, ExprDefinitions, FunctionEntry};
 use sqlstate::SqlResult;
-use types::{Datum, Definitions, FunctionId, SqlType, Volatility};
+use types::{Definitions, FunctionId, SqlType, Volatility};
 
 use super::CatalogDefinitions;
 use crate::descriptor::CastConversion;
-
-/// `record_eq` in `pg_proc`.
-const RECORD_EQ: FunctionId = FunctionId(2981);
 
 /// The slot of a value that is being converted. A nested conversion can reuse it, because it reads only its own value.
 const SLOT: usize = 0;
@@ -86,21 +83,19 @@ impl CatalogDefinitions<'_> {
             return value;
         }
         let shared = || Box::new(Expr::Param { index: SLOT, ty });
-        let (exists, converted) = if let Some(columns) = self.columns(ty) {
+        let converted = if let Some(columns) = self.columns(ty) {
             let field = |index: usize| Expr::Field { arg: shared(), index, ty: columns[index].1 };
             let fields: Vec<Expr> = (0..columns.len()).map(|index| self.with_json_cast(field(index))).collect();
             let names = columns.iter().map(|(name, _)| name.clone());
             let record = SqlType::record_of(names.zip(fields.iter().map(Expr::ty)));
-            // IS NOT NULL would look at the fields.
-            let null = Box::new(Expr::Const { value: Datum::Null, ty });
-            let exists = Expr::IsDistinct { left: shared(), right: null, equals: RECORD_EQ, negated: false };
-            (exists, Expr::Row { fields, ty: record })
+            Expr::Row { fields, ty: record }
         } else if let Some(cast) = self.json_cast(ty).and_then(|id| self.function(id)) {
             let result = self.erase_domain(cast.result().into());
-            (Expr::IsNull { arg: shared(), negated: true }, cast.call(vec![*shared()], result))
+            cast.call(vec![*shared()], result)
         } else {
             return value;
         };
+        let exists = Expr::null_test(*shared(), true);
         let body = Expr::Case { ty: converted.ty(), whens: vec![(exists, converted)], otherwise: None };
         Expr::Let { slot: SLOT, value: Box::new(value), body: Box::new(body) }
     }

@@ -169,7 +169,7 @@ fn checks_of(ctx: &Context, table: &Table) -> SqlResult<Vec<Check>> {
     let mut checks = Vec::with_capacity(table.checks.len());
     for (position, column) in table.visible_columns().enumerate().filter(|(_, it)| it.is_virtual && it.not_null) {
         let value = StoredExpr::of_row(table, Expr::Column { index: position, ty: column.ty });
-        let condition = Expr::IsNull { arg: Box::new(evaluable(ctx, table, &value)?), negated: true };
+        let condition = Expr::null_test(evaluable(ctx, table, &value)?, true);
         let name = format!("{}_{}_not_null", table.name, column.name);
         checks.push(Check { name, condition, is_validated: true, not_null: Some(position) });
     }

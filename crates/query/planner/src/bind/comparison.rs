@@ -6,7 +6,7 @@
 use functions::Expr;
 use functions::resolve::{OperatorMatch, Resolver};
 use types::casts::CastContext;
-use types::{Datum, FunctionId, SqlType};
+use types::{Datum, SqlType};
 
 use super::ctid::unchecked;
 use super::lookup::QualifiedName;
@@ -15,9 +15,6 @@ use super::{Binder, lift};
 use crate::plan::expression::{is_row_free, is_volatile};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
-
-/// `record_eq(record, record)` in `pg_proc`.
-const RECORD_EQ: FunctionId = FunctionId(2981);
 
 #[derive(Clone)]
 pub(super) enum Operand {
@@ -33,16 +30,6 @@ impl Operand {
             Operand::Value(value) => value,
         }
     }
-}
-
-/// Tests a typed value for NULL, without looking into a row and without looking up an operator.
-pub(super) fn test_for_null(value: Expr, negated: bool) -> Expr {
-    let (ty, value) = (value.ty(), Box::new(value));
-    if !ty.is_row() {
-        return Expr::IsNull { arg: value, negated };
-    }
-    let null = Box::new(Expr::Const { value: Datum::Null, ty });
-    Expr::IsDistinct { left: value, right: null, equals: RECORD_EQ, negated: !negated }
 }
 
 impl Binder<'_> {
@@ -284,7 +271,7 @@ impl Binder<'_> {
     /// `left IS NOT DISTINCT FROM right` for an operator with a user-defined function, which is not called for NULL.
     /// The operands are copied.
     fn is_same(&mut self, found: OperatorMatch, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
-        let nulls = vec![test_for_null(left.clone(), false), test_for_null(right.clone(), false)];
+        let nulls = vec![Expr::null_test(left.clone(), false), Expr::null_test(right.clone(), false)];
         let equal = self.apply_operator(found, vec![left, right], at)?;
         let whens = vec![(Expr::Or(nulls.clone()), Expr::And(nulls))];
         Ok(Expr::Case { whens, otherwise: Some(Box::new(equal)), ty: SqlType::BOOL })

@@ -266,7 +266,9 @@ impl Binder<'_> {
         };
         let key = table.primary().filter(|_| table.stores_rows()).and_then(|primary| primary.columns.first());
         let witness = key.and_then(|key| table.row_columns().position(|column| column.id == key.column));
-        let (witness, scan) = (witness.map(|position| columns[position].id), scan_anchor(table, rows));
+        // IS NULL of a row value tests its fields.
+        let witness = witness.map(|position| &columns[position]).filter(|column| !column.ty.is_row());
+        let (witness, scan) = (witness.map(|column| column.id), scan_anchor(table, rows));
         let name = alias.map_or(&name.name, |alias| &alias.name);
         Ok(Relation { schema, table: Some(table.oid), witness, scan, ..Relation::derived(name.as_str(), columns) })
     }

@@ -10,7 +10,6 @@ use syntax::ast;
 use types::casts::CastContext;
 use types::{FunctionId, SqlType};
 
-use super::comparison::test_for_null;
 use super::{Binder, literal};
 
 /// A polymorphic function in `pg_proc`, its counterpart for `text`, and the position of the operand that it casts.
@@ -61,7 +60,7 @@ impl Binder<'_> {
             if !is_strict {
                 return Ok(text);
             }
-            let whens = vec![(test_for_null(value, true), text)];
+            let whens = vec![(Expr::null_test(value, true), text)];
             Ok(Expr::Case { whens, otherwise: None, ty: SqlType::TEXT })
         })
     }

@@ -75,6 +75,8 @@ pub enum Expr {
     And(Vec<Expr>),
     Or(Vec<Expr>),
     Not(Box<Expr>),
+    /// For a row it tests the fields, so a row with some NULL fields is neither NULL nor NOT NULL. [`Expr::null_test`] tests
+    /// the value itself.
     IsNull {
         arg: Box<Expr>,
         negated: bool,
@@ -180,6 +182,20 @@ pub enum Expr {
         width: usize,
         value: Box<Expr>,
     },
+}
+
+impl Expr {
+    /// Tests the value itself for NULL, without looking into a row.
+    pub fn null_test(value: Expr, negated: bool) -> Expr {
+        /// `record_eq(record, record)` in `pg_proc`.
+        const RECORD_EQ: FunctionId = FunctionId(2981);
+        let (ty, value) = (value.ty(), Box::new(value));
+        if !ty.is_row() {
+            return Expr::IsNull { arg: value, negated };
+        }
+        let null = Box::new(Expr::Const { value: Datum::Null, ty });
+        Expr::IsDistinct { left: value, right: null, equals: RECORD_EQ, negated: !negated }
+    }
 }
 
 /// What planning and evaluation need to know of a user-defined function.
