@@ -13,6 +13,8 @@ const NUMERIC_NEGATIVE: u16 = 0x4000;
 const NUMERIC_NAN: u16 = 0xc000;
 const NUMERIC_INFINITY: u16 = 0xd000;
 const NUMERIC_NEG_INFINITY: u16 = 0xf000;
+/// PostgreSQL sends a bit of the stored sign as the scale of an infinity. Receivers ignore it.
+const NUMERIC_INFINITY_SCALE: u16 = 0x20;
 
 impl Datum {
     /// Appends the binary form. Nothing is appended for NULL.
@@ -96,7 +98,7 @@ fn write_numeric(out: &mut Vec<u8>, value: &Numeric) {
         } else {
             NUMERIC_NEG_INFINITY
         };
-        header(out, 0, 0, sign, 0);
+        header(out, 0, 0, sign, if value.is_nan() { 0 } else { NUMERIC_INFINITY_SCALE });
     }
 }
 
