@@ -224,21 +224,7 @@ pub(super) fn is_read_verbatim(ty: SqlType) -> bool {
 
 /// Whether the text form of the type, or of its elements, is the name of a catalog object: `regclass` and the like.
 pub(super) fn names_objects(ty: SqlType) -> bool {
-    use SqlType as T;
-    matches!(
-        ty.element().unwrap_or(ty).base(),
-        T::REGPROC
-            | T::REGPROCEDURE
-            | T::REGOPER
-            | T::REGOPERATOR
-            | T::REGCLASS
-            | T::REGTYPE
-            | T::REGNAMESPACE
-            | T::REGROLE
-            | T::REGCONFIG
-            | T::REGDICTIONARY
-            | T::REGCOLLATION
-    )
+    ty.element().unwrap_or(ty).is_reg()
 }
 
 /// The settings that decide whether a text is a date.

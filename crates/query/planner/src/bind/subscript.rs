@@ -4,14 +4,12 @@ use functions::Expr;
 use functions::resolve::Resolver;
 use types::SqlType;
 use types::casts::CastContext;
+use types::io::DIMENSIONS_MAX;
 use types::modules::geometry;
 
 use super::{Binder, literal};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Subscript};
-
-/// PostgreSQL's limit (MAXDIM).
-const DIMENSIONS_MAX: usize = 6;
 
 impl Binder<'_> {
     pub(super) fn subscript(&mut self, value: &ast::Expr, subscripts: &[Subscript], at: ast::At) -> SqlResult<Expr> {
