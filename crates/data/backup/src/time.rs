@@ -1,10 +1,8 @@
 //! Timestamps as text, always in UTC.
 
 use keyspace::Timestamp;
+use types::datetime::from_unix_ms;
 use types::{Datum, EvalContext, SqlType};
-
-/// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
-const EPOCH_MS: i64 = 946_684_800_000;
 
 /// For example `2026-11-21 04:00:00.25+00`.
 pub fn format_timestamp(at: Timestamp) -> String {
@@ -12,7 +10,7 @@ pub fn format_timestamp(at: Timestamp) -> String {
 }
 
 fn format_ms(unix_ms: u64) -> String {
-    Datum::TimestampTz((unix_ms as i64 - EPOCH_MS) * 1000).describe(SqlType::TIMESTAMPTZ, &EvalContext::detached())
+    Datum::TimestampTz(from_unix_ms(unix_ms)).describe(SqlType::TIMESTAMPTZ, &EvalContext::detached())
 }
 
 /// The name of a backup's folder, such as `20261121-040000.250000007`. The last digits are the timestamp's counter, so

@@ -11,6 +11,7 @@ use futures::{FutureExt, TryStreamExt};
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
 use types::Oid;
+use types::datetime::from_unix_micros;
 
 use super::apply::Applier;
 use super::connection::{Connection, lost};
@@ -28,9 +29,6 @@ const FEEDBACK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// PostgreSQL's `wal_receiver_timeout`.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-
-/// From 1970 to 2000.
-const EPOCH_MICROS: i64 = 946_684_800_000_000;
 
 pub struct Worker<'a> {
     pub env: &'a Env,
@@ -215,6 +213,6 @@ impl Worker<'_> {
     }
 
     fn now(&self) -> i64 {
-        self.env.wall_micros() as i64 - EPOCH_MICROS
+        from_unix_micros(self.env.wall_micros())
     }
 }

@@ -18,6 +18,7 @@ use rpc::{Network, Request, Response};
 use sql::services::providers::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
 use sql::{SqlError, SqlResult};
 use txn::TxnClient;
+use types::datetime::from_unix_ms;
 
 use crate::heartbeat::Contact;
 use crate::maintenance::merges::Merges;
@@ -147,7 +148,7 @@ impl ClusterView for ClusterSight {
             let Some(timeline) = self.timeline.upgrade() else { return Vec::new() };
             timeline.probe(self.env.knobs().node_heartbeat).await;
             let row = |(node, Probe { vitals, .. }): (NodeId, Probe)| {
-                let started = (vitals.started_ms.cast_signed() - EPOCH_MS) * 1000;
+                let started = from_unix_ms(vitals.started_ms);
                 ProcessRow { node: node.0, build: vitals.build, started }
             };
             timeline.probes().into_iter().map(row).collect::<Vec<ProcessRow>>()
@@ -248,12 +249,9 @@ impl ClusterView for ClusterSight {
     }
 }
 
-/// PostgreSQL counts from 2000.
-const EPOCH_MS: i64 = 946_684_800_000;
-
 fn placement_row(line: PlacementLine) -> PlacementRow {
     let PlacementLine { wall_ms, node, range, action, why, failure } = line;
-    let decided = (wall_ms.cast_signed() - EPOCH_MS) * 1000;
+    let decided = from_unix_ms(wall_ms);
     PlacementRow { decided, decided_by: node.0, range: range.0, action, reason: why, failure }
 }
 

@@ -6,10 +6,10 @@ use catalog::DatabaseDescriptor;
 use catalog::builtin::roles::READ_ALL_STATS;
 use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
+use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use super::ViewContext;
-use crate::services::EPOCH_MS;
 
 pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
@@ -25,7 +25,7 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<V
             name: &branch.database.name,
             parent: cx.catalog.database_by_oid(branch.parent).map(|parent| &parent.name),
             owner: cx.catalog.role_by_oid(branch.database.owner).map(|role| &role.name),
-            as_of: Datum::TimestampTz((branch.as_of.unix_ms() as i64 - EPOCH_MS as i64) * 1000),
+            as_of: Datum::TimestampTz(from_unix_ms(branch.as_of.unix_ms())),
             state: state,
             shared_tables: branch.shared_tables as i64,
             stored_bytes: branch.stored_bytes as i64,

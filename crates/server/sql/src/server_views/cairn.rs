@@ -2,11 +2,11 @@
 
 use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
+use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use super::{ViewContext, branches, locks, sessions, stat, statements};
 use crate::monitor::KeyNames;
-use crate::services::EPOCH_MS;
 use crate::services::job_service::is_own_job;
 
 pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
@@ -110,7 +110,7 @@ async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
         }
         listed.retain(|(job, _)| is_own_job(job, cx.catalog, cx.user));
     }
-    let time = |unix_ms: u64| Datum::TimestampTz((unix_ms as i64 - EPOCH_MS as i64) * 1000);
+    let time = |unix_ms: u64| Datum::TimestampTz(from_unix_ms(unix_ms));
     let jobs = listed.into_iter().map(|(job, protected_until)| {
         let error = job.error.as_ref().map(jobs::JobError::to_text);
         row! { equal.relation;

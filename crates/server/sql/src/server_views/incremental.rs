@@ -5,10 +5,10 @@ use executor::incremental::Progress;
 use jobs::{INCREMENTAL_VIEW, Job, JobState};
 use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
+use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use super::ViewContext;
-use crate::services::EPOCH_MS;
 
 pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let mut views: Vec<Table> = Vec::new();
@@ -35,7 +35,7 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<V
             name: &view.name,
             state: state_of(view, job, progress.is_some()),
             as_of: progress.map(|progress| progress.at.0),
-            as_of_time: unix_ms.map(|ms| Datum::TimestampTz((ms as i64 - EPOCH_MS as i64) * 1000)),
+            as_of_time: unix_ms.map(|ms| Datum::TimestampTz(from_unix_ms(ms))),
             lag_seconds: unix_ms.map(|ms| Datum::Float8(now.unix_ms().saturating_sub(ms) as f64 / 1000.0)),
             computed_as_of: progress.map(|progress| progress.computed_at.0),
             job_id: job.map(|job| job.id),

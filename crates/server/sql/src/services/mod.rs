@@ -42,6 +42,5 @@ pub(crate) use self::modes::Modes;
 pub use self::monitoring::Load;
 pub use self::password::{Account, Credential, Verifier};
 pub(crate) use self::registry::{SessionCounts, Signal};
-pub(crate) use self::server::EPOCH_MS;
 pub use self::server::{Directories, Server, ServerConfig};
 pub(crate) use self::session_state::{Effect, SessionState};

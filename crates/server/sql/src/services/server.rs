@@ -14,6 +14,7 @@ use executor::shuffle::Workers;
 use executor::statistics::StatisticsCache;
 use keyspace::{NodeId, TableId, Timestamp};
 use txn::TxnClient;
+use types::datetime::from_unix_micros;
 
 use super::cluster_settings::copy::ClusterSettings;
 use super::notify::{Channels, Publisher};
@@ -81,9 +82,6 @@ pub struct Server {
     /// The node is draining, and refuses new sessions until then.
     refusing_until: Mutex<Option<Mono>>,
 }
-
-/// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
-pub(crate) const EPOCH_MS: u64 = 946_684_800_000;
 
 impl Server {
     pub fn new(config: ServerConfig) -> Arc<Server> {
@@ -214,5 +212,5 @@ impl Server {
 }
 
 fn micros_since_2000(env: &Env) -> i64 {
-    env.wall_micros() as i64 - EPOCH_MS as i64 * 1000
+    from_unix_micros(env.wall_micros())
 }

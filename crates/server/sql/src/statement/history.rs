@@ -20,11 +20,11 @@ use planner::bind;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ExprKind, SourceExpr};
 use txn::CatalogTimestamp;
+use types::datetime::{from_unix_ms, to_unix_ms};
 use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
 use super::snapshot::{self, StatementSnapshot};
 use super::{Prefetched, Prepared, StatementContext, transaction};
-use crate::services::EPOCH_MS;
 
 /// [`snapshot::begin_statement`] for a statement that may have the clause.
 pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlResult<StatementSnapshot> {
@@ -73,7 +73,7 @@ pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) ->
         let now = cx.guard(cx.server().config.txn.timestamp()).await?;
         let catalog = cx.guard(cx.server().catalogs.at(now, cx.session.catalog().as_ref())).await?;
         let (expr, ty) = bind_clause(cx, &catalog, clause)?;
-        let (active, now_micros) = (cx.state().active(), micros(now.at.unix_ms()));
+        let (active, now_micros) = (cx.state().active(), from_unix_ms(now.at.unix_ms()));
         let eval = EvalContext::new(&active.eval, &NoEnvironment).with_times(now_micros, now_micros);
         to_timestamp(expr.eval(&[], &eval)?, ty, now.at, &eval).map(Some)
     })
@@ -102,11 +102,6 @@ fn staleness_bound(cx: &StatementContext, clause: &SourceExpr) -> SqlResult<Opti
     }
 }
 
-/// Microseconds since 2000.
-fn micros(unix_ms: u64) -> i64 {
-    (unix_ms as i64 - EPOCH_MS as i64) * 1000
-}
-
 fn to_timestamp(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_>) -> SqlResult<Timestamp> {
     let invalid = |what: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("AS OF SYSTEM TIME: {what}"));
     let at = match &value {
@@ -115,7 +110,7 @@ fn to_timestamp(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_
         Datum::Numeric(number) => number.to_string().parse().ok().map(Timestamp),
         _ => match point_in_time(&value, ty, now, eval)? {
             // The infinities too: no millisecond of ours.
-            Some(micros) => u64::try_from(micros.div_euclid(1000) + EPOCH_MS as i64)
+            Some(micros) => u64::try_from(to_unix_ms(micros))
                 .ok()
                 .map(|ms| if ms > now.unix_ms() { Timestamp::MAX } else { Timestamp::new(ms, 0) }),
             None => as_text(&value).and_then(|text| text.trim().parse().ok()).map(Timestamp),
@@ -152,7 +147,7 @@ fn point_in_time(value: &Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<
     Ok(match value {
         Some(Datum::TimestampTz(micros)) => Some(micros),
         Some(Datum::Interval(interval)) => {
-            Some(types::timestamptz_plus_interval(micros(now.unix_ms()), &interval, &eval.settings.time_zone)?)
+            Some(types::timestamptz_plus_interval(from_unix_ms(now.unix_ms()), &interval, &eval.settings.time_zone)?)
         }
         _ => None,
     })

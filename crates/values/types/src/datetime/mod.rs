@@ -53,6 +53,22 @@ pub const DATE_END: i32 = (2_147_483_494 - EPOCH_JULIAN) as i32;
 pub const TIMESTAMP_MIN: i64 = -211_813_488_000_000_000;
 pub const TIMESTAMP_END: i64 = 9_223_371_331_200_000_000;
 
+/// Converts a clock's reading, in microseconds since 1970, to a timestamp.
+#[inline]
+pub fn from_unix_micros(unix_micros: u64) -> i64 {
+    unix_micros.cast_signed() - UNIX_EPOCH_SECONDS * SECOND
+}
+
+/// Converts a clock's reading, in milliseconds since 1970, to a timestamp.
+pub fn from_unix_ms(unix_ms: u64) -> i64 {
+    from_unix_micros(unix_ms * 1000)
+}
+
+/// Converts a timestamp to milliseconds since 1970, rounded down.
+pub fn to_unix_ms(timestamp: i64) -> i64 {
+    timestamp.div_euclid(1000) + UNIX_EPOCH_SECONDS * 1000
+}
+
 #[inline]
 pub fn is_finite_date(date: i32) -> bool {
     date != DATE_INFINITY && date != DATE_NEG_INFINITY

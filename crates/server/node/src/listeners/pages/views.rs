@@ -4,6 +4,7 @@ use catalog::builtin::CAIRN;
 use catalog::virtual_relations;
 use console::Denial;
 use serde_json::{Map, Value, json};
+use types::datetime::to_unix_ms;
 use types::{Datum, EvalContext};
 
 use super::login::Viewer;
@@ -11,9 +12,6 @@ use crate::Node;
 
 /// The views that need the system range's leader, or the data of a range.
 const NEED_QUORUM: [&str; 5] = ["branches", "incremental_views", "jobs", "nodes", "ranges"];
-
-/// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
-const EPOCH_MS: i64 = 946_684_800_000;
 
 /// The rows of the view `name`, or those of one statement.
 pub async fn read(node: &Node, viewer: &Viewer, name: &str, queryid: Option<&str>) -> Result<Value, Denial> {
@@ -48,7 +46,7 @@ fn to_json(value: &Datum) -> Value {
         Datum::Oid(oid) => json!(oid),
         Datum::Float4(number) => json!(number),
         Datum::Float8(number) => json!(number),
-        Datum::TimestampTz(micros) => json!(micros / 1000 + EPOCH_MS),
+        Datum::TimestampTz(micros) => json!(to_unix_ms(*micros)),
         Datum::Array(array) => array.elements.iter().map(to_json).collect(),
         other => other.describe(other.natural_type(), &EvalContext::detached()).into(),
     }

@@ -6,10 +6,10 @@ use jobs::NewJob;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, RestoreScope, Setting};
+use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use super::options::{self, Options};
-use crate::services::EPOCH_MS;
 use crate::services::job_service::JobService;
 use crate::statement::StatementContext;
 
@@ -102,7 +102,7 @@ fn parts(name: &ObjectName) -> Vec<&str> {
 }
 
 fn summary_row(backup: BackupSummary) -> Row {
-    let time = |at: Timestamp| Datum::TimestampTz((at.unix_ms() as i64 - EPOCH_MS as i64) * 1000);
+    let time = |at: Timestamp| Datum::TimestampTz(from_unix_ms(at.unix_ms()));
     let (from, to) = backup.covers.map_or((Datum::Null, Datum::Null), |(from, to)| (time(from), time(to)));
     let bytes = backup.bytes.map_or(Datum::Null, |bytes| Datum::Int8(bytes as i64));
     let problem = backup.problem.map_or(Datum::Null, Datum::text);
