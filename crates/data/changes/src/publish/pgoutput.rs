@@ -11,9 +11,10 @@ use catalog::{Catalog, ColumnId, IndexDescriptor, PublicationDescriptor, Publish
 use executor::change_notes::LogicalMessage;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
+use types::datetime::from_unix_ms;
 use types::{EvalContext, Oid, Row};
 
-use super::plugin::{Messages, Origin, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
+use super::plugin::{Messages, Origin, Plugin, PluginOptions, flag, needs_old_row, xid};
 use super::route::{Route, SentColumn};
 use crate::Lsn;
 use crate::stream::{Selection, TextStyle, Truncated};
@@ -250,7 +251,7 @@ impl Plugin for PgOutput {
     fn begin(&self, at: Timestamp) -> Vec<u8> {
         let mut message = vec![b'B'];
         message.put_u64(at.0);
-        message.put_i64(postgres_micros(at.unix_ms()));
+        message.put_i64(from_unix_ms(at.unix_ms()));
         message.put_u32(xid(at));
         message
     }
@@ -259,7 +260,7 @@ impl Plugin for PgOutput {
         let mut message = vec![b'C', 0];
         message.put_u64(at.0);
         message.put_u64(Lsn::after(at).0);
-        message.put_i64(postgres_micros(at.unix_ms()));
+        message.put_i64(from_unix_ms(at.unix_ms()));
         message
     }
 

@@ -6,7 +6,8 @@ use catalog::{Catalog, Table};
 use executor::change_notes::LogicalMessage;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
-use types::{Datum, EvalContext, Row, SqlType, UNIX_EPOCH_SECONDS};
+use types::datetime::from_unix_ms;
+use types::{Datum, EvalContext, Row, SqlType};
 
 use crate::Lsn;
 use crate::stream::{Selection, TextStyle, Truncated};
@@ -70,14 +71,9 @@ pub(super) fn xid(at: Timestamp) -> u32 {
     (at.0 as u32).max(3)
 }
 
-/// Converts Unix milliseconds to microseconds since 2000.
-pub(super) fn postgres_micros(unix_ms: u64) -> i64 {
-    (unix_ms as i64 - UNIX_EPOCH_SECONDS * 1000) * 1000
-}
-
 pub(super) fn commit_time(at: Timestamp, style: &TextStyle) -> String {
     let ctx = EvalContext { settings: &style.settings, ..EvalContext::detached() };
-    Datum::TimestampTz(postgres_micros(at.unix_ms())).describe(SqlType::TIMESTAMPTZ, &ctx)
+    Datum::TimestampTz(from_unix_ms(at.unix_ms())).describe(SqlType::TIMESTAMPTZ, &ctx)
 }
 
 /// True if an update changes the columns of the replica identity, or the identity is the whole row.
