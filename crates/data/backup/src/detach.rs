@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::DatabaseDescriptor;
 use catalog_store::rows::dropped_key;
+use env::BoxFuture;
 use jobs::{Job, JobKind, Lease, NewJob};
 use keyspace::{Key, Span, TableId, table_span};
 use sqlstate::{SqlError, SqlResult};
@@ -54,41 +54,46 @@ impl Service {
     }
 }
 
-#[async_trait]
 impl JobKind for DetachJob {
-    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        let (service, oid) = (&*self.0, Oid(job.subject.unwrap_or_default() as u32));
-        let catalog = service.catalogs.latest(None).await?;
-        let Some(marker) = catalog.database_by_oid(oid).map(|database| database.large_object_storage()) else {
-            return service.jobs.update(job.lease(), |update| update.succeed("the branch was dropped")).await.map(drop);
-        };
-        let all = service.txn.links().await?;
-        let mut links: Vec<Link> = all.attached().filter(|link| link.database == oid.0).cloned().collect();
-        // The database counts as a branch until its large objects are detached.
-        links.sort_by_key(|link| link.storage == marker.0);
-        let (mut tables, mut total_bytes) = (Vec::new(), 0);
-        for link in links {
-            let mut span = table_span(TableId(link.storage));
-            if span.contains(&job.checkpoint) {
-                span.start = Key::new(job.checkpoint.clone());
+    fn run<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (service, oid) = (&*self.0, Oid(job.subject.unwrap_or_default() as u32));
+            let catalog = service.catalogs.latest(None).await?;
+            let Some(marker) = catalog.database_by_oid(oid).map(|database| database.large_object_storage()) else {
+                return service
+                    .jobs
+                    .update(job.lease(), |update| update.succeed("the branch was dropped"))
+                    .await
+                    .map(drop);
+            };
+            let all = service.txn.links().await?;
+            let mut links: Vec<Link> = all.attached().filter(|link| link.database == oid.0).cloned().collect();
+            // The database counts as a branch until its large objects are detached.
+            links.sort_by_key(|link| link.storage == marker.0);
+            let (mut tables, mut total_bytes) = (Vec::new(), 0);
+            for link in links {
+                let mut span = table_span(TableId(link.storage));
+                if span.contains(&job.checkpoint) {
+                    span.start = Key::new(job.checkpoint.clone());
+                }
+                let bytes = service.txn.stored_bytes(spans_in_bases(&link, &span)).await?;
+                total_bytes += bytes;
+                tables.push((TableId(link.storage), span, bytes));
             }
-            let bytes = service.txn.stored_bytes(spans_in_bases(&link, &span)).await?;
-            total_bytes += bytes;
-            tables.push((TableId(link.storage), span, bytes));
-        }
-        let mut work = Work { done_before: job.progress, total_bytes, later_bytes: total_bytes };
-        for (storage, span, bytes) in tables {
-            work.later_bytes -= bytes;
-            if self.copy(job.lease(), storage, span, &work).await? {
-                let progress = work.progress(0);
-                service.jobs.retry(|| self.end_link(job.lease(), storage, progress)).await?;
+            let mut work = Work { done_before: job.progress, total_bytes, later_bytes: total_bytes };
+            for (storage, span, bytes) in tables {
+                work.later_bytes -= bytes;
+                if self.copy(job.lease(), storage, span, &work).await? {
+                    let progress = work.progress(0);
+                    service.jobs.retry(|| self.end_link(job.lease(), storage, progress)).await?;
+                }
             }
-        }
-        service
-            .jobs
-            .update(job.lease(), |update| update.succeed("the database shares no rows any more"))
-            .await
-            .map(drop)
+            service
+                .jobs
+                .update(job.lease(), |update| update.succeed("the database shares no rows any more"))
+                .await
+                .map(drop)
+        })
     }
 }
 

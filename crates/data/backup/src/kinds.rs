@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use env::BoxFuture;
 use env::sync::Mutex;
 use jobs::{Job, JobKind, NewJob, protection_owner};
 use keyspace::NodeId;
@@ -77,37 +77,41 @@ pub fn job_kinds(service: &Arc<Service>) -> [(&'static str, Arc<dyn JobKind>); 4
 
 struct BackupJob(Arc<Service>);
 
-#[async_trait]
 impl JobKind for BackupJob {
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        let BackupDetails { access, options } = protocol::decode(details)?;
-        let attempt = || async { Nodes::open(&self.0, access.clone()).await?.driver(job).back_up(&options).await };
-        outlast_outages(&self.0, job, attempt).await
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let BackupDetails { access, options } = protocol::decode(details)?;
+            let attempt = || async { Nodes::open(&self.0, access.clone()).await?.driver(job).back_up(&options).await };
+            outlast_outages(&self.0, job, attempt).await
+        })
     }
 
-    async fn revert(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        self.0.protections.release(&protection_owner(job.id)).await?;
-        if job.is_client_driven {
-            return Ok(());
-        }
-        let nodes = Nodes::open(&self.0, protocol::decode::<BackupDetails>(details)?.access).await?;
-        nodes.driver(job).discard_backup().await
+    fn revert<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.0.protections.release(&protection_owner(job.id)).await?;
+            if job.is_client_driven {
+                return Ok(());
+            }
+            let nodes = Nodes::open(&self.0, protocol::decode::<BackupDetails>(details)?.access).await?;
+            nodes.driver(job).discard_backup().await
+        })
     }
 }
 
 struct RestoreJob(Arc<Service>);
 
-#[async_trait]
 impl JobKind for RestoreJob {
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        let RestoreDetails { access, point, scope } = protocol::decode(details)?;
-        let attempt =
-            || async { Nodes::open(&self.0, access.clone()).await?.driver(job).restore(&point, &scope).await };
-        outlast_outages(&self.0, job, attempt).await
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let RestoreDetails { access, point, scope } = protocol::decode(details)?;
+            let attempt =
+                || async { Nodes::open(&self.0, access.clone()).await?.driver(job).restore(&point, &scope).await };
+            outlast_outages(&self.0, job, attempt).await
+        })
     }
 
-    async fn revert(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        self.0.drop_restored_storage(job).await
+    fn revert<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(self.0.drop_restored_storage(job))
     }
 }
 
@@ -137,24 +141,25 @@ where
 /// Starts a backup job at each interval, unless the previous one is still running. Its checkpoint is that job's id.
 struct ScheduleJob(Arc<Service>);
 
-#[async_trait]
 impl JobKind for ScheduleJob {
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        let (jobs, details) = (&self.0.jobs, protocol::decode::<BackupDetails>(details)?);
-        let mut latest: u64 = protocol::decode(job.checkpoint.clone())?;
-        let (active, now_ms) = jobs.active().await?;
-        if !active.iter().any(|job| job.id == latest) {
-            latest = jobs.create(&details.job_of_kind(BACKUP, job.description.clone(), job.user.clone())).await?.id;
-        }
-        // Runs keep their time of day, however late one of them starts.
-        let every_ms = details.options.every_ms.unwrap_or_default().max(1);
-        let next_ms = now_ms + every_ms - now_ms.saturating_sub(job.created_ms) % every_ms;
-        let record = |update: &mut jobs::JobUpdate| {
-            update.job.checkpoint = latest.encode_to_vec().into();
-            update.job.result = Some(format!("its latest backup is job {latest}"));
-            update.run_again_at(next_ms);
-        };
-        jobs.update(job.lease(), record).await.map(drop)
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (jobs, details) = (&self.0.jobs, protocol::decode::<BackupDetails>(details)?);
+            let mut latest: u64 = protocol::decode(job.checkpoint.clone())?;
+            let (active, now_ms) = jobs.active().await?;
+            if !active.iter().any(|job| job.id == latest) {
+                latest = jobs.create(&details.job_of_kind(BACKUP, job.description.clone(), job.user.clone())).await?.id;
+            }
+            // Runs keep their time of day, however late one of them starts.
+            let every_ms = details.options.every_ms.unwrap_or_default().max(1);
+            let next_ms = now_ms + every_ms - now_ms.saturating_sub(job.created_ms) % every_ms;
+            let record = |update: &mut jobs::JobUpdate| {
+                update.job.checkpoint = latest.encode_to_vec().into();
+                update.job.result = Some(format!("its latest backup is job {latest}"));
+                update.run_again_at(next_ms);
+            };
+            jobs.update(job.lease(), record).await.map(drop)
+        })
     }
 }
 
@@ -216,21 +221,23 @@ impl<'a> Nodes<'a> {
     }
 }
 
-#[async_trait]
 impl Cluster for Nodes<'_> {
-    async fn call(&self, request: &Request) -> SqlResult<Bytes> {
-        self.service.serve(request).await
+    fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, SqlResult<Bytes>> {
+        Box::pin(self.service.serve(request))
     }
 
-    async fn delegate(&self, backup: &str, pack: &Pack) -> Option<Written> {
-        let node = pack.task.node.filter(|node| *node != self.service.node.0 && !self.failed.lock().contains(node))?;
-        let request = WriteFile { access: self.access.clone(), backup: backup.to_owned(), pack: pack.clone() };
-        let response = self.service.peers.ask(NodeId(node), request.encode_to_vec().into()).await;
-        let written = response.and_then(protocol::decode::<FileWritten>).ok().and_then(|response| response.written);
-        if written.is_none() {
-            self.failed.lock().insert(node);
-        }
-        written
+    fn delegate<'a>(&'a self, backup: &'a str, pack: &'a Pack) -> BoxFuture<'a, Option<Written>> {
+        Box::pin(async move {
+            let node =
+                pack.task.node.filter(|node| *node != self.service.node.0 && !self.failed.lock().contains(node))?;
+            let request = WriteFile { access: self.access.clone(), backup: backup.to_owned(), pack: pack.clone() };
+            let response = self.service.peers.ask(NodeId(node), request.encode_to_vec().into()).await;
+            let written = response.and_then(protocol::decode::<FileWritten>).ok().and_then(|response| response.written);
+            if written.is_none() {
+                self.failed.lock().insert(node);
+            }
+            written
+        })
     }
 
     fn parallel_files(&self) -> usize {

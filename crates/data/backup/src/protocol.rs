@@ -3,8 +3,8 @@
 //! Every request but [`Call::Start`] can be repeated, at any node. Field numbers are the format: add new ones, and
 //! never change one.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use env::BoxFuture;
 use jobs::{Job, JobError, Lease};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
@@ -13,14 +13,13 @@ use crate::archive::{DataFile, Layer, Manifest, Origin};
 use crate::selection::scope::Scope;
 
 /// How a driver reaches the cluster.
-#[async_trait]
 pub trait Cluster: Send + Sync {
     /// Returns the encoded response.
-    async fn call(&self, request: &Request) -> SqlResult<Bytes>;
+    fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, SqlResult<Bytes>>;
 
     /// Lets the node that has the rows write a file itself. `None` if it cannot.
-    async fn delegate(&self, _backup: &str, _pack: &Pack) -> Option<Written> {
-        None
+    fn delegate<'a>(&'a self, _backup: &'a str, _pack: &'a Pack) -> BoxFuture<'a, Option<Written>> {
+        Box::pin(async move { None })
     }
 
     /// The most files that are written at once.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use env::BoxFuture;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use types::Oid;
@@ -11,29 +11,28 @@ use types::Oid;
 use crate::Jobs;
 
 /// `node` implements it with requests to the leader of the system range.
-#[async_trait]
 pub trait ProtectedTimestamps: Send + Sync {
     /// Keeps the GC threshold below `at` for the time `ttl`, in place of the owner's earlier protection. It has the scope
     /// of that one, and otherwise covers all keys.
     ///
     /// # Errors
     /// 72000 if the threshold has already passed `at`.
-    async fn protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> SqlResult<()>;
+    fn protect<'a>(&'a self, owner: &'a str, at: Timestamp, ttl: Duration) -> BoxFuture<'a, SqlResult<()>>;
 
     /// Like [`ProtectedTimestamps::protect`], but only the catalog and the tables of `scope` need their history.
-    async fn protect_scope(
-        &self,
-        owner: &str,
+    fn protect_scope<'a>(
+        &'a self,
+        owner: &'a str,
         at: Timestamp,
         ttl: Duration,
-        _scope: &ProtectionScope,
-    ) -> SqlResult<()> {
-        self.protect(owner, at, ttl).await
+        _scope: &'a ProtectionScope,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(self.protect(owner, at, ttl))
     }
 
-    async fn release(&self, owner: &str) -> SqlResult<()>;
+    fn release<'a>(&'a self, owner: &'a str) -> BoxFuture<'a, SqlResult<()>>;
 
-    async fn list(&self) -> SqlResult<Vec<Protection>>;
+    fn list(&self) -> BoxFuture<'_, SqlResult<Vec<Protection>>>;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use env::BoxFuture;
 use env::sync::Mutex;
 use keyspace::NodeId;
 use sqlstate::{SqlError, SqlResult};
@@ -29,15 +29,14 @@ const CRASHES_MAX: u32 = 5;
 const PROBATION: Duration = Duration::from_secs(300);
 
 /// The code of one kind of job. Both methods may be dropped at any `await`, and may run again on any node.
-#[async_trait]
 pub trait JobKind: Send + Sync {
     /// Continues from `job.checkpoint`, and records the end with [`JobUpdate::succeed`] or [`JobUpdate::run_again_at`].
     /// It is called again after a [transient](is_transient) error. Any other error fails the job.
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()>;
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>>;
 
     /// Undoes the effects of a job that has failed or was canceled.
-    async fn revert(&self, _job: &Job, _details: Bytes) -> SqlResult<()> {
-        Ok(())
+    fn revert<'a>(&'a self, _job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move { Ok(()) })
     }
 }
 

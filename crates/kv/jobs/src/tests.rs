@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use env::BoxFuture;
 use env::sync::Mutex;
 use keyspace::{NodeId, Timestamp};
 use sqlstate::{SqlError, SqlResult};
@@ -29,31 +29,34 @@ struct Counter {
     log: Mutex<Vec<String>>,
 }
 
-#[async_trait]
 impl JobKind for Counter {
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        assert_ne!(details, PANICS);
-        if details == CONFLICTS {
-            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "conflict"));
-        }
-        if details == STUCK {
-            self.log.lock().push("stuck".to_owned());
-            return std::future::pending().await;
-        }
-        for step in job.checkpoint.first().map_or(0, |last| last + 1)..STEPS {
-            if details.first() == Some(&step) {
-                return Err(SqlError::new(sqlstate::DISK_FULL, "no space"));
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            assert_ne!(details, PANICS);
+            if details == CONFLICTS {
+                return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "conflict"));
             }
-            self.jobs.update(job.lease(), |update| update.job.checkpoint = vec![step].into()).await?;
-            self.log.lock().push(step.to_string());
-            self.jobs.env.sleep(Duration::from_secs(1)).await;
-        }
-        self.jobs.update(job.lease(), |update| update.succeed("counted")).await.map(drop)
+            if details == STUCK {
+                self.log.lock().push("stuck".to_owned());
+                return std::future::pending().await;
+            }
+            for step in job.checkpoint.first().map_or(0, |last| last + 1)..STEPS {
+                if details.first() == Some(&step) {
+                    return Err(SqlError::new(sqlstate::DISK_FULL, "no space"));
+                }
+                self.jobs.update(job.lease(), |update| update.job.checkpoint = vec![step].into()).await?;
+                self.log.lock().push(step.to_string());
+                self.jobs.env.sleep(Duration::from_secs(1)).await;
+            }
+            self.jobs.update(job.lease(), |update| update.succeed("counted")).await.map(drop)
+        })
     }
 
-    async fn revert(&self, _job: &Job, _details: Bytes) -> SqlResult<()> {
-        self.log.lock().push("reverted".to_owned());
-        Ok(())
+    fn revert<'a>(&'a self, _job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.log.lock().push("reverted".to_owned());
+            Ok(())
+        })
     }
 }
 
@@ -215,20 +218,25 @@ async fn a_rolling_restart_counts_no_crash() {
 /// The owners of the protections.
 struct Owners(Mutex<Vec<String>>);
 
-#[async_trait]
 impl ProtectedTimestamps for Owners {
-    async fn protect(&self, owner: &str, _at: Timestamp, _ttl: Duration) -> SqlResult<()> {
-        self.0.lock().push(owner.to_owned());
-        Ok(())
+    fn protect<'a>(&'a self, owner: &'a str, _at: Timestamp, _ttl: Duration) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.0.lock().push(owner.to_owned());
+            Ok(())
+        })
     }
 
-    async fn release(&self, owner: &str) -> SqlResult<()> {
-        self.0.lock().retain(|it| it != owner);
-        Ok(())
+    fn release<'a>(&'a self, owner: &'a str) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.0.lock().retain(|it| it != owner);
+            Ok(())
+        })
     }
 
-    async fn list(&self) -> SqlResult<Vec<Protection>> {
-        Ok(self.0.lock().iter().map(|owner| Protection { owner: owner.clone(), expires: Timestamp::MAX }).collect())
+    fn list(&self) -> BoxFuture<'_, SqlResult<Vec<Protection>>> {
+        Box::pin(async move {
+            Ok(self.0.lock().iter().map(|owner| Protection { owner: owner.clone(), expires: Timestamp::MAX }).collect())
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use env::BoxFuture;
 use external::ExternalDir;
 use jobs::{ProtectedTimestamps, Protection, ProtectionScope};
 use keyspace::Timestamp;
@@ -37,37 +37,49 @@ struct SystemLeader {
     txn: TxnClient,
 }
 
-#[async_trait]
 impl ProtectedTimestamps for SystemLeader {
-    async fn protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> SqlResult<()> {
-        Ok(self.placement.leader().protect(owner, at, ttl).await.map_err(|error| self.txn.classify(error.into()))?)
+    fn protect<'a>(&'a self, owner: &'a str, at: Timestamp, ttl: Duration) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let protected = self.placement.leader().protect(owner, at, ttl).await;
+            Ok(protected.map_err(|error| self.txn.classify(error.into()))?)
+        })
     }
 
-    async fn protect_scope(&self, owner: &str, at: Timestamp, ttl: Duration, scope: &ProtectionScope) -> SqlResult<()> {
-        if self.txn.cluster_version() < V8 {
-            return self.protect(owner, at, ttl).await;
-        }
-        let hold = Hold {
-            owner: owner.to_owned(),
-            at: at.0,
-            scope: Some(Scope {
-                database: scope.database.0,
-                tables: scope.tables.iter().map(|table| table.0).collect(),
-            }),
-            description: scope.description.clone(),
-            ..Hold::default()
-        };
-        let protect = Change::Protect(Protect { hold: Some(hold), ttl_ms: ttl.as_millis() as u64 });
-        self.placement.leader().retention(Some(protect)).await.map_err(|error| self.txn.classify(error.into()))?;
-        Ok(())
+    fn protect_scope<'a>(
+        &'a self,
+        owner: &'a str,
+        at: Timestamp,
+        ttl: Duration,
+        scope: &'a ProtectionScope,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            if self.txn.cluster_version() < V8 {
+                return self.protect(owner, at, ttl).await;
+            }
+            let hold = Hold {
+                owner: owner.to_owned(),
+                at: at.0,
+                scope: Some(Scope {
+                    database: scope.database.0,
+                    tables: scope.tables.iter().map(|table| table.0).collect(),
+                }),
+                description: scope.description.clone(),
+                ..Hold::default()
+            };
+            let protect = Change::Protect(Protect { hold: Some(hold), ttl_ms: ttl.as_millis() as u64 });
+            self.placement.leader().retention(Some(protect)).await.map_err(|error| self.txn.classify(error.into()))?;
+            Ok(())
+        })
     }
 
-    async fn release(&self, owner: &str) -> SqlResult<()> {
-        Ok(self.placement.leader().unprotect(owner).await.map_err(TxnError::from)?)
+    fn release<'a>(&'a self, owner: &'a str) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move { Ok(self.placement.leader().unprotect(owner).await.map_err(TxnError::from)?) })
     }
 
-    async fn list(&self) -> SqlResult<Vec<Protection>> {
-        let protections = self.placement.leader().protections().await.map_err(TxnError::from)?;
-        Ok(protections.into_iter().map(|it| Protection { owner: it.owner, expires: it.expires }).collect())
+    fn list(&self) -> BoxFuture<'_, SqlResult<Vec<Protection>>> {
+        Box::pin(async move {
+            let protections = self.placement.leader().protections().await.map_err(TxnError::from)?;
+            Ok(protections.into_iter().map(|it| Protection { owner: it.owner, expires: it.expires }).collect())
+        })
     }
 }

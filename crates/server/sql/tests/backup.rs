@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use backup::driver::{self, Driver};
 use backup::protocol::{BackupPlan, Call, PlanBackup, Request, Start, Started};
 use backup::{Archive, Scope, SourceCluster};
 use bytes::Bytes;
-use env::Env;
 use env::sync::Mutex;
+use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
 use jobs::{Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
@@ -31,23 +30,28 @@ struct Protections {
     threshold: Mutex<Timestamp>,
 }
 
-#[async_trait]
 impl ProtectedTimestamps for Protections {
-    async fn protect(&self, owner: &str, at: Timestamp, _ttl: Duration) -> SqlResult<()> {
-        if at <= *self.threshold.lock() {
-            return Err(SqlError::new("72000", "snapshot too old"));
-        }
-        self.holds.lock().insert(owner.to_owned(), at);
-        Ok(())
+    fn protect<'a>(&'a self, owner: &'a str, at: Timestamp, _ttl: Duration) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            if at <= *self.threshold.lock() {
+                return Err(SqlError::new("72000", "snapshot too old"));
+            }
+            self.holds.lock().insert(owner.to_owned(), at);
+            Ok(())
+        })
     }
 
-    async fn release(&self, owner: &str) -> SqlResult<()> {
-        self.holds.lock().remove(owner);
-        Ok(())
+    fn release<'a>(&'a self, owner: &'a str) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.holds.lock().remove(owner);
+            Ok(())
+        })
     }
 
-    async fn list(&self) -> SqlResult<Vec<Protection>> {
-        Ok(self.holds.lock().iter().map(|(owner, at)| Protection { owner: owner.clone(), expires: *at }).collect())
+    fn list(&self) -> BoxFuture<'_, SqlResult<Vec<Protection>>> {
+        Box::pin(async move {
+            Ok(self.holds.lock().iter().map(|(owner, at)| Protection { owner: owner.clone(), expires: *at }).collect())
+        })
     }
 }
 
@@ -127,18 +131,19 @@ async fn send(session: &mut Session, request: &Request) -> SqlResult<Bytes> {
 /// Leaves out the fields that the command line of cluster version 7 does not know.
 struct OlderClient(Arc<Server>);
 
-#[async_trait]
 impl backup::protocol::Cluster for OlderClient {
-    async fn call(&self, request: &Request) -> SqlResult<Bytes> {
-        let mut request = request.clone();
-        match &mut request.call {
-            Some(Call::PlanRestore(selection) | Call::Publish(selection)) => selection.cluster = 0,
-            Some(Call::Load(load)) => {
-                load.plan.relocations.iter_mut().for_each(|it| (it.oids, it.kept_oids) = (None, None))
+    fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, SqlResult<Bytes>> {
+        Box::pin(async move {
+            let mut request = request.clone();
+            match &mut request.call {
+                Some(Call::PlanRestore(selection) | Call::Publish(selection)) => selection.cluster = 0,
+                Some(Call::Load(load)) => {
+                    load.plan.relocations.iter_mut().for_each(|it| (it.oids, it.kept_oids) = (None, None))
+                }
+                _ => {}
             }
-            _ => {}
-        }
-        send(&mut support::connect(&self.0).await, &request).await
+            send(&mut support::connect(&self.0).await, &request).await
+        })
     }
 }
 

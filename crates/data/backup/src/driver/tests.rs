@@ -4,10 +4,9 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use env::Env;
 use env::sync::Mutex;
+use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
 use jobs::{Job, Lease};
 use keyspace::Timestamp;
@@ -44,29 +43,30 @@ struct FakeCluster<'a> {
     stop: Mutex<Option<Stop>>,
 }
 
-#[async_trait]
 impl Cluster for FakeCluster<'_> {
-    async fn call(&self, request: &Request) -> SqlResult<Bytes> {
-        let (call, job, cluster) = (request.call.as_ref().unwrap(), request.lease.job, self.id);
-        let stop = self.stop.lock().take_if(|stop| stop(call));
-        if stop.is_some() {
-            self.site.resume.notified().await;
-        }
-        let now_ms = self.site.tick();
-        let response = match call {
-            Call::ListJobs(()) => ActiveJobs { cluster, now_ms, ..self.site.active.lock().clone() }.encode_to_vec(),
-            Call::PlanBackup(plan) => {
-                let (at, parent) = (Timestamp::new(now_ms, 0).0, plan.parent.clone());
-                let since = plan.previous_at.unwrap_or(at);
-                let manifest = Manifest { since, at, parent, cluster, job, ..Manifest::default() };
-                BackupPlan { manifest, tasks: vec![Task::default()], total_bytes: 1 }.encode_to_vec()
+    fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, SqlResult<Bytes>> {
+        Box::pin(async move {
+            let (call, job, cluster) = (request.call.as_ref().unwrap(), request.lease.job, self.id);
+            let stop = self.stop.lock().take_if(|stop| stop(call));
+            if stop.is_some() {
+                self.site.resume.notified().await;
             }
-            Call::Pack(_) => {
-                Packed { block: Block::compress(&[])?, file: Some(DataFile::default()), rest: None }.encode_to_vec()
-            }
-            _ => Job::default().encode_to_vec(),
-        };
-        Ok(response.into())
+            let now_ms = self.site.tick();
+            let response = match call {
+                Call::ListJobs(()) => ActiveJobs { cluster, now_ms, ..self.site.active.lock().clone() }.encode_to_vec(),
+                Call::PlanBackup(plan) => {
+                    let (at, parent) = (Timestamp::new(now_ms, 0).0, plan.parent.clone());
+                    let since = plan.previous_at.unwrap_or(at);
+                    let manifest = Manifest { since, at, parent, cluster, job, ..Manifest::default() };
+                    BackupPlan { manifest, tasks: vec![Task::default()], total_bytes: 1 }.encode_to_vec()
+                }
+                Call::Pack(_) => {
+                    Packed { block: Block::compress(&[])?, file: Some(DataFile::default()), rest: None }.encode_to_vec()
+                }
+                _ => Job::default().encode_to_vec(),
+            };
+            Ok(response.into())
+        })
     }
 }
 

@@ -21,7 +21,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog_store::CatalogCache;
 use env::{BoxFuture, Env};
@@ -54,18 +53,17 @@ pub struct Service {
 }
 
 /// The rest of the cluster.
-#[async_trait]
 pub trait Peers: Send + Sync {
     fn cluster_version(&self) -> u32;
 
     /// It only divides the work, so it may be stale or incomplete.
-    async fn ranges(&self) -> SqlResult<Vec<RangeInfo>>;
+    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeInfo>>>;
 
     /// Lets all nodes read the stored cluster settings now. They also do that every few seconds.
-    async fn reload_settings(&self);
+    fn reload_settings(&self) -> BoxFuture<'_, ()>;
 
     /// Calls [`Service::serve_peer`] on another node.
-    async fn ask(&self, node: NodeId, request: Bytes) -> SqlResult<Bytes>;
+    fn ask(&self, node: NodeId, request: Bytes) -> BoxFuture<'_, SqlResult<Bytes>>;
 }
 
 pub struct RangeInfo {

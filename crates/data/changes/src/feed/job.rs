@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, Privileges, Securable};
-use env::Mono;
+use env::{BoxFuture, Mono};
 use jobs::{Job, JobKind, Lease, NewJob, protection_owner};
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
@@ -104,42 +103,43 @@ impl Feed {
     }
 }
 
-#[async_trait]
 impl JobKind for FeedJobs {
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        let (service, lease) = (&self.0, job.lease());
-        let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
-        // A node of an older release may have written the record without the role.
-        let role = Some(feed.owner);
-        let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
-        let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
-        let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
-        feed.protect(service, job.id, position).await?;
-        let now = service.now().await?;
-        let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
-        let interval =
-            feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
-        let delivery = Delivery::new(service, lease, sink, feed.skips_bad_rows, checkpoint.skipped);
-        let (projections, stored_at) = (BTreeMap::new(), service.env.now());
-        let mut run = FeedRun {
-            service,
-            feed,
-            lease,
-            delivery,
-            catalog: None,
-            projections,
-            interval,
-            stored_at,
-            now_ms: now.unix_ms(),
-        };
-        if checkpoint.position.is_none() && !run.feed.skips_scan {
-            run.scan(checkpoint.scanned).await?;
-        }
-        run.follow(position).await
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (service, lease) = (&self.0, job.lease());
+            let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
+            // A node of an older release may have written the record without the role.
+            let role = Some(feed.owner);
+            let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
+            let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
+            let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
+            feed.protect(service, job.id, position).await?;
+            let now = service.now().await?;
+            let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
+            let interval =
+                feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
+            let delivery = Delivery::new(service, lease, sink, feed.skips_bad_rows, checkpoint.skipped);
+            let (projections, stored_at) = (BTreeMap::new(), service.env.now());
+            let mut run = FeedRun {
+                service,
+                feed,
+                lease,
+                delivery,
+                catalog: None,
+                projections,
+                interval,
+                stored_at,
+                now_ms: now.unix_ms(),
+            };
+            if checkpoint.position.is_none() && !run.feed.skips_scan {
+                run.scan(checkpoint.scanned).await?;
+            }
+            run.follow(position).await
+        })
     }
 
-    async fn revert(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        self.0.protections.release(&protection_owner(job.id)).await
+    fn revert<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move { self.0.protections.release(&protection_owner(job.id)).await })
     }
 }
 

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, ColumnDescriptor, SearchPath, Table, TableDescriptor};
+use env::BoxFuture;
 use futures::stream::BoxStream;
 use sqlstate::{SqlError, SqlResult};
 use txn::Transaction;
 use types::Oid;
 
 /// A READ COMMITTED session of the subscription's owner, with `session_replication_role = replica`.
-#[async_trait]
 pub trait LocalSession: Send {
     /// Its `pg_backend_pid()`.
     fn id(&self) -> u32;
@@ -21,18 +20,18 @@ pub trait LocalSession: Send {
 
     fn unpin_names(&self);
 
-    async fn run(&mut self, sql: &str) -> SqlResult<()>;
+    fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, SqlResult<()>>;
 
-    async fn prepare(&mut self, name: &str, sql: &str, parameters: &[Oid]) -> SqlResult<()>;
+    fn prepare<'a>(&'a mut self, name: &'a str, sql: &'a str, parameters: &'a [Oid]) -> BoxFuture<'a, SqlResult<()>>;
 
     /// Takes the parameters as text, and returns the number of rows changed.
-    async fn execute(&mut self, name: &str, parameters: Vec<Option<Bytes>>) -> SqlResult<u64>;
+    fn execute<'a>(&'a mut self, name: &'a str, parameters: Vec<Option<Bytes>>) -> BoxFuture<'a, SqlResult<u64>>;
 
     /// Runs COPY FROM STDIN.
-    async fn copy(&mut self, sql: &str, data: BoxStream<'_, SqlResult<Bytes>>) -> SqlResult<()>;
+    fn copy<'a>(&'a mut self, sql: &'a str, data: BoxStream<'a, SqlResult<Bytes>>) -> BoxFuture<'a, SqlResult<()>>;
 
     /// The transaction of the open block, and its catalog. It must be dropped before the block commits.
-    async fn transaction(&mut self) -> SqlResult<(Arc<Transaction>, Arc<Catalog>)>;
+    fn transaction(&mut self) -> BoxFuture<'_, SqlResult<(Arc<Transaction>, Arc<Catalog>)>>;
 }
 
 /// Fails for a relation that is no table.

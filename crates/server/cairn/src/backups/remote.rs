@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use backup::protocol::{Call, Cluster, Request};
 use bytes::Bytes;
+use env::BoxFuture;
 use jobs::JobError;
 use postgres_protocol::escape::escape_literal;
 use prost::Message;
@@ -79,23 +79,24 @@ impl Remote {
     }
 }
 
-#[async_trait]
 impl Cluster for Remote {
-    async fn call(&self, request: &Request) -> SqlResult<Bytes> {
-        let (connection, limit) = match request.call {
-            Some(Call::Start(_) | Call::Report(_) | Call::Abort(_)) => (CONTROL, CONTROL_TIMEOUT),
-            Some(Call::Pack(_) | Call::Load(_)) => {
-                let turn = self.requests.fetch_add(1, Ordering::Relaxed);
-                (FIRST_FOR_BLOCKS + turn % (CONNECTIONS - FIRST_FOR_BLOCKS), DATA_TIMEOUT)
-            }
-            _ => (STEPS, DATA_TIMEOUT),
-        };
-        let clause = if matches!(request.call, Some(Call::Start(_))) { self.system_time.as_str() } else { "" };
-        let (statement, request) = (format!("BACKUP PROTOCOL $1{clause}"), request.encode_to_vec());
-        let run = |client: Arc<Client>| async move {
-            client.query_typed_one(&statement, &[(&request, Type::BYTEA)]).await?.try_get::<_, Vec<u8>>(0)
-        };
-        self.on(connection, limit, run).await.map(Bytes::from)
+    fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, SqlResult<Bytes>> {
+        Box::pin(async move {
+            let (connection, limit) = match request.call {
+                Some(Call::Start(_) | Call::Report(_) | Call::Abort(_)) => (CONTROL, CONTROL_TIMEOUT),
+                Some(Call::Pack(_) | Call::Load(_)) => {
+                    let turn = self.requests.fetch_add(1, Ordering::Relaxed);
+                    (FIRST_FOR_BLOCKS + turn % (CONNECTIONS - FIRST_FOR_BLOCKS), DATA_TIMEOUT)
+                }
+                _ => (STEPS, DATA_TIMEOUT),
+            };
+            let clause = if matches!(request.call, Some(Call::Start(_))) { self.system_time.as_str() } else { "" };
+            let (statement, request) = (format!("BACKUP PROTOCOL $1{clause}"), request.encode_to_vec());
+            let run = |client: Arc<Client>| async move {
+                client.query_typed_one(&statement, &[(&request, Type::BYTEA)]).await?.try_get::<_, Vec<u8>>(0)
+            };
+            self.on(connection, limit, run).await.map(Bytes::from)
+        })
     }
 }
 

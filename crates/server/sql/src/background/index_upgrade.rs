@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, IndexDescriptor, IndexState, Table};
+use env::BoxFuture;
 use jobs::{Job, JobKind, Jobs, NewJob};
 use keyspace::cluster_version::V8;
 use sqlstate::SqlResult;
@@ -58,24 +58,25 @@ impl IndexUpgrades {
     }
 }
 
-#[async_trait]
 impl JobKind for IndexUpgrades {
-    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        // The runner's node may learn of the version later than the node that created the job.
-        while !self.server.is_version_active(V8).await {
-            self.server.config.env.sleep(CHECK_INTERVAL).await;
-        }
-        let catalog = self.server.catalogs.latest(None).await?;
-        let found = outdated_indexes(&catalog).into_iter().find(|(_, index)| subject_of(index) == job.subject);
-        if let Some((table, index)) = found {
-            let mut session = JobSession::of_owner(&self.server, &catalog, table).await?;
-            // Only the blocking form rewrites a table, and checks an exclusion constraint or a deferrable one.
-            let must_block = table.primary() == Some(index) || !index.exclusion.is_empty() || index.deferrable;
-            let command = if must_block { "REINDEX INDEX" } else { "REINDEX INDEX CONCURRENTLY" };
-            session.inner().pin_name(&catalog, index.oid);
-            session.run(&format!("{command} {}", catalog.qualified_name(table.schema, &index.name))).await?;
-        }
-        self.jobs.update(job.lease(), |update| update.succeed("the index is up to date")).await.map(drop)
+    fn run<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            // The runner's node may learn of the version later than the node that created the job.
+            while !self.server.is_version_active(V8).await {
+                self.server.config.env.sleep(CHECK_INTERVAL).await;
+            }
+            let catalog = self.server.catalogs.latest(None).await?;
+            let found = outdated_indexes(&catalog).into_iter().find(|(_, index)| subject_of(index) == job.subject);
+            if let Some((table, index)) = found {
+                let mut session = JobSession::of_owner(&self.server, &catalog, table).await?;
+                // Only the blocking form rewrites a table, and checks an exclusion constraint or a deferrable one.
+                let must_block = table.primary() == Some(index) || !index.exclusion.is_empty() || index.deferrable;
+                let command = if must_block { "REINDEX INDEX" } else { "REINDEX INDEX CONCURRENTLY" };
+                session.inner().pin_name(&catalog, index.oid);
+                session.run(&format!("{command} {}", catalog.qualified_name(table.schema, &index.name))).await?;
+            }
+            self.jobs.update(job.lease(), |update| update.succeed("the index is up to date")).await.map(drop)
+        })
     }
 }
 

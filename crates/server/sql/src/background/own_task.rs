@@ -7,9 +7,8 @@ use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::task::Poll;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use env::Env;
+use env::{BoxFuture, Env};
 use futures::FutureExt;
 use jobs::{Job, JobKind};
 use sqlstate::{SqlError, SqlResult};
@@ -20,31 +19,32 @@ pub struct InOwnTask {
     pub kind: Arc<dyn JobKind>,
 }
 
-#[async_trait]
 impl JobKind for InOwnTask {
     /// Dropping this future ends the work at its next `await` or checkpoint.
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        let (mut sender, receiver) = oneshot::channel::<std::thread::Result<SqlResult<()>>>();
-        let (kind, job) = (self.kind.clone(), job.clone());
-        self.env.spawn("job's work", async move {
-            let mut work = AssertUnwindSafe(kind.run(&job, details)).catch_unwind();
-            let outcome = std::future::poll_fn(|task| {
-                if sender.poll_closed(task).is_ready() || sender.is_closed() {
-                    return Poll::Ready(None);
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (mut sender, receiver) = oneshot::channel::<std::thread::Result<SqlResult<()>>>();
+            let (kind, job) = (self.kind.clone(), job.clone());
+            self.env.spawn("job's work", async move {
+                let mut work = AssertUnwindSafe(kind.run(&job, details)).catch_unwind();
+                let outcome = std::future::poll_fn(|task| {
+                    if sender.poll_closed(task).is_ready() || sender.is_closed() {
+                        return Poll::Ready(None);
+                    }
+                    let cancellation = || if sender.is_closed() { Err(stopped()) } else { Ok(()) };
+                    interrupt::cancellable(&cancellation, || work.poll_unpin(task)).map(Some)
+                })
+                .await;
+                if let Some(outcome) = outcome {
+                    let _runner_has_stopped = sender.send(outcome);
                 }
-                let cancellation = || if sender.is_closed() { Err(stopped()) } else { Ok(()) };
-                interrupt::cancellable(&cancellation, || work.poll_unpin(task)).map(Some)
-            })
-            .await;
-            if let Some(outcome) = outcome {
-                let _runner_has_stopped = sender.send(outcome);
-            }
-        });
-        receiver.await.map_err(|_| stopped())?.unwrap_or_else(|panic| resume_unwind(panic))
+            });
+            receiver.await.map_err(|_| stopped())?.unwrap_or_else(|panic| resume_unwind(panic))
+        })
     }
 
-    async fn revert(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        self.kind.revert(job, details).await
+    fn revert<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(self.kind.revert(job, details))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::builtin;
 use jobs::{Job, JobKind};
@@ -20,23 +19,26 @@ const SETTINGS: [(&str, &str); 2] = [("lock_timeout", "0"), ("default_transactio
 
 pub struct Rewrites(pub Arc<Server>);
 
-#[async_trait]
 impl JobKind for Rewrites {
-    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        if !self.0.is_version_active(V8).await {
-            return Err(try_again("this node has not learned of the cluster version yet".to_owned()));
-        }
-        let details = decode(details)?;
-        let mut session = self.open(&details).await?;
-        let result = session.run_rewrite(job, &details.statement).await;
-        session.close().await;
-        result
+    fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            if !self.0.is_version_active(V8).await {
+                return Err(try_again("this node has not learned of the cluster version yet".to_owned()));
+            }
+            let details = decode(details)?;
+            let mut session = self.open(&details).await?;
+            let result = session.run_rewrite(job, &details.statement).await;
+            session.close().await;
+            result
+        })
     }
 
     /// It never gives up, because writers would maintain the second storage permanently.
-    async fn revert(&self, job: &Job, details: Bytes) -> SqlResult<()> {
-        let abandoned = self.abandon(job.id, decode(details)?.database).await;
-        abandoned.map_err(|error| try_again(format!("could not undo a rewrite: {}", error.0.message)))
+    fn revert<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let abandoned = self.abandon(job.id, decode(details)?.database).await;
+            abandoned.map_err(|error| try_again(format!("could not undo a rewrite: {}", error.0.message)))
+        })
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, TableDescriptor};
 use changes::subscribe::LocalSession;
@@ -115,7 +114,6 @@ impl JobSession {
     }
 }
 
-#[async_trait]
 impl LocalSession for JobSession {
     fn id(&self) -> u32 {
         self.0.id()
@@ -129,26 +127,29 @@ impl LocalSession for JobSession {
         self.0.unpin_names();
     }
 
-    async fn run(&mut self, sql: &str) -> SqlResult<()> {
-        JobSession::run(self, sql).await.map(drop)
+    fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move { JobSession::run(self, sql).await.map(drop) })
     }
 
-    async fn prepare(&mut self, name: &str, sql: &str, parameters: &[Oid]) -> SqlResult<()> {
-        self.0.parse(name, sql, parameters).await
+    fn prepare<'a>(&'a mut self, name: &'a str, sql: &'a str, parameters: &'a [Oid]) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(self.0.parse(name, sql, parameters))
     }
 
-    async fn execute(&mut self, name: &str, parameters: Vec<Option<Bytes>>) -> SqlResult<u64> {
-        let mut client = Client::default();
-        self.0.bind("", name, parameters, &[]).await?;
-        self.0.execute("", 0, &mut client).await.map(|()| client.outcome.row_count)
+    fn execute<'a>(&'a mut self, name: &'a str, parameters: Vec<Option<Bytes>>) -> BoxFuture<'a, SqlResult<u64>> {
+        Box::pin(async move {
+            let mut client = Client::default();
+            self.0.bind("", name, parameters, &[]).await?;
+            self.0.execute("", 0, &mut client).await.map(|()| client.outcome.row_count)
+        })
     }
 
-    async fn copy(&mut self, sql: &str, data: BoxStream<'_, SqlResult<Bytes>>) -> SqlResult<()> {
-        self.0.simple(sql, &mut Client { outcome: Outcome::default(), input: Some(data) }).await
+    fn copy<'a>(&'a mut self, sql: &'a str, data: BoxStream<'a, SqlResult<Bytes>>) -> BoxFuture<'a, SqlResult<()>> {
+        let mut client = Client { outcome: Outcome::default(), input: Some(data) };
+        Box::pin(async move { self.0.simple(sql, &mut client).await })
     }
 
-    async fn transaction(&mut self) -> SqlResult<(Arc<Transaction>, Arc<Catalog>)> {
-        self.0.transaction().await
+    fn transaction(&mut self) -> BoxFuture<'_, SqlResult<(Arc<Transaction>, Arc<Catalog>)>> {
+        Box::pin(self.0.transaction())
     }
 }
 

@@ -5,12 +5,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, Progress, Status, Worker, new_job};
-use env::Env;
 use env::sync::Mutex;
+use env::{BoxFuture, Env};
 use external::ExternalDir;
 use jobs::{Job, JobError, JobKind, JobUpdate, Jobs, is_transient};
 use prost::Message;
@@ -172,19 +171,20 @@ impl SubscriptionJobs {
     }
 }
 
-#[async_trait]
 impl JobKind for SubscriptionJobs {
-    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        let (oid, status) = (Oid(job.subject.unwrap_or(0) as u32), Mutex::new(Status::of(job)));
-        while let Some(subscription) = self.catalog().await?.subscription_by_oid(oid).cloned() {
-            status.lock().disconnect();
-            tokio::select! {
-                biased;
-                changed = self.watch(job, &subscription, &status) => changed?,
-                failed = Box::pin(self.work(&subscription, &status)) => failed?,
+    fn run<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (oid, status) = (Oid(job.subject.unwrap_or(0) as u32), Mutex::new(Status::of(job)));
+            while let Some(subscription) = self.catalog().await?.subscription_by_oid(oid).cloned() {
+                status.lock().disconnect();
+                tokio::select! {
+                    biased;
+                    changed = self.watch(job, &subscription, &status) => changed?,
+                    failed = Box::pin(self.work(&subscription, &status)) => failed?,
+                }
             }
-        }
-        self.finish(job, oid).await
+            self.finish(job, oid).await
+        })
     }
 }
 

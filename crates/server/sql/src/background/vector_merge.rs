@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, IndexState, Persistence, Table};
+use env::BoxFuture;
 use executor::vector_index::MergeProgress;
 use jobs::{Job, JobError, JobKind, JobState, JobUpdate, Jobs, NewJob, VECTOR_INDEX};
 use sqlstate::SqlResult;
@@ -85,28 +85,29 @@ impl VectorJobs {
     }
 }
 
-#[async_trait]
 impl JobKind for VectorJobs {
-    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        let catalog = self.server.catalogs.latest(None).await?;
-        let oid = job.subject.and_then(|subject| u32::try_from(subject).ok()).map(Oid);
-        let Some((table, index)) = oid.and_then(|oid| catalog.index(oid)) else {
-            return self.jobs.update(job.lease(), |update| update.succeed("the index was dropped")).await.map(drop);
-        };
-        let outcome = match Box::pin(self.merge(job, &catalog, table, index.oid)).await {
-            Err(error) if jobs::is_transient(&error) => return Err(error),
-            outcome => outcome,
-        };
-        let (owner, _) = login(&catalog, table)?;
-        let end_run = |update: &mut JobUpdate| {
-            update.job.user.clone_from(&owner);
-            update.job.error = outcome.as_ref().err().map(JobError::from);
-            if let Ok(merged) = &outcome {
-                (update.job.result, update.job.progress) = (Some(format!("merged {merged} changes")), 1.0);
-            }
-            let next_ms = update.now_ms() + if outcome.is_ok() { IDLE_INTERVAL_MS } else { RETRY_INTERVAL_MS };
-            update.run_again_at(next_ms);
-        };
-        self.jobs.update(job.lease(), end_run).await.map(drop)
+    fn run<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let catalog = self.server.catalogs.latest(None).await?;
+            let oid = job.subject.and_then(|subject| u32::try_from(subject).ok()).map(Oid);
+            let Some((table, index)) = oid.and_then(|oid| catalog.index(oid)) else {
+                return self.jobs.update(job.lease(), |update| update.succeed("the index was dropped")).await.map(drop);
+            };
+            let outcome = match Box::pin(self.merge(job, &catalog, table, index.oid)).await {
+                Err(error) if jobs::is_transient(&error) => return Err(error),
+                outcome => outcome,
+            };
+            let (owner, _) = login(&catalog, table)?;
+            let end_run = |update: &mut JobUpdate| {
+                update.job.user.clone_from(&owner);
+                update.job.error = outcome.as_ref().err().map(JobError::from);
+                if let Ok(merged) = &outcome {
+                    (update.job.result, update.job.progress) = (Some(format!("merged {merged} changes")), 1.0);
+                }
+                let next_ms = update.now_ms() + if outcome.is_ok() { IDLE_INTERVAL_MS } else { RETRY_INTERVAL_MS };
+                update.run_again_at(next_ms);
+            };
+            self.jobs.update(job.lease(), end_run).await.map(drop)
+        })
     }
 }

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use backup::{Peers, RangeInfo};
 use bytes::Bytes;
+use env::BoxFuture;
 use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::NodeId;
@@ -126,32 +126,39 @@ struct OtherNodes {
     server: Weak<Server>,
 }
 
-#[async_trait]
 impl Peers for OtherNodes {
     fn cluster_version(&self) -> u32 {
         self.cluster.as_ref().map_or(V8, |cluster| cluster.version().unwrap_or(jobs::CLUSTER_VERSION))
     }
 
-    async fn ranges(&self) -> SqlResult<Vec<RangeInfo>> {
-        let Some(cluster) = &self.cluster else { return Ok(Vec::new()) };
-        let ranges = cluster.ranges().await?.into_iter();
-        Ok(ranges
-            .map(|it| RangeInfo { start: it.start, leader: it.leader.map(NodeId), bytes: it.size_bytes })
-            .collect())
+    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeInfo>>> {
+        Box::pin(async move {
+            let Some(cluster) = &self.cluster else { return Ok(Vec::new()) };
+            let ranges = cluster.ranges().await?.into_iter();
+            Ok(ranges
+                .map(|it| RangeInfo { start: it.start, leader: it.leader.map(NodeId), bytes: it.size_bytes })
+                .collect())
+        })
     }
 
-    async fn reload_settings(&self) {
-        if let Some(server) = self.server.upgrade()
-            && server.is_version_active(V6).await
-            && let Err(error) = server.reload_settings_everywhere().await
-        {
-            tracing::debug!(%error, "could not load the restored settings");
-        }
+    fn reload_settings(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(server) = self.server.upgrade()
+                && server.is_version_active(V6).await
+                && let Err(error) = server.reload_settings_everywhere().await
+            {
+                tracing::debug!(%error, "could not load the restored settings");
+            }
+        })
     }
 
-    async fn ask(&self, node: NodeId, request: Bytes) -> SqlResult<Bytes> {
-        let cluster =
-            self.cluster.as_ref().ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"))?;
-        cluster.ask_sessions(node, [&[FORMAT], &request[..]].concat().into()).await
+    fn ask(&self, node: NodeId, request: Bytes) -> BoxFuture<'_, SqlResult<Bytes>> {
+        Box::pin(async move {
+            let cluster = self
+                .cluster
+                .as_ref()
+                .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"))?;
+            cluster.ask_sessions(node, [&[FORMAT], &request[..]].concat().into()).await
+        })
     }
 }

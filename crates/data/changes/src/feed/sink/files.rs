@@ -1,7 +1,7 @@
 //! Files of one message per line, in a folder or a bucket. Their names sort in the order of the messages.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use env::BoxFuture;
 use external::Store;
 use sqlstate::SqlResult;
 
@@ -23,25 +23,28 @@ impl Files {
     }
 }
 
-#[async_trait]
 impl Sink for Files {
     fn name(&self) -> &str {
         self.store.name()
     }
 
-    async fn probe(&mut self) -> SqlResult<()> {
-        self.store.put(PROBE, Bytes::new()).await?;
-        // A feed does not need the right to delete.
-        if let Err(error) = self.store.delete(PROBE).await {
-            tracing::debug!(%error, "the probe of a change feed stays at its destination");
-        }
-        Ok(())
+    fn probe(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            self.store.put(PROBE, Bytes::new()).await?;
+            // A feed does not need the right to delete.
+            if let Err(error) = self.store.delete(PROBE).await {
+                tracing::debug!(%error, "the probe of a change feed stays at its destination");
+            }
+            Ok(())
+        })
     }
 
-    async fn send(&mut self, _first: u64, batch: &[Message]) -> Result<(), SendError> {
-        let lines: String = batch.iter().map(|message| message.to_json() + "\n").collect();
-        self.store.put(&format!("{}-{:010}.ndjson", self.run, self.written), lines.into()).await?;
-        self.written += 1;
-        Ok(())
+    fn send<'a>(&'a mut self, _first: u64, batch: &'a [Message]) -> BoxFuture<'a, Result<(), SendError>> {
+        Box::pin(async move {
+            let lines: String = batch.iter().map(|message| message.to_json() + "\n").collect();
+            self.store.put(&format!("{}-{:010}.ndjson", self.run, self.written), lines.into()).await?;
+            self.written += 1;
+            Ok(())
+        })
     }
 }

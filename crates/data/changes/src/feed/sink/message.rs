@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use env::BoxFuture;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 
@@ -38,13 +38,12 @@ pub(in crate::feed) enum SendError {
     Unavailable(SqlError),
 }
 
-#[async_trait]
 pub(in crate::feed) trait Sink: Send + Sync {
     /// The destination without its secrets.
     fn name(&self) -> &str;
 
     /// Tries the destination without delivering a message.
-    async fn probe(&mut self) -> SqlResult<()>;
+    fn probe(&mut self) -> BoxFuture<'_, SqlResult<()>>;
 
     /// How much longer the destination has asked the feed to wait before it sends again.
     fn throttle(&self) -> Option<Duration> {
@@ -53,7 +52,7 @@ pub(in crate::feed) trait Sink: Send + Sync {
 
     /// Returns once all messages are durable, in order for each key. The messages of a run are numbered consecutively,
     /// and `first` is the number of `batch[0]`. After an error the sink gets the same messages again, possibly in parts.
-    async fn send(&mut self, first: u64, batch: &[Message]) -> Result<(), SendError>;
+    fn send<'a>(&'a mut self, first: u64, batch: &'a [Message]) -> BoxFuture<'a, Result<(), SendError>>;
 }
 
 impl Message {

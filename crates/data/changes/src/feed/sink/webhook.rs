@@ -1,6 +1,6 @@
 //! A URL that is sent each batch as a JSON array, one request at a time.
 
-use async_trait::async_trait;
+use env::BoxFuture;
 use reqwest::StatusCode;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use sqlstate::SqlResult;
@@ -35,24 +35,25 @@ impl Webhook {
     }
 }
 
-#[async_trait]
 impl Sink for Webhook {
     fn name(&self) -> &str {
         &self.name
     }
 
-    async fn probe(&mut self) -> SqlResult<()> {
-        self.send(0, &[]).await.map_err(SendError::into_cause)
+    fn probe(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move { self.send(0, &[]).await.map_err(SendError::into_cause) })
     }
 
-    async fn send(&mut self, _first: u64, batch: &[Message]) -> Result<(), SendError> {
-        let body = format!("[{}]", batch.iter().map(Message::to_json).collect::<Vec<_>>().join(","));
-        let response = self.client.post(self.url.clone()).headers(self.headers.clone()).body(body).send().await;
-        let status = response.map_err(|error| failed(&self.name, transport::cause(error)))?.status();
-        if status.is_success() {
-            return Ok(());
-        }
-        let error = failed(&self.name, format!("it answered {status}"));
-        Err(if REFUSALS.contains(&status) { SendError::Refused(error) } else { SendError::Unavailable(error) })
+    fn send<'a>(&'a mut self, _first: u64, batch: &'a [Message]) -> BoxFuture<'a, Result<(), SendError>> {
+        Box::pin(async move {
+            let body = format!("[{}]", batch.iter().map(Message::to_json).collect::<Vec<_>>().join(","));
+            let response = self.client.post(self.url.clone()).headers(self.headers.clone()).body(body).send().await;
+            let status = response.map_err(|error| failed(&self.name, transport::cause(error)))?.status();
+            if status.is_success() {
+                return Ok(());
+            }
+            let error = failed(&self.name, format!("it answered {status}"));
+            Err(if REFUSALS.contains(&status) { SendError::Refused(error) } else { SendError::Unavailable(error) })
+        })
     }
 }

@@ -6,10 +6,10 @@ mod deletion;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, Table};
 use ddl::RowTtl;
+use env::BoxFuture;
 use jobs::{Control, Job, JobKind, JobState, JobUpdate, Jobs, NewJob};
 use sqlstate::SqlResult;
 use types::Oid;
@@ -84,25 +84,26 @@ impl TtlJobs {
     }
 }
 
-#[async_trait]
 impl JobKind for TtlJobs {
-    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        let catalog = self.catalog().await?;
-        let is_replaced = self.is_replaced(job).await?;
-        let Some((table, ttl)) = ttl_of(&catalog, job).filter(|_| !is_replaced) else {
-            return self
-                .jobs
-                .update(job.lease(), |update| update.succeed("the table has no TTL any more"))
-                .await
-                .map(drop);
-        };
-        let Outcome { deleted, failure } = delete_expired(&self.server, &catalog, table, &ttl).await?;
-        let record = |update: &mut JobUpdate| {
-            update.job.result = Some(format!("rows deleted by the last run: {deleted}"));
-            update.job.error = failure.as_ref().map(Into::into);
-            update.run_again_at(update.now_ms() + ttl.job_interval_ms);
-        };
-        self.jobs.update(job.lease(), record).await.map(drop)
+    fn run<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let catalog = self.catalog().await?;
+            let is_replaced = self.is_replaced(job).await?;
+            let Some((table, ttl)) = ttl_of(&catalog, job).filter(|_| !is_replaced) else {
+                return self
+                    .jobs
+                    .update(job.lease(), |update| update.succeed("the table has no TTL any more"))
+                    .await
+                    .map(drop);
+            };
+            let Outcome { deleted, failure } = delete_expired(&self.server, &catalog, table, &ttl).await?;
+            let record = |update: &mut JobUpdate| {
+                update.job.result = Some(format!("rows deleted by the last run: {deleted}"));
+                update.job.error = failure.as_ref().map(Into::into);
+                update.run_again_at(update.now_ms() + ttl.job_interval_ms);
+            };
+            self.jobs.update(job.lease(), record).await.map(drop)
+        })
     }
 }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, Table};
 use jobs::{Control, INCREMENTAL_VIEW, Job, JobError, JobKind, JobState, NewJob, ProtectionScope, protection_owner};
@@ -121,49 +120,52 @@ impl ViewJobs {
     }
 }
 
-#[async_trait]
 impl JobKind for ViewJobs {
     /// An error does not end the job, because a later change of the rows or the schema may remove its cause.
-    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        let (env, store) = (&self.server.config.env, &self.service.jobs);
-        let mut maintainer = Maintainer::new(&self.server, view_of(job), None);
-        let (mut protected, mut reported) = (Timestamp::ZERO, job.error.clone());
-        loop {
-            let began = env.now();
-            let (pause, failure) = match self.step(job, &mut maintainer, &mut protected).await {
-                Ok(None) => break,
-                Ok(Some(pause)) => (pause, None),
-                Err(error) if is_temporary(&error) => (BUSY_PAUSE, reported.clone()),
-                Err(error) => {
-                    (STALLED_PAUSE.max(env.now().since(began) * STALLED_FACTOR), Some(JobError::from(&error)))
+    fn run<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (env, store) = (&self.server.config.env, &self.service.jobs);
+            let mut maintainer = Maintainer::new(&self.server, view_of(job), None);
+            let (mut protected, mut reported) = (Timestamp::ZERO, job.error.clone());
+            loop {
+                let began = env.now();
+                let (pause, failure) = match self.step(job, &mut maintainer, &mut protected).await {
+                    Ok(None) => break,
+                    Ok(Some(pause)) => (pause, None),
+                    Err(error) if is_temporary(&error) => (BUSY_PAUSE, reported.clone()),
+                    Err(error) => {
+                        (STALLED_PAUSE.max(env.now().since(began) * STALLED_FACTOR), Some(JobError::from(&error)))
+                    }
+                };
+                if failure != reported {
+                    store.update(job.lease(), |update| update.job.error.clone_from(&failure)).await?;
+                    reported = failure;
                 }
-            };
-            if failure != reported {
-                store.update(job.lease(), |update| update.job.error.clone_from(&failure)).await?;
-                reported = failure;
+                env.sleep(pause).await;
             }
-            env.sleep(pause).await;
-        }
-        self.service.protections.release(&protection_owner(job.id)).await?;
-        let finish = |update: &mut jobs::JobUpdate| {
-            update.job.error = None;
-            update.succeed("the view needs no more maintenance");
-        };
-        store.update(job.lease(), finish).await.map(drop)
+            self.service.protections.release(&protection_owner(job.id)).await?;
+            let finish = |update: &mut jobs::JobUpdate| {
+                update.job.error = None;
+                update.succeed("the view needs no more maintenance");
+            };
+            store.update(job.lease(), finish).await.map(drop)
+        })
     }
 
     /// Canceling the job leaves an ordinary materialized view. A job that has failed by itself is created again.
-    async fn revert(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
-        let catalog = self.server.catalogs.latest(None).await?;
-        if job.error.is_none()
-            && let Some(view) = catalog.table(view_of(job)).filter(|view| view.is_maintained())
-        {
-            let name = catalog.qualified_name(view.schema, &view.name);
-            let mut session = open_session(&self.server, &catalog, view).await?;
-            session.inner().pin_name(&catalog, view.oid);
-            session.run(&format!("ALTER MATERIALIZED VIEW {name} RESET (refresh)")).await?;
-        }
-        self.service.protections.release(&protection_owner(job.id)).await
+    fn revert<'a>(&'a self, job: &'a Job, _details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let catalog = self.server.catalogs.latest(None).await?;
+            if job.error.is_none()
+                && let Some(view) = catalog.table(view_of(job)).filter(|view| view.is_maintained())
+            {
+                let name = catalog.qualified_name(view.schema, &view.name);
+                let mut session = open_session(&self.server, &catalog, view).await?;
+                session.inner().pin_name(&catalog, view.oid);
+                session.run(&format!("ALTER MATERIALIZED VIEW {name} RESET (refresh)")).await?;
+            }
+            self.service.protections.release(&protection_owner(job.id)).await
+        })
     }
 }
 

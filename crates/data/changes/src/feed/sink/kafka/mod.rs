@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use env::{Env, Mono};
+use env::{BoxFuture, Env, Mono};
 use rskafka::client::error::ProtocolError;
 use rskafka::protocol::record::{Record, RecordBatchCompression as Compression};
 use rustls::ClientConfig;
@@ -209,18 +208,19 @@ impl Kafka {
     }
 }
 
-#[async_trait]
 impl Sink for Kafka {
     fn name(&self) -> &str {
         &self.name
     }
 
-    async fn probe(&mut self) -> SqlResult<()> {
-        self.send(0, &[]).await.map_err(SendError::into_cause)?;
-        // A broker may advertise an address that the nodes cannot reach.
-        let leaders: Vec<Address> = self.topics.values().filter_map(|it| it.first()?.leader.clone()).collect();
-        let mut session = std::mem::take(&mut self.session);
-        self.connect(&mut session, &leaders).await
+    fn probe(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            self.send(0, &[]).await.map_err(SendError::into_cause)?;
+            // A broker may advertise an address that the nodes cannot reach.
+            let leaders: Vec<Address> = self.topics.values().filter_map(|it| it.first()?.leader.clone()).collect();
+            let mut session = std::mem::take(&mut self.session);
+            self.connect(&mut session, &leaders).await
+        })
     }
 
     fn throttle(&self) -> Option<Duration> {
@@ -228,15 +228,17 @@ impl Sink for Kafka {
         (now < self.throttled_until).then(|| self.throttled_until.since(now))
     }
 
-    async fn send(&mut self, first: u64, batch: &[Message]) -> Result<(), SendError> {
-        for pause_ms in RETRY_PAUSES_MS {
-            let outcome = self.attempt(first, batch).await;
-            if !matches!(outcome, Err(SendError::Unavailable(_))) || self.throttle().is_some() {
-                return outcome;
+    fn send<'a>(&'a mut self, first: u64, batch: &'a [Message]) -> BoxFuture<'a, Result<(), SendError>> {
+        Box::pin(async move {
+            for pause_ms in RETRY_PAUSES_MS {
+                let outcome = self.attempt(first, batch).await;
+                if !matches!(outcome, Err(SendError::Unavailable(_))) || self.throttle().is_some() {
+                    return outcome;
+                }
+                self.env.sleep(Duration::from_millis(pause_ms)).await;
             }
-            self.env.sleep(Duration::from_millis(pause_ms)).await;
-        }
-        self.attempt(first, batch).await
+            self.attempt(first, batch).await
+        })
     }
 }
 
