@@ -453,6 +453,9 @@ pub struct PrewriteRequest {
     pub anchor: Key,
     /// In the anchor's range, for a one-round commit: the Staging record, which lists the keys of all ranges.
     pub stage: Option<StageRecord>,
+    /// True if the intents may be written below reads of their keys. This attempt is then not staged, and the transaction commits
+    /// at a timestamp that is fetched while these keys have intents (rule 11). A leader of an older release still rejects it.
+    pub ignores_pushes: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -125,6 +125,8 @@ struct Commit<'a> {
     /// succeed.
     was_pushed: bool,
     version_key: Option<Key>,
+    /// True if an earlier attempt has left an intent on the version key.
+    has_version_intent: bool,
     /// True if it stops short of the decision.
     prepares: bool,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
@@ -161,6 +163,7 @@ impl<'a> Commit<'a> {
             is_eager: core.fast_paths.are_eager(),
             was_pushed: false,
             version_key,
+            has_version_intent: false,
             prepares,
             undecided: Mutex::new(None),
             applied_in: SmallVec::new(),
@@ -301,7 +304,11 @@ impl<'a> Commit<'a> {
         if self.version_key.is_some() {
             self.core.client.oracle.announce_catalog_change(self.core.id).await?;
         }
-        let fresh = self.core.fresh_timestamp().await?;
+        let fresh = self.core.client.fresh().await?;
+        // Our intent excludes other catalog changes, so the oracle has named the last one. A read of the version key would find
+        // only that intent, and then have to scan the whole catalog.
+        let unsettled = fresh.unsettled && !self.has_version_intent;
+        self.core.check_schema(CatalogTimestamp { unsettled, ..fresh }).await?;
         self.within_deadline(fresh)?;
         self.core.confirm_lease().await?;
         self.timestamp = fresh;

@@ -45,7 +45,7 @@ impl Core {
         self.check_schema(self.client.fresh().await?).await
     }
 
-    async fn check_schema(&self, timestamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
+    pub async fn check_schema(&self, timestamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
         let (old, guard, changes_catalog) = {
             let state = self.state.lock();
             (state.timestamp, state.guard.clone(), state.catalog_change.is_some())

@@ -48,7 +48,7 @@ impl Change {
                 seen: None,
             }];
             let writes = Writes { txn: self.txn.id(), at, snapshot: at, mutations, locked: Vec::new(), attempt };
-            let request = PrewriteRequest { writes, anchor: self.anchor.clone(), stage: None };
+            let request = PrewriteRequest { writes, anchor: self.anchor.clone(), stage: None, ignores_pushes: false };
             match self.client.ask(key, RangeBody::Prewrite(request)).await {
                 Ok(_) => return,
                 Err(KvError::Pushed { .. } | KvError::WriteTooOld { .. }) => {}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::Knobs;
-use keyspace::{Key, Timestamp};
+use keyspace::{Key, Timestamp, catalog_version_key};
 use sim::{LinkFaults, Outcome, SimCluster, World};
 use txn::{Isolation, Transaction, TxnOptions, TxnResult};
 
@@ -107,6 +107,30 @@ fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
                 let Outcome::Committed(seen) = seen.await else { panic!("the past can be read") };
                 assert!(seen.iter().all(|row| (row.as_ref() == Some(&value)) == is_there), "{isolation:?} at {at}");
             }
+        }
+        cluster.end();
+    });
+}
+
+/// The low-water mark passes each timestamp while it travels from the oracle to the gateway and on to the range. A reservation
+/// cannot prevent that, because the reads are of other keys.
+#[test]
+fn a_distant_gateway_commits_to_a_range_whose_other_keys_are_read() {
+    World::run(3, |world| async move {
+        let cluster = form(&world, Knobs { timestamp_cache_spans: 32, ..Knobs::default() }).await;
+        cluster.network().set_distance(cluster.address(2), Duration::from_millis(40));
+        start_readers(&world, &cluster, 1, |number| format!("c{number}"));
+        for changes_catalog in [false, true] {
+            let (distant, began) = (gateway(&cluster, 2), world.elapsed());
+            let outcome = distant.transact(TxnOptions::default(), move |txn| async move {
+                if changes_catalog {
+                    txn.mark_catalog_change(catalog_version_key());
+                }
+                txn.put(key("a"), Some(Bytes::from("new")), false)
+            });
+            let (outcome, took) = (outcome.await, world.elapsed() - began);
+            assert!(matches!(outcome, Outcome::Committed(())), "{outcome:?}");
+            assert!(took < Duration::from_secs(3), "{took:?}");
         }
         cluster.end();
     });

@@ -15,16 +15,16 @@ use crate::replica::locks::OwnLocks;
 
 /// Splits the prewrite into pieces that each fit a log entry. The last piece validates the locks and stages the record.
 pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRequest) -> KvResult<()> {
-    let PrewriteRequest { writes, anchor, stage } = prewrite;
+    let PrewriteRequest { writes, anchor, stage, ignores_pushes } = prewrite;
     let Writes { txn, at, snapshot, mutations, locked, attempt } = writes;
     let mut pieces = pieces(mutations, request.shared.env.knobs().entry_bytes_max);
     let last = pieces.pop().unwrap_or_default();
     for mutations in pieces {
         let writes = Writes { txn, at, snapshot, mutations, locked: Vec::new(), attempt };
-        Piece { request, writes, anchor: &anchor, stage: None }.prewrite().await?;
+        Piece { request, writes, anchor: &anchor, stage: None, ignores_pushes }.prewrite().await?;
     }
     let writes = Writes { txn, at, snapshot, mutations: last, locked, attempt };
-    Piece { request, writes, anchor: &anchor, stage }.prewrite().await
+    Piece { request, writes, anchor: &anchor, stage, ignores_pushes }.prewrite().await
 }
 
 fn pieces(mutations: Vec<Mutation>, bytes_max: usize) -> Vec<Vec<Mutation>> {
@@ -53,6 +53,7 @@ struct Piece<'p> {
     writes: Writes,
     anchor: &'p Key,
     stage: Option<StageRecord>,
+    ignores_pushes: bool,
 }
 
 /// What an earlier copy or another attempt of the prewrite has left at a key.
@@ -169,7 +170,11 @@ impl Piece<'_> {
                 return Err(KvError::Pushed { key: mutation.key.clone(), above });
             }
         }
-        self.request.check_writes(&self.writes, |key| matches!(self.before(key), Before::Done), own)?;
+        match self.request.check_writes(&self.writes, |key| matches!(self.before(key), Before::Done), own) {
+            // A push is reported only if all other checks have passed.
+            Err(KvError::Pushed { .. }) if self.ignores_pushes => {}
+            outcome => outcome?,
+        }
         for mutation in mutations {
             if matches!(self.before(&mutation.key), Before::Done) {
                 continue;

@@ -661,7 +661,8 @@ impl Client {
     pub async fn prewrite(&self, writes: Writes, anchor: &str, stage: Option<&[&str]>) -> KvResult<()> {
         let key = writes.mutations[0].key.clone();
         let stage = stage.map(|keys| StageRecord { keys: keys.iter().map(|key| Key::from(*key)).collect() });
-        match self.0.ask(&key, RangeBody::Prewrite(PrewriteRequest { writes, anchor: anchor.into(), stage })).await? {
+        let request = PrewriteRequest { writes, anchor: anchor.into(), stage, ignores_pushes: false };
+        match self.0.ask(&key, RangeBody::Prewrite(request)).await? {
             RangeReply::Prewritten => Ok(()),
             other => panic!("{other:?}"),
         }

@@ -137,7 +137,7 @@ wire_struct!(Writes { txn, at, snapshot, mutations, locked, attempt });
 wire_struct!(CommitRequest { writes });
 wire_struct!(ColocatedRequest { parts });
 wire_struct!(ColocatedPart { range, epoch, writes });
-wire_struct!(PrewriteRequest { writes, anchor, stage });
+wire_struct!(PrewriteRequest { writes, anchor, stage } since 3 { ignores_pushes });
 wire_struct!(StageRecord { keys });
 
 wire_protobuf!(StoreLocks);

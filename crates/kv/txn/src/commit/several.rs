@@ -16,6 +16,9 @@
 //! at the final timestamp. A slow commit therefore still makes progress. A one-round commit that is rejected repeatedly
 //! continues in this way too.
 //!
+//! **A distant gateway.** Every timestamp may be pushed before it reaches its range. From the fourth attempt on, ranges therefore
+//! write the intents in spite of pushes. The commit then moves to a fresh timestamp, which is above all reads that missed them.
+//!
 //! **Runs.** After its first request, a large commit prewrites sorted runs (runs.rs). A range never rejects the timestamp of
 //! a run. If it reports a push or declines the run, the commit moves to a fresh timestamp once all intents exist.
 //!
@@ -87,6 +90,10 @@ struct Work {
     /// True if a range accepted intents in the last round.
     made_progress: bool,
     has_runs: bool,
+    /// True if a range accepted an intent on the version key.
+    wrote_version: bool,
+    /// See [`PrewriteRequest::ignores_pushes`].
+    ignores_pushes: bool,
     /// True if an intent may be below a read. The commit needs a timestamp that is fetched after all prewrites.
     is_pushed: bool,
 }
@@ -114,6 +121,7 @@ impl Commit<'_> {
             let mut heartbeat_due = env.now() + env.knobs().txn_heartbeat;
             let mut kept = None;
             loop {
+                let ignores_pushes = self.should_ignore_pushes();
                 self.attempt += 1;
                 let mut work = match kept.take() {
                     Some(work) => work,
@@ -122,7 +130,11 @@ impl Commit<'_> {
                         Err(error) => return self.abort(error).await,
                     },
                 };
-                let next = match self.round(&anchor, &mut work, &mut heartbeat_due).await {
+                work.ignores_pushes = ignores_pushes;
+                let round = self.round(&anchor, &mut work, &mut heartbeat_due).await;
+                self.has_version_intent |= work.wrote_version;
+                let heartbeats = Heartbeats::new(self.core, &anchor, &mut heartbeat_due);
+                let next = match round {
                     Round::Committed(at) => return Ok(self.is_committed(at)),
                     Round::Done if work.is_staged => {
                         hesitate!(env, "hesitated_before_responding", 0.005);
@@ -133,13 +145,13 @@ impl Commit<'_> {
                     }
                     Round::Done if work.is_pushed && !env::sabotage("write_under_reads") => {
                         let pushed = KvError::Pushed { key: anchor.clone(), above: self.timestamp.at };
-                        self.remaining_work(Work { is_pushed: false, ..work }, pushed).await.map(Some)
-                    }
-                    Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
-                        Heartbeats::new(self.core, &anchor, &mut heartbeat_due)
-                            .beside(self.last_validations())
+                        heartbeats
+                            .beside(self.remaining_work(Work { is_pushed: false, ..work }, pushed))
                             .await
                             .map(Some)
+                    }
+                    Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
+                        heartbeats.beside(self.last_validations()).await.map(Some)
                     }
                     Round::Done if self.prepares => {
                         self.undecided.get_mut().take();
@@ -154,7 +166,7 @@ impl Commit<'_> {
                     Round::Refused(refused) if work.is_staged && self.may_try_one_round() => {
                         self.move_on(Some(refused)).await.map(|()| None)
                     }
-                    Round::Refused(refused) => self.remaining_work(work, refused).await.map(Some),
+                    Round::Refused(refused) => heartbeats.beside(self.remaining_work(work, refused)).await.map(Some),
                     Round::Failed(error) => Err(error),
                 };
                 match next {
@@ -166,6 +178,13 @@ impl Commit<'_> {
     }
 
     // ---- prewrites ----
+
+    /// True if the next attempt should write its intents even below reads (rule 11).
+    fn should_ignore_pushes(&self) -> bool {
+        // After a settled timestamp, the oracle may issue more with the old catalog without checking for an intent (rule 31).
+        let may_be_below_oracle = self.version_key.is_some() && !self.timestamp.unsettled;
+        self.is_behind && !may_be_below_oracle && (self.has_version_intent || !self.may_try_one_round())
+    }
 
     /// Prewrites `work` at the current timestamp. Rejected shares stay in it.
     async fn round(&self, anchor: &Key, work: &mut Work, heartbeat_due: &mut Mono) -> Round {
@@ -179,7 +198,7 @@ impl Commit<'_> {
         loop {
             while refused.is_none() && open.len() < if work.has_runs { PARALLEL_RUNS_MAX } else { PARALLEL_MAX } {
                 if let Some(share) = work.shares.pop() {
-                    open.push(self.prewrite(anchor, share));
+                    open.push(self.prewrite(anchor, share, work.ignores_pushes));
                 } else if let Some(from) = work.rest.take() {
                     if let Err(error) = self.add_run_or_batch(work, &from, anchor).await {
                         return Round::Failed(error);
@@ -209,7 +228,11 @@ impl Commit<'_> {
             };
             match response {
                 Ok(Sent::Reply(RangeReply::Prewritten)) => {
-                    work.made_progress |= share.1.mutations.iter().any(|mutation| !self.is_version(mutation));
+                    let mutations = &share.1.mutations;
+                    let has_new_intent = mutations.iter().any(|it| !(self.is_version(it) && self.has_version_intent));
+                    work.made_progress |= has_new_intent;
+                    work.is_pushed |= has_new_intent && work.ignores_pushes;
+                    work.wrote_version |= mutations.iter().any(|mutation| self.is_version(mutation));
                     if !open.is_empty() {
                         moment!(env, "some_prewrites_done");
                     }
@@ -344,7 +367,7 @@ impl Commit<'_> {
         }
     }
 
-    async fn prewrite(&self, anchor: &Key, share: Routed) -> (Routed, KvResult<Sent>) {
+    async fn prewrite(&self, anchor: &Key, share: Routed, ignores_pushes: bool) -> (Routed, KvResult<Sent>) {
         let (route, share, mut backoff) = share;
         let client = &self.core.client;
         client.metrics.intents.inc_by(share.mutations.len() as u64);
@@ -355,7 +378,7 @@ impl Commit<'_> {
             let writes = self.writes(share.mutations.clone(), share.locked.clone());
             let own = share.mutations.first().filter(|_| env::sabotage("an_anchor_in_each_range"));
             let anchor = own.map_or(anchor, |first| &first.key).clone();
-            RangeBody::Prewrite(PrewriteRequest { writes, anchor, stage: share.stage.clone() })
+            RangeBody::Prewrite(PrewriteRequest { writes, anchor, stage: share.stage.clone(), ignores_pushes })
         };
         let mut gives_way_at = None;
         loop {
