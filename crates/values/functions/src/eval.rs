@@ -135,11 +135,8 @@ impl Expr {
                     None => Operand::Owned(Datum::Null),
                 }
             }
-            Expr::Let { slot, value, body } => {
-                let mut params = ctx.params.to_vec();
-                params.resize(params.len().max(slot + 1), Datum::Null);
-                params[*slot] = value.eval(row, ctx)?;
-                Operand::Owned(body.eval(row, &ctx.with_params(&params))?)
+            Expr::Let { slot, value, body, each_element } => {
+                Operand::Owned(with_slot(*slot, value.eval(row, ctx)?, body, *each_element, row, ctx)?)
             }
             Expr::Coalesce { args, .. } => {
                 for arg in args {
@@ -198,6 +195,30 @@ fn param<'a>(index: usize, ctx: &'a EvalContext<'_>) -> SqlResult<&'a Datum> {
     ctx.params
         .get(index)
         .ok_or_else(|| SqlError::new(sqlstate::PROTOCOL_VIOLATION, format!("there is no parameter ${}", index + 1)))
+}
+
+/// Evaluates the body of an [`Expr::Let`].
+fn with_slot(
+    slot: usize,
+    value: Datum,
+    body: &Expr,
+    each_element: bool,
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+) -> SqlResult<Datum> {
+    let mut params = ctx.params.to_vec();
+    params.resize(params.len().max(slot + 1), Datum::Null);
+    let mut run = |value: Datum| {
+        params[slot] = value;
+        body.eval(row, &ctx.with_params(&params))
+    };
+    if !each_element {
+        return run(value);
+    }
+    let Datum::Array(array) = &value else { return Ok(Datum::Null) };
+    let elements = array.elements.iter().cloned().map(run).collect::<SqlResult<_>>()?;
+    Datum::Array(ArrayValue { element: body.ty(), dimensions: array.dimensions.clone(), elements }.into())
+        .within_limits()
 }
 
 /// A row is NULL if all its fields are, and NOT NULL if none is.

@@ -138,7 +138,7 @@ impl<'a> ExprWriter<'a> {
             Expr::Case { whens, otherwise, ty } => {
                 self.case(None, whens.iter().map(|(when, then)| (when, then)).collect(), otherwise.as_deref(), *ty)
             }
-            Expr::Let { slot, value, body } => match Sharing::of(deparser, *slot, value, body) {
+            Expr::Let { slot, value, body, .. } => match Sharing::of(deparser, *slot, value, body) {
                 Some(Sharing::Case { whens, otherwise, ty }) => self.case(Some(&**value), whens, otherwise, ty),
                 Some(Sharing::RowComparison { left, symbol, right }) => self.parenthesized(|writer| {
                     writer.list("ROW(", left, ")");

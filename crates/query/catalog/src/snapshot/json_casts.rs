@@ -75,11 +75,10 @@ impl CatalogDefinitions<'_> {
         })
     }
 
-    /// A row becomes a record with the same field names, and NULL remains NULL.
+    /// A row becomes a record with the same field names, an array keeps its shape, and NULL remains NULL.
     fn with_json_cast(&self, value: Expr) -> Expr {
-        let ty = value.ty();
-        // No expression converts the elements of an array. The binder refuses one, but a stored expression must keep running.
-        if ty.element().is_some() || !self.needs_json_cast(ty) {
+        let (ty, each_element) = value.ty().element().map_or((value.ty(), false), |element| (element, true));
+        if !self.needs_json_cast(ty) {
             return value;
         }
         let shared = || Box::new(Expr::Param { index: SLOT, ty });
@@ -97,7 +96,7 @@ impl CatalogDefinitions<'_> {
         };
         let exists = Expr::null_test(*shared(), true);
         let body = Expr::Case { ty: converted.ty(), whens: vec![(exists, converted)], otherwise: None };
-        Expr::Let { slot: SLOT, value: Box::new(value), body: Box::new(body) }
+        Expr::Let { slot: SLOT, value: Box::new(value), body: Box::new(body), each_element }
     }
 }
 

@@ -6,16 +6,17 @@ use env::BoxFuture;
 use functions::{Domain, Expr, Volatility};
 use planner::plan::deeper;
 use sqlstate::SqlResult;
-use types::{Datum, FunctionId, SqlType};
+use types::{ArrayValue, Datum, FunctionId, SqlType};
 
-use crate::Context;
+use crate::{Context, row_bytes};
 
 /// True if the expression calls a routine, or a built-in function that may wait.
 pub fn may_wait(expr: &Expr) -> bool {
     match expr {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => false,
         _ => expr.any(&mut |part| match part {
-            Expr::Routine { .. } => true,
+            // Only this evaluator charges the results for an array's elements to the statement.
+            Expr::Routine { .. } | Expr::Let { each_element: true, .. } => true,
             Expr::Call { function, args, .. } => {
                 function_may_wait(*function) || may_describe_large_object(*function, args)
             }
@@ -101,7 +102,11 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                 }
                 Ok(Datum::Null)
             }
-            Expr::Let { slot, value, body } => {
+            Expr::Let { slot, value, body, each_element: true } => match &operand(ctx, value, row).await? {
+                Datum::Array(array) => Box::pin(map_elements(ctx, array, *slot, body, row)).await,
+                _ => Ok(Datum::Null),
+            },
+            Expr::Let { slot, value, body, each_element: false } => {
                 let mut inner = ctx.clone();
                 inner.bind(*slot, operand(ctx, value, row).await?);
                 operand(&inner, body, row).await
@@ -114,6 +119,20 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
             _ => with_all_operands(ctx, expr, row).await,
         }
     })
+}
+
+async fn map_elements(ctx: &Context, array: &ArrayValue, slot: usize, body: &Expr, row: &[Datum]) -> SqlResult<Datum> {
+    let (mut inner, mut memory) = (ctx.clone(), ctx.reservation());
+    let mut elements = Vec::with_capacity(array.elements.len());
+    for element in &array.elements {
+        ctx.step().await?;
+        inner.bind(slot, element.clone());
+        let result = vec![operand(&inner, body, row).await?];
+        memory.grow(row_bytes(&result))?;
+        elements.extend(result);
+    }
+    Datum::Array(ArrayValue { element: body.ty(), dimensions: array.dimensions.clone(), elements }.into())
+        .within_limits()
 }
 
 /// AND if `decisive` is false, OR if it is true.

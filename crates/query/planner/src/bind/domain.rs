@@ -147,7 +147,7 @@ fn of_expr(catalog: &Catalog, expr: &Expr, inputs: Inputs<'_>) -> Option<SqlType
         Expr::CheckDomain { .. } => expr.argument_type().base(),
         Expr::Call { function, args, ty } => of_builtin(catalog, *function, args, *ty, inputs)?,
         Expr::Routine { routine, args, ty } => of_routine(catalog, routine.oid, args, *ty)?,
-        Expr::Collate { arg, .. } | Expr::Let { body: arg, .. } => of(arg)?,
+        Expr::Collate { arg, .. } | Expr::Let { body: arg, each_element: false, .. } => of(arg)?,
         Expr::Array { elements, ty } => array_of(catalog, shared(elements.iter().map(of))?, *ty)?,
         Expr::Subscript { array, .. } => of(array)?.element()?,
         Expr::Slice { array, .. } => of(array).filter(|declared| declared.element().is_some())?,

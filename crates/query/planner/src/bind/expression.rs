@@ -226,7 +226,7 @@ impl Binder<'_> {
     ) -> SqlResult<Expr> {
         let slot = self.slots.for_let(0);
         let body = build(self, Expr::Param { index: slot, ty: value.ty() })?;
-        Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
+        Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body), each_element: false })
     }
 
     fn case_branches(&mut self, case: &ast::Case, operand: Option<Expr>) -> SqlResult<Expr> {

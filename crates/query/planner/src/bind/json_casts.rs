@@ -35,7 +35,6 @@ impl Binder<'_> {
     }
 
     fn with_json_cast(&mut self, value: Expr, at: ast::At) -> SqlResult<Expr> {
-        self.refuse_json_cast_in_array(value.ty(), at)?;
         if self.defers_json_casts || !self.needs_json_cast(value.ty()) {
             return Ok(value);
         }
@@ -44,24 +43,16 @@ impl Binder<'_> {
             // In a query the row may be a key of GROUP BY, which its fields are not.
             return if self.is_definition { convert(self, value) } else { self.in_slot(value, convert) };
         }
+        if let Some(ty) = value.ty().element() {
+            let slot = self.slots.for_let(0);
+            let body = self.with_json_cast(Expr::Param { index: slot, ty }, at)?;
+            return Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body), each_element: true });
+        }
         self.evaluated_once(value, |binder, value| {
             let converted = binder.convert_for_json(value.clone(), at)?;
             let (exists, ty) = (binder.is_null_value(value, true, at)?, converted.ty());
             Ok(Expr::Case { whens: vec![(exists, converted)], otherwise: None, ty })
         })
-    }
-
-    fn refuse_json_cast_in_array(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
-        if !self.needs_json_cast(ty) {
-            return Ok(());
-        }
-        if ty.element().is_some() {
-            let message = "applying a user-defined cast to json to the elements of an array is not supported";
-            let error = self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message);
-            return Err(error.with_hint("Apply json_agg to the results of unnest."));
-        }
-        let Some(fields) = self.row_columns_of(ty) else { return Ok(()) };
-        fields.iter().try_for_each(|(_, ty)| self.refuse_json_cast_in_array(*ty, at))
     }
 
     /// Converts a value that is not NULL. A row becomes a record with the same field names.

@@ -116,6 +116,7 @@ impl Binder<'_> {
             slot,
             value: Box::new(value),
             body: Box::new(body),
+            each_element: false,
         }))
     }
 

@@ -73,7 +73,7 @@ impl Slots {
                     *index = self.for_let(position);
                 }
             }
-            Expr::Let { slot, value, body } => {
+            Expr::Let { slot, value, body, .. } => {
                 self.adopt_lets(value, visible);
                 let enclosing = visible.len();
                 let position = visible.iter().position(|outer| outer == slot).unwrap_or(enclosing);

@@ -108,7 +108,8 @@ impl Deparse<'_> {
                     otherwise.as_ref().map_or(String::new(), |otherwise| format!(" ELSE {}", self.expr(otherwise)));
                 format!("CASE{whens}{otherwise} END")
             }
-            Expr::Let { slot, value, body } => self.expr(&with_slot_filled(body, *slot, value)),
+            Expr::Let { value, each_element: true, .. } => self.expr(value),
+            Expr::Let { slot, value, body, .. } => self.expr(&with_slot_filled(body, *slot, value)),
             Expr::Coalesce { args, .. } => format!("COALESCE({})", self.list(args)),
             Expr::NullIf { left, right, .. } => format!("NULLIF({}, {})", self.expr(left), self.expr(right)),
             Expr::Extreme { args, greatest, .. } => {

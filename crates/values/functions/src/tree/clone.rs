@@ -31,7 +31,7 @@ impl Clone for Expr {
             IsBool { arg, value, negated }
             IsDistinct { left, right, equals, negated }
             Case { whens, otherwise, ty }
-            Let { slot, value, body }
+            Let { slot, value, body, each_element }
             Coalesce { args, ty }
             NullIf { left, right, equals, ty }
             Extreme { args, greatest, ty }

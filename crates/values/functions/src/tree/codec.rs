@@ -52,6 +52,8 @@ mod tag {
     pub const SET_FIELD: u8 = 29;
     /// Like `ROUTINE`, after the positions of the omitted arguments. Since cluster version 8.
     pub const ROUTINE_WITH_DEFAULTS: u8 = 40;
+    /// Like `LET`. Since cluster version 8.
+    pub const LET_EACH_ELEMENT: u8 = 41;
 }
 
 impl Expr {
@@ -126,7 +128,11 @@ impl Writer<'_> {
                 self.byte(tag::CASE).ty(*ty).index(whens.len());
                 whens.iter().fold(self, |out, (when, then)| out.expr(when).expr(then)).optional(otherwise.as_deref())
             }
-            Expr::Let { slot, value, body } => self.byte(tag::LET).index(*slot).expr(value).expr(body),
+            Expr::Let { slot, value, body, each_element } => self
+                .byte(if *each_element { tag::LET_EACH_ELEMENT } else { tag::LET })
+                .index(*slot)
+                .expr(value)
+                .expr(body),
             Expr::Coalesce { args, ty } => self.byte(tag::COALESCE).ty(*ty).list(args),
             Expr::NullIf { left, right, equals, ty } => {
                 self.byte(tag::NULL_IF).ty(*ty).oid(equals.0).expr(left).expr(right)
@@ -273,7 +279,12 @@ impl Reader<'_, '_> {
                 whens: self.repeated(|reader| Ok((reader.expr()?, reader.expr()?)))?,
                 otherwise: self.optional()?.map(Box::new),
             },
-            tag::LET => Expr::Let { slot: self.number()?, value: self.boxed()?, body: self.boxed()? },
+            kind @ (tag::LET | tag::LET_EACH_ELEMENT) => Expr::Let {
+                slot: self.number()?,
+                value: self.boxed()?,
+                body: self.boxed()?,
+                each_element: kind == tag::LET_EACH_ELEMENT,
+            },
             tag::COALESCE => Expr::Coalesce { ty: self.ty()?, args: self.list()? },
             tag::NULL_IF => {
                 Expr::NullIf { ty: self.ty()?, equals: self.function()?, left: self.boxed()?, right: self.boxed()? }
@@ -419,7 +430,8 @@ mod tests {
             Expr::IsBool { arg: column(0), value: None, negated: true },
             Expr::IsDistinct { left: column(0), right: column(1), equals, negated: true },
             Expr::Case { whens: vec![(*column(0), *column(1))], otherwise: Some(column(2)), ty },
-            Expr::Let { slot: 4, value: column(0), body: column(1) },
+            Expr::Let { slot: 4, value: column(0), body: column(1), each_element: false },
+            Expr::Let { slot: 4, value: column(0), body: column(1), each_element: true },
             Expr::NullIf { left: column(0), right: column(1), equals, ty },
             Expr::Extreme { args: vec![*column(0)], greatest: true, ty },
             Expr::AnyAll { left: column(0), array: column(1), operator: equals, quantifier: Quantifier::All },

@@ -24,8 +24,8 @@ fn same_node(a: &Expr, b: &Expr) -> bool {
         (Column { index: a, .. }, Column { index: b, .. })
         | (Param { index: a, .. }, Param { index: b, .. })
         | (Field { index: a, .. }, Field { index: b, .. })
-        | (SetField { index: a, .. }, SetField { index: b, .. })
-        | (Let { slot: a, .. }, Let { slot: b, .. }) => a == b,
+        | (SetField { index: a, .. }, SetField { index: b, .. }) => a == b,
+        (Let { slot: a, each_element: x, .. }, Let { slot: b, each_element: y, .. }) => a == b && x == y,
         (Routine { routine: a, .. }, Routine { routine: b, .. }) => a.oid == b.oid,
         (Cast { method: m, ty: x, explicit: e, .. }, Cast { method: n, ty: y, explicit: f, .. }) => {
             // An explicit cast differs from an implicit one only in how it applies a modifier.

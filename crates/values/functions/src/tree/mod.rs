@@ -105,6 +105,8 @@ pub enum Expr {
         slot: usize,
         value: Box<Expr>,
         body: Box<Expr>,
+        /// `value` is an array, and the slot holds each of its elements in turn. The results form an array of the same shape.
+        each_element: bool,
     },
     Coalesce {
         args: Vec<Expr>,

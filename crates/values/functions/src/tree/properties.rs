@@ -27,6 +27,7 @@ impl Expr {
             | Expr::Field { ty, .. }
             | Expr::Subscript { ty, .. }
             | Expr::Slice { ty, .. } => *ty,
+            Expr::Let { body, each_element: true, .. } => body.ty().array().unwrap_or(SqlType::UNKNOWN),
             Expr::Let { body: inner, .. }
             | Expr::CheckDomain { arg: inner, .. }
             | Expr::SetElement { container: inner, .. }

@@ -98,9 +98,9 @@ impl Planner<'_> {
             Expr::Case { whens, otherwise, .. } => self.case(plan, whens, otherwise.as_deref_mut()),
             Expr::And(terms) => self.in_turn(plan, terms, |term| is_not(term, false)),
             Expr::Or(terms) => self.in_turn(plan, terms, |term| is_not(term, true)),
-            Expr::Coalesce { args, .. } => self.in_turn(plan, args, is_null),
+            Expr::Coalesce { args, .. } => self.in_turn(plan, args, |arg| Expr::null_test(arg, false)),
             // Guards are evaluated outside the `Let`, so its value becomes a column.
-            Expr::Let { slot, value, body } if has_subquery(body) => {
+            Expr::Let { slot, value, body, each_element: false } if has_subquery(body) => {
                 let plan = self.deciding(plan, value);
                 *expr = with_slot_filled(body, *slot, value);
                 self.visit(plan, expr)
@@ -197,9 +197,4 @@ pub(in crate::bind) fn has_subquery(expr: &Expr) -> bool {
 
 fn is_not(condition: Expr, value: bool) -> Expr {
     Expr::IsBool { arg: Box::new(condition), value: Some(value), negated: true }
-}
-
-/// True for the NULL value only. `IS NULL` also holds for a row of NULLs, which costs a needless evaluation at worst.
-fn is_null(value: Expr) -> Expr {
-    Expr::IsNull { arg: Box::new(value), negated: false }
 }
