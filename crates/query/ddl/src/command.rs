@@ -103,7 +103,7 @@ pub fn forbids_pending_events(statement: &Ddl) -> Option<(&'static str, Vec<&Obj
 }
 
 /// Whether a statement on a partitioned table may run while its partitions have deferred events pending. It then keeps their
-/// columns, their row keys and the constraints that the events belong to.
+/// columns and the constraints that the events belong to.
 pub fn keeps_events_of_partitions(statement: &Ddl, parent: &TableDescriptor) -> bool {
     match statement {
         Ddl::AlterTable(alter) => alter.actions.iter().all(|action| keeps_events(action, parent, alter.only)),
@@ -115,6 +115,7 @@ pub fn keeps_events_of_partitions(statement: &Ddl, parent: &TableDescriptor) -> 
 
 fn keeps_events(action: &AlterTableAction, parent: &TableDescriptor, only: bool) -> bool {
     use AlterTableAction as Action;
+    let keeps_nullability = |name: &str| only || parent.column_named(name).is_some_and(|it| it.not_null);
     match action {
         Action::AddColumn { if_not_exists, column } => {
             *if_not_exists && parent.column_named(column.name.as_str()).is_some()
@@ -124,12 +125,17 @@ fn keeps_events(action: &AlterTableAction, parent: &TableDescriptor, only: bool)
             | ColumnChange::SetIdentity { .. }
             | ColumnChange::DropIdentity { .. }
             | ColumnChange::Hint(ColumnHint::Options(_) | ColumnHint::ResetOptions(_)) => true,
-            ColumnChange::SetNotNull => only || parent.column_named(name.as_str()).is_some_and(|it| it.not_null),
+            ColumnChange::SetNotNull => keeps_nullability(name.as_str()),
             _ => only,
         },
-        // A primary key gives the rows other keys.
-        Action::AddConstraint(constraint) => matches!(constraint.kind, TableConstraintKind::Unique { .. }),
-        Action::ValidateConstraint { .. }
+        Action::AddConstraint(constraint) => match &constraint.kind {
+            TableConstraintKind::PrimaryKey { columns, .. } => {
+                columns.iter().all(|name| keeps_nullability(name.as_str()))
+            }
+            other => matches!(other, TableConstraintKind::Unique { .. }),
+        },
+        Action::AlterConstraint { .. }
+        | Action::ValidateConstraint { .. }
         | Action::SetOptions(_)
         | Action::ResetOptions(_)
         | Action::OwnerTo(_)
@@ -146,7 +152,6 @@ fn keeps_events(action: &AlterTableAction, parent: &TableDescriptor, only: bool)
         | Action::AttachPartition { .. } => true,
         Action::DropColumn { .. }
         | Action::DropConstraint { .. }
-        | Action::AlterConstraint { .. }
         | Action::Inherit(_)
         | Action::NoInherit(_)
         | Action::DetachPartition { .. }

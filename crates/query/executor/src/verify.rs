@@ -25,8 +25,14 @@ use crate::write::{
     ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion, is_constraint_violation,
 };
 
-/// 23503 unless every row of `table` satisfies the foreign key.
-pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
+/// 23503 unless every row of `table` satisfies the foreign key. With `former`, only the rows that have a parent under that key count.
+pub async fn validate_foreign_key(
+    ctx: &Context,
+    table: &Table,
+    key: &ForeignKeyDescriptor,
+    former: Option<&ForeignKeyDescriptor>,
+) -> SqlResult<()> {
+    let former = former.map(|former| ForeignKey::new(ctx, table, former)).transpose()?;
     let key = ForeignKey::new(ctx, table, key)?;
     let mut scan = Entries::of(ctx, key.child.format.primary());
     // Many rows have the same parent. Their values are compared as stored, because the parent may have another collation.
@@ -39,6 +45,9 @@ pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKey
             key.child.columns.iter().for_each(|column| stored::put(&mut encoded, &row[*column]));
             seen.insert([&Datum::Bytea(encoded[..].into())]).1
         });
+        if let Some(former) = &former {
+            rows = former.rows_with_parent(ctx, rows).await?;
+        }
         key.validate_rows(ctx, &rows).await?;
         if !memory.fits(seen.bytes()) {
             seen.clear();

@@ -169,14 +169,20 @@ pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDes
     if any_row(editor, table, violated).await? { Err(check_violation(editor, table, &check.name)) } else { Ok(()) }
 }
 
-/// Fails with 23503 if a row of `table` lacks its parent.
-pub async fn validate_foreign_key(editor: &Editor<'_>, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
+/// Fails with 23503 if a row of `table` has its parent in the detached partition for which `derived` was derived from `key`.
+pub async fn validate_detachment(
+    editor: &Editor<'_>,
+    table: &Table,
+    key: &ForeignKeyDescriptor,
+    derived: &ForeignKeyDescriptor,
+) -> SqlResult<()> {
     if key.not_enforced {
         return Ok(());
     }
     keep_rows(editor, table);
     let context = editor.cx.host.executor_context(&editor.snapshot())?;
-    executor::verify::validate_foreign_key(&context, table, key).await
+    let former = ForeignKeyDescriptor { parent: None, ..derived.clone() };
+    executor::verify::validate_foreign_key(&context, table, key, Some(&former)).await
 }
 
 /// Fails with 23502 if the column holds a NULL.

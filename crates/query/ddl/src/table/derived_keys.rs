@@ -54,7 +54,7 @@ pub async fn follow_detach(editor: &mut Editor<'_>, parent: &TableDescriptor, de
         remove::all(editor, &ids)?;
         rewrite::abort_stale_writers(editor, table.oid);
         for key in obsolete.into_iter().filter(|key| key.target == detached.oid && table.stores_rows()) {
-            let checked = rewrite::validate_foreign_key(editor, &editor.table(*oid), table.declared_key(key)).await;
+            let checked = rewrite::validate_detachment(editor, &editor.table(*oid), table.declared_key(key), key).await;
             let (child, key) = listed_key(editor.cx.catalog, &table, key);
             checked.map_err(|error| still_referenced(error, detached, child, key))?;
         }

@@ -31,7 +31,7 @@ impl Constraint {
 
 impl DeferredChecks {
     pub(super) fn add(&self, ctx: &Context, constraint: Constraint, work: Work) -> SqlResult<()> {
-        self.push(&ctx.shared.catalog, ctx.reservation(), constraint, work)
+        self.push(ctx.reservation(), constraint, work)
     }
 
     /// Runs the pending checks of unique and exclusion constraints, and removes those that pass. Their guard keys stay
@@ -112,7 +112,7 @@ async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
 /// ALTER TABLE refuses a table with pending events, but a cascading DROP of another object can still remove a column.
 fn check_same_columns(then: &Table, now: &Table) -> SqlResult<()> {
     let layout = |column: &ColumnDescriptor| (column.id, column.ty);
-    if Arc::ptr_eq(then, now) || then.row_columns().map(layout).eq(now.row_columns().map(layout)) {
+    if Arc::ptr_eq(then, now) || then.visible_columns().map(layout).eq(now.visible_columns().map(layout)) {
         return Ok(());
     }
     let message = format!("table \"{}\" was altered while it had pending trigger events", now.name);

@@ -143,7 +143,7 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
             cx.session().block_is(|block| lost.iter().any(|oid| block.deferred.has_pending(*oid)))
         })
     } else {
-        named.into_iter().find(|table| cx.session().block_is(|block| block.deferred.concern(table.oid)))
+        named.into_iter().find(|table| cx.session().block_is(|block| block.deferred.concern(catalog, table.oid)))
     };
     pending.map_or(Ok(()), |table| busy(&table, "it has pending trigger events"))
 }

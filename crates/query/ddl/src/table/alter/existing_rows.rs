@@ -183,7 +183,7 @@ pub(super) async fn check_foreign_keys(editor: &mut Editor<'_>, must_keep_rows: 
             }
             editor.flush().await?;
             let context = editor.cx.host.executor_context(&editor.snapshot())?;
-            executor::verify::validate_foreign_key(&context, &child, key).await?;
+            executor::verify::validate_foreign_key(&context, &child, key, None).await?;
         }
     }
     Ok(())

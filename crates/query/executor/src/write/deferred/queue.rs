@@ -67,8 +67,6 @@ pub(in crate::write) struct Constraint {
 pub(super) struct Event {
     pub constraint: Constraint,
     pub work: Work,
-    /// The partitioned tables above the changed one.
-    ancestors: Vec<Oid>,
     _memory: Reservation,
 }
 
@@ -132,17 +130,9 @@ impl DeferredChecks {
         UncheckedRows(self.0.lock().unchecked.get_or_insert_default().clone())
     }
 
-    pub(super) fn push(
-        &self,
-        catalog: &Catalog,
-        mut memory: Reservation,
-        constraint: Constraint,
-        work: Work,
-    ) -> SqlResult<()> {
+    pub(super) fn push(&self, mut memory: Reservation, constraint: Constraint, work: Work) -> SqlResult<()> {
         memory.grow(size_of::<Event>() + work.bytes())?;
-        let parent_of = |table: &Oid| catalog.table(*table)?.partition_of;
-        let ancestors = std::iter::successors(parent_of(&constraint.changed), parent_of).collect();
-        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, ancestors, _memory: memory }));
+        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, _memory: memory }));
         Ok(())
     }
 
@@ -187,13 +177,10 @@ impl DeferredChecks {
     }
 
     /// Whether a change to this table, or to one of its partitions, has a pending event.
-    pub fn concern(&self, table: Oid) -> bool {
-        self.0
-            .lock()
-            .current
-            .events
-            .iter()
-            .any(|event| event.constraint.changed == table || event.ancestors.contains(&table))
+    pub fn concern(&self, catalog: &Catalog, table: Oid) -> bool {
+        let parent_of = |table: &Oid| catalog.table(*table)?.partition_of;
+        let is_within = |changed: Oid| std::iter::successors(Some(changed), parent_of).any(|it| it == table);
+        self.0.lock().current.events.iter().any(|event| is_within(event.constraint.changed))
     }
 
     /// Whether a check of this constraint is pending, so that rows may violate it for now.

@@ -104,6 +104,20 @@ impl ForeignKey {
         self.check_rows(ctx, rows.iter().collect(), ParentRead::Snapshot).await
     }
 
+    /// The child rows that have a parent at the statement's snapshot.
+    pub async fn rows_with_parent(&self, ctx: &Context, rows: Vec<Row>) -> SqlResult<Vec<Row>> {
+        let parent_key = |row: &Row| self.parent_key(ctx, &self.reference_of(ctx, row).ok()??);
+        let exist = self.parents_exist(ctx, rows.iter().map(parent_key).collect(), ParentRead::Snapshot).await?;
+        Ok(rows.into_iter().zip(exist).filter_map(|(row, exists)| exists.then_some(row)).collect())
+    }
+
+    async fn parents_exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
+        match self.descriptor.period {
+            true => Box::pin(self.are_covered(ctx, &keys, read)).await,
+            false => self.parent.exist(ctx, keys, read).await,
+        }
+    }
+
     async fn check_rows(&self, ctx: &Context, rows: Vec<&Row>, read: ParentRead) -> SqlResult<()> {
         let mut references = Vec::with_capacity(rows.len());
         for row in rows {
@@ -173,10 +187,7 @@ impl ForeignKey {
         for batch in all.chunks(BATCH_ROWS) {
             ctx.yield_if_due().await?;
             let keys: Vec<Option<Row>> = batch.iter().map(&parent_key).collect();
-            let exist = match self.descriptor.period {
-                true => Box::pin(self.are_covered(ctx, &keys, read)).await?,
-                false => self.parent.exist(ctx, keys, read).await?,
-            };
+            let exist = self.parents_exist(ctx, keys, read).await?;
             absent.extend(batch.iter().zip(exist).filter(|(_, exists)| !exists).map(|(values, _)| values.clone()));
         }
         Ok(absent)
