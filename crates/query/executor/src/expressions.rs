@@ -8,6 +8,7 @@ mod sorted_lists;
 use std::ops::Range;
 
 use functions::{Expr, SortKey};
+use planner::plan::expression::{is_row_free, is_volatile, reads_settings};
 use planner::plan::{Node, deeper};
 use sqlstate::SqlResult;
 use types::{Datum, Row};
@@ -247,6 +248,17 @@ impl Predicate {
         Predicate(Projection::new(condition.map(std::slice::from_ref)))
     }
 
+    /// Whether a term without columns could get another value between two rows.
+    pub fn has_changing_one_time_terms(&self) -> bool {
+        self.0.exprs[0].filter_terms().iter().any(|term| is_one_time(term) && reads_settings(term))
+    }
+
+    /// Stops testing the terms that [`Context::passes_one_time_conditions`] has found true.
+    pub fn drop_one_time_terms(&mut self) {
+        let others = self.0.exprs[0].filter_terms().iter().filter(|term| !is_one_time(term));
+        *self = Predicate::new(PlanRef::new(Expr::And(others.cloned().collect())));
+    }
+
     pub async fn holds(&mut self, ctx: &Context, row: &[Datum]) -> SqlResult<bool> {
         self.0.specialise(ctx);
         self.0.evaluator.holds(ctx, &self.0.exprs[0], row).await
@@ -304,4 +316,8 @@ impl Predicate {
         }
         Ok(())
     }
+}
+
+fn is_one_time(term: &Expr) -> bool {
+    is_row_free(term) && !is_volatile(term)
 }

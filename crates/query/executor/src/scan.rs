@@ -150,6 +150,16 @@ impl Scan {
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
+        // A policy is tested for each row, as in PostgreSQL.
+        if let (Some(filter), Some(predicate)) = (&self.node.filter, &mut self.filter)
+            && !self.node.is_protected
+            && predicate.has_changing_one_time_terms()
+        {
+            if !ctx.passes_one_time_conditions(filter).await? {
+                return Ok(State::Done);
+            }
+            predicate.drop_one_time_terms();
+        }
         if ctx.is_large(&self.node)
             && self.lock.is_none()
             && self.demand.rows() == usize::MAX

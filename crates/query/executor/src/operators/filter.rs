@@ -14,6 +14,8 @@ pub struct Filter {
     predicate: Predicate,
     /// The condition, until its terms without columns are known to hold.
     untested: Option<PlanRef<Expr>>,
+    /// The condition may include a policy, all terms of which are tested for each row.
+    is_protected: bool,
     demand: Demand,
     step: Step,
     error: DeferredError,
@@ -25,10 +27,15 @@ impl Filter {
             input: BufferedInput::new(input),
             demand: demand.for_exprs(std::slice::from_ref(&condition)),
             step,
+            is_protected: false,
             untested: Some(condition.clone()),
             predicate: Predicate::new(condition),
             error: DeferredError::default(),
         }
+    }
+
+    pub fn protecting(self, is_protected: bool) -> Filter {
+        Filter { is_protected, ..self }
     }
 }
 
@@ -45,7 +52,9 @@ impl Operator for Filter {
             {
                 return Ok(None);
             }
-            self.untested = None;
+            if self.untested.take().is_some() && !self.is_protected && self.predicate.has_changing_one_time_terms() {
+                self.predicate.drop_one_time_terms();
+            }
             while let Some(mut batch) = self.input.next(ctx, self.demand.rows().min(self.step.rows())).await? {
                 let outcome = self.predicate.retain(ctx, &mut batch).await;
                 if let Some(batch) = self.error.batch(batch, outcome)? {

@@ -142,7 +142,8 @@ fn open_scan(scan: PlanRef<plan::Scan>, scope: &Scope, demand: &Demand, step: St
     };
     match scan.try_map(|scan| scan.filter.as_ref()) {
         Some(filter) if scan.lock.is_none() && (demand.restricts(&filter) || is_stepwise(&filter)) => {
-            Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan, demand)), filter, demand, step))
+            let rows = Box::new(Scan::unfiltered(scan.clone(), demand));
+            Box::new(filter::Filter::new(rows, filter, demand, step).protecting(scan.is_protected))
         }
         _ => {
             let scan = Scan::for_demand(scan, demand).with_step(step).approximating(scope.approximation.clone());
