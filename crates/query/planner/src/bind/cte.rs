@@ -277,8 +277,12 @@ impl Binder<'_> {
         let base = self.open_query(union.left)?;
         let mut fields = base.result_fields().to_vec();
         self.rename(&mut fields, cte)?;
-        for field in &mut fields {
-            *field = new_field(&field.name, settled_type(field.ty));
+        for (field, id) in fields.iter_mut().zip(base.row_ids()) {
+            // An array of a domain has no modifier, although the domain's base type may.
+            let is_of_domain = field.ty.typmod >= 0
+                && self.output_domain(&base, id).and_then(SqlType::element).is_some_and(SqlType::is_domain);
+            *field =
+                new_field(&field.name, settled_type(if is_of_domain { field.ty.with_typmod(-1) } else { field.ty }));
         }
         let traversal = has_traversal(cte).then(|| self.traversal(cte, &fields)).transpose()?;
         let mut right = Cow::Borrowed(union.right);

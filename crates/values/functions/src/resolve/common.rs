@@ -33,7 +33,10 @@ impl Resolver<'_> {
             let is_row = |oid| SqlType::from(oid).is_row();
             match ty {
                 _ if ty == chosen => Ok(chosen),
-                _ if is_row(ty) && is_row(chosen) => Ok(if chosen == SqlType::RECORD.oid { ty } else { chosen }),
+                _ if is_row(ty) && is_row(chosen) => {
+                    let is_wider = ty != SqlType::RECORD.oid && coerces(chosen, ty) && !coerces(ty, chosen);
+                    Ok(if chosen == SqlType::RECORD.oid || is_wider { ty } else { chosen })
+                }
                 _ if self.category(ty) != category => Err((chosen, ty)),
                 _ if !is_preferred(category, chosen) && coerces(chosen, ty) && !coerces(ty, chosen) => Ok(ty),
                 _ => Ok(chosen),
