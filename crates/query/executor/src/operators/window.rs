@@ -129,7 +129,7 @@ struct Window {
 }
 
 impl Window {
-    /// Takes more rows of the input, and computes the values that they decide. Returns false at the end.
+    /// Computes more values, and takes more rows of the input if they are needed for that. Returns false at the end.
     async fn advance(&mut self, ctx: &Context) -> SqlResult<bool> {
         self.failure.clone().map_or(Ok(()), Err)?;
         let offsets = match self.offsets.clone() {
@@ -137,13 +137,15 @@ impl Window {
             None => frame::offsets(ctx, &self.call).await?,
         };
         self.offsets = Some(offsets.clone());
-        if self.partition.is_complete() {
-            debug_assert_eq!(self.position, self.partition.len(), "each row of a partition is returned");
-            self.position = 0;
-            self.progress.clear();
-            self.partition.clear();
+        if !self.progress.values.is_full {
+            if self.partition.is_complete() {
+                debug_assert_eq!(self.position, self.partition.len(), "each row of a partition is returned");
+                self.position = 0;
+                self.progress.clear();
+                self.partition.clear();
+            }
+            self.partition.extend(ctx, &mut self.input).await?;
         }
-        self.partition.extend(ctx, &mut self.input).await?;
         if self.partition.len() == 0 {
             return Ok(false);
         }
@@ -156,10 +158,6 @@ impl Window {
         }
         Ok(true)
     }
-
-    fn value(&self) -> SqlResult<Datum> {
-        Ok(self.progress.values.row(self.position)?[0].clone())
-    }
 }
 
 impl Operator for Window {
@@ -168,10 +166,11 @@ impl Operator for Window {
             ctx.yield_if_due().await?;
             let mut output = Batch::default();
             while !output.is_full() {
-                if self.position < self.progress.values.len() {
-                    output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[self.value()?]]);
+                if let Some(value) = self.progress.values.pop() {
+                    output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[value]]);
                     self.position += 1;
-                } else if !output.is_empty() && (self.partition.needs_input() || self.failure.is_some())
+                } else if !output.is_empty()
+                    && (self.progress.values.is_full || self.partition.needs_input() || self.failure.is_some())
                     || !self.advance(ctx).await?
                 {
                     break;

@@ -1,5 +1,6 @@
 //! The values of a window function for the rows of one partition.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,10 +13,11 @@ use types::{Datum, Row};
 use super::frame::Frames;
 use super::partition::Partition;
 use super::sliding::Sliding;
+use crate::batch::BATCH_BYTES;
 use crate::expressions::Evaluator;
 use crate::operators::aggregate::Transition;
 use crate::spill::{Meter, Spool, SpooledRow};
-use crate::{Batch, Context};
+use crate::{BATCH_ROWS, Batch, Context};
 
 pub struct Functions<'a> {
     pub ctx: &'a Context,
@@ -53,7 +55,7 @@ pub fn passing_args(row: &[Datum]) -> Option<&[Datum]> {
 
 /// What has been computed for the first rows of a partition.
 pub struct Progress {
-    pub values: Spool,
+    pub values: Values,
     /// For an aggregate: the arguments of the rows up to the end of the last frame, and the state after the last value.
     args: Spool,
     state: Option<FrameState>,
@@ -62,13 +64,43 @@ pub struct Progress {
 
 impl Progress {
     pub fn new(meter: &Meter) -> Progress {
-        Progress { values: Spool::new(meter), args: Spool::new(meter), state: None, buckets: None }
+        Progress { values: Values::default(), args: Spool::new(meter), state: None, buckets: None }
     }
 
     pub fn clear(&mut self) {
-        self.values.clear();
+        self.values.computed = 0;
         self.args.clear();
         (self.state, self.buckets) = (None, None);
+    }
+}
+
+/// The values that have been computed and not returned. They are at most a batch, because each may be as large as the partition.
+#[derive(Default)]
+pub struct Values {
+    pending: VecDeque<Datum>,
+    /// The rows of the partition that have got a value.
+    computed: usize,
+    /// The size of the values from the last [`Functions::compute`].
+    bytes: usize,
+    /// That call has stopped at a full batch, so further values may need no more input.
+    pub is_full: bool,
+}
+
+impl Values {
+    fn push(&mut self, value: Datum) {
+        self.computed += 1;
+        self.bytes += value.heap_bytes();
+        self.pending.push_back(value);
+        self.is_full = self.pending.len() >= BATCH_ROWS || self.bytes >= BATCH_BYTES;
+    }
+
+    /// The row to compute next, among the first `rows` of the partition.
+    fn next_row(&self, rows: usize) -> Option<usize> {
+        (!self.is_full && self.computed < rows).then_some(self.computed)
+    }
+
+    pub fn pop(&mut self) -> Option<Datum> {
+        self.pending.pop_front()
     }
 }
 
@@ -92,16 +124,17 @@ struct Accumulated {
 }
 
 impl Functions<'_> {
-    /// Appends the values of further rows, up to the first that depends on an unread row.
+    /// Computes a batch of further values, up to the first that depends on an unread row.
     pub async fn compute(&self, progress: &mut Progress) -> SqlResult<()> {
+        (progress.values.bytes, progress.values.is_full) = (0, false);
         let name = match &self.call.function {
             WindowFunction::Aggregate(aggregate) => return self.aggregate(aggregate, progress).await,
             WindowFunction::Builtin(function) => functions::by_id(*function).map_or("", |entry| entry.name),
         };
-        for row in progress.values.len()..self.partition.len() {
+        while let Some(row) = progress.values.next_row(self.partition.len()) {
             self.ctx.step().await?;
             let Some(value) = self.builtin(name, row, &mut progress.buckets).await? else { break };
-            progress.values.push(self.ctx, [value])?;
+            progress.values.push(value);
         }
         Ok(())
     }
@@ -112,7 +145,7 @@ impl Functions<'_> {
             Some(state) => state,
             none => none.insert(self.first_state(aggregate)?),
         };
-        for row in values.len()..self.partition.len() {
+        while let Some(row) = values.next_row(self.partition.len()) {
             self.ctx.step().await?;
             let Some(frame) = self.frames.frame(self.ctx, row)? else { break };
             self.extend_args(aggregate, args, row, &frame).await?;
@@ -121,7 +154,7 @@ impl Functions<'_> {
                 FrameState::Sliding(sliding) => sliding.value(self.ctx, args, frame).await?,
                 FrameState::Accumulated(known) => self.accumulate(aggregate, args, known, row, frame).await?,
             };
-            values.push(self.ctx, [value])?;
+            values.push(value);
         }
         Ok(())
     }
