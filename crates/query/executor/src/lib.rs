@@ -24,6 +24,7 @@ mod expressions;
 mod hash_key;
 mod host;
 pub mod incremental;
+mod kept_tables;
 pub mod large_objects;
 pub mod large_values;
 mod operator;

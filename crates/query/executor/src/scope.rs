@@ -11,6 +11,7 @@ use crate::approximation::Approximation;
 use crate::batch::Batch;
 use crate::context::Context;
 use crate::demand::Demand;
+use crate::kept_tables::{KeptTables, Loan};
 use crate::operator::BoxOperator;
 use crate::profile::{Profile, Recorder};
 use crate::row_locks::OnNewer;
@@ -23,6 +24,7 @@ use crate::write::StatementWrites;
 pub struct Scope {
     innermost: Option<Arc<Binding>>,
     profile: Option<Profile>,
+    kept_tables: Option<Arc<KeptTables>>,
     /// How many runs of this part of the plan may be open at once, if it is in a batch of subqueries.
     pub(crate) runs: Option<usize>,
     /// Set below a LIMIT that lets vector searches omit rows.
@@ -71,6 +73,18 @@ impl Scope {
 
     pub(crate) fn with_stepping(&self, stepping: Stepping) -> Scope {
         Scope { stepping, ..self.clone() }
+    }
+
+    /// The scope of an input that runs many times.
+    pub(crate) fn repeating(&self) -> Scope {
+        Scope { kept_tables: Some(self.kept_tables.clone().unwrap_or_default()), ..self.clone() }
+    }
+
+    /// The hash table of the root of `plan`, as an earlier run has left it.
+    pub(crate) fn hash_table<T: Send>(&self, plan: &PlanRef) -> Loan<T> {
+        let may_be_stale = || self.stepping.may_change() && plan.nodes().any(Node::reads_settings);
+        let kept = self.kept_tables.as_ref().filter(|_| plan.hashes_invariant && !may_be_stale());
+        kept.map(|tables| tables.borrow(plan)).unwrap_or_default()
     }
 
     /// Whether reading `plan` makes a data-modifying CTE run.

@@ -85,7 +85,7 @@ impl Stepping {
 
     /// The step of the root of `plan`, and the stepping of its inputs. `None` if settings cannot change.
     pub fn enter(&self, plan: &Plan) -> Option<(Step, Stepping)> {
-        if !self.plan.may_change && self.unchanged_for.is_always_all() {
+        if !self.may_change() {
             return None;
         }
         let node = &plan.node;
@@ -123,6 +123,10 @@ impl Stepping {
         if self.may_change_above() && !self.plan.calls_set_config && consumers.any(needs_batches) {
             self.unchanged_for = Demand::default();
         }
+    }
+
+    pub fn may_change(&self) -> bool {
+        self.plan.may_change || self.may_change_above()
     }
 
     pub fn may_change_above(&self) -> bool {

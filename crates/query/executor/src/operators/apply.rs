@@ -34,6 +34,6 @@ pub fn open(
     let outer = OuterRows::new(outer, demand, step);
     match node.kind {
         ApplyKind::Lateral { left_join, .. } => Box::new(LateralJoin::new(outer, subquery, left_join, demand)),
-        _ => Box::new(SubqueryValue::new(outer, subquery, scope.meter(plan))),
+        _ => Box::new(SubqueryValue::new(outer, subquery, scope.hash_table(plan), scope.meter(plan))),
     }
 }

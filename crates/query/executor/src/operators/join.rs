@@ -30,7 +30,8 @@ use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
 use super::virtual_scan;
 use crate::deferred_error::{DeferredError, is_caused_by_row};
 use crate::expressions::Evaluator;
-use crate::operator::BufferedInput;
+use crate::kept_tables::Loan;
+use crate::operator::{BufferedInput, KeyFilters};
 use crate::plan_ref::node_part;
 use crate::scope::Opener;
 use crate::spill::{Meter, WorkMemory};
@@ -50,13 +51,22 @@ pub struct Join {
     demand: Demand,
     step: Step,
     state: State,
+    hashed: Loan<Hashed>,
     probe: Probe,
     error: DeferredError,
 }
 
+/// All right rows, and the filters that their keys make for the left input.
+struct Hashed {
+    table: JoinTable,
+    filters: KeyFilters,
+    _memory: WorkMemory,
+}
+
 enum State {
     NotStarted,
-    InMemory { table: Box<JoinTable>, memory: WorkMemory, sections: Option<Box<Sections>> },
+    Hashed,
+    Merging { table: Box<JoinTable>, memory: WorkMemory, sections: Box<Sections> },
     Partitioned(BoxOperator),
     Spooled(Box<SpooledTable>),
     Done,
@@ -78,7 +88,8 @@ impl Join {
         };
         let left = open_input(plan.input(0), &left_hint, demand)?;
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
-        Ok(Join { left_hint, right_hint, step, ..Join::over(plan, left, right, scope, demand) })
+        let hashed = if right_hint.is_none() { scope.hash_table(plan) } else { Loan::default() };
+        Ok(Join { left_hint, right_hint, step, hashed, ..Join::over(plan, left, right, scope, demand) })
     }
 
     pub fn over(plan: &PlanRef, left: BoxOperator, right: BoxOperator, scope: &Scope, demand: &Demand) -> Join {
@@ -107,6 +118,7 @@ impl Join {
             demand: demand.clone(),
             step: Step::default(),
             state: State::NotStarted,
+            hashed: Loan::default(),
             probe: Probe::default(),
             error: DeferredError::default(),
         }
@@ -114,23 +126,45 @@ impl Join {
 
     /// Reads the right input. Where it can, each input gets the keys of the other as a hint or a filter.
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
+        if !ctx.fast_paths().are_enabled() {
+            self.hashed.abandon();
+        }
+        let state = if self.hashed.table.is_some() { State::Hashed } else { self.read_right(ctx).await? };
+        let Some(Hashed { table, filters, .. }) = self.hashed.table.as_deref() else {
+            self.hashed.abandon();
+            return Ok(state);
+        };
         let spec = &self.spec;
+        if table.rows().is_empty() && spec.node.kind.drops_unmatched_left() && spec.node.left.is_repeatable() {
+            return Ok(State::Done);
+        }
+        for (column, filter) in filters {
+            self.left.restrict(*column, filter);
+        }
+        if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTED_KEYS_MAX) {
+            hint.set(spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?.iter());
+        }
+        Ok(state)
+    }
+
+    async fn read_right(&mut self, ctx: &Context) -> SqlResult<State> {
+        let (spec, is_kept) = (&self.spec, self.hashed.is_kept());
         if let Some(hint) = &self.right_hint
             && let Some(left) = self.left.peek_all(ctx, HINTED_KEYS_MAX).await?
         {
             hint.set(spec.evaluator.batch(ctx, &spec.left_keys, &left).await?.iter());
         }
         let is_whole_input = spec.level == 0;
-        if is_whole_input && self.right_hint.is_none() && self.demand.rows() == usize::MAX {
+        if is_whole_input && !is_kept && self.right_hint.is_none() && self.demand.rows() == usize::MAX {
             let memory = self.left_memory.insert(WorkMemory::new(ctx, &Meter::default()));
             for (column, filter) in read_left_ahead(ctx, spec, &mut self.left, memory).await? {
                 self.right.restrict(column, &filter);
             }
         }
         let mut memory = WorkMemory::new(ctx, &spec.meter);
-        if let Some(mut sections) = Sections::of(spec) {
+        if let Some(mut sections) = Sections::of(spec).filter(|_| !is_kept) {
             return match sections.read(ctx, spec, &mut *self.right, &mut memory).await? {
-                Section::Whole(table) => Ok(State::InMemory { table, memory, sections: Some(Box::new(sections)) }),
+                Section::Whole(table) => Ok(State::Merging { table, memory, sections: Box::new(sections) }),
                 Section::Partial(read) => {
                     drop(memory);
                     Box::pin(self.spill(ctx, read)).await
@@ -164,17 +198,9 @@ impl Join {
                 return Box::pin(self.spill(ctx, table.into_rows())).await;
             }
         }
-        if table.rows().is_empty() && spec.node.kind.drops_unmatched_left() && spec.node.left.is_repeatable() {
-            return Ok(State::Done);
-        }
         table.finish(ctx).await?;
-        for (column, filter) in collector.into_filters() {
-            self.left.restrict(column, &filter);
-        }
-        if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTED_KEYS_MAX) {
-            hint.set(spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?.iter());
-        }
-        Ok(State::InMemory { table: Box::new(table), memory, sections: None })
+        self.hashed.table = Some(Box::new(Hashed { table, filters: collector.into_filters(), _memory: memory }));
+        Ok(State::Hashed)
     }
 
     /// Continues with temporary files. The rows `read` of the right input have been consumed.
@@ -194,16 +220,20 @@ impl Join {
     async fn advance(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         let (spec, probe, condition) = (&self.spec, &mut self.probe, &mut self.condition);
         let (table, memory, sections) = match &mut self.state {
-            State::InMemory { table, memory, sections } => (&mut **table, memory, sections),
+            State::Hashed => {
+                let hashed = self.hashed.table.as_mut().expect("the right input has been hashed");
+                return probe.join(ctx, &spec.node, probe.keys.len(), &mut hashed.table, condition, output).await;
+            }
+            State::Merging { table, memory, sections } => (&mut **table, memory, sections),
             State::Spooled(table) => {
                 return Box::pin(probe.join(ctx, &spec.node, probe.keys.len(), &mut **table, condition, output)).await;
             }
             _ => unreachable!("only a table is probed"),
         };
-        let end = sections.as_ref().map_or(probe.keys.len(), |sections| sections.served(&probe.keys));
-        let Some(sections) = sections.as_mut().filter(|_| probe.position >= end) else {
+        let end = sections.served(&probe.keys);
+        if probe.position < end {
             return probe.join(ctx, &spec.node, end, table, condition, output).await;
-        };
+        }
         match sections.read(ctx, spec, &mut *self.right, memory).await? {
             Section::Whole(next) => *table = *next,
             Section::Partial(read) => {
@@ -218,7 +248,8 @@ impl Join {
     /// Joins left rows until the batch is full or the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         let rows_max = self.step.rows().min(BATCH_ROWS);
-        while output.len() < rows_max && matches!(self.state, State::InMemory { .. } | State::Spooled(_)) {
+        while output.len() < rows_max && matches!(self.state, State::Hashed | State::Merging { .. } | State::Spooled(_))
+        {
             let (spec, probe) = (&self.spec, &mut self.probe);
             if probe.position < probe.keys.len() {
                 probe.output_max = rows_max;
@@ -252,7 +283,9 @@ impl Operator for Join {
         match (column.checked_sub(self.spec.node.left.width()), self.spec.node.kind) {
             (_, JoinKind::Full) | (None, JoinKind::Right) => {}
             (None, _) => self.left.restrict(column, filter),
-            (Some(column), JoinKind::Inner | JoinKind::Right) => self.right.restrict(column, filter),
+            (Some(column), JoinKind::Inner | JoinKind::Right) if !self.hashed.is_kept() => {
+                self.right.restrict(column, filter)
+            }
             (Some(_), _) => {}
         }
     }
@@ -266,13 +299,15 @@ impl Operator for Join {
             let mut output = Batch::default();
             let outcome = self.fill(ctx, &mut output).await;
             let batch = match (self.error.batch(output, outcome)?, &mut self.state) {
-                (None, State::InMemory { table, .. }) => table.unmatched(self.spec.node.left.width()),
+                (None, State::Hashed) => {
+                    self.hashed.table.as_mut().and_then(|it| it.table.unmatched(self.spec.node.left.width()))
+                }
                 (None, State::Spooled(table)) => table.unmatched(self.spec.node.left.width())?,
                 (None, State::Partitioned(joined)) => joined.next(ctx).await?,
                 (batch, _) => batch,
             };
             if batch.is_none() {
-                (self.state, self.left_memory) = (State::Done, None);
+                (self.state, self.left_memory, self.hashed) = (State::Done, None, Loan::default());
             }
             Ok(batch)
         })

@@ -32,7 +32,7 @@ impl Recursive {
         opener: Opener,
         demand: &Demand,
     ) -> Recursive {
-        let (step, scope, demand) = (plan.input(1), scope.clone(), demand.clone());
+        let (step, scope, demand) = (plan.input(1), scope.repeating(), demand.clone());
         let meter = scope.meter(plan);
         Recursive {
             id,

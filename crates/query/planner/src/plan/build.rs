@@ -12,7 +12,7 @@ use crate::statistics::TableStatistics;
 
 impl Plan {
     pub fn new(node: Node, fields: Vec<Field>) -> Plan {
-        Plan { node, fields, ids: Vec::new(), rows: 0.0, cost: 0.0, startup_cost: 0.0 }
+        Plan { node, fields, ids: Vec::new(), rows: 0.0, cost: 0.0, startup_cost: 0.0, hashes_invariant: false }
     }
 
     /// One row without columns: the input of a SELECT without FROM.

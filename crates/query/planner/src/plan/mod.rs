@@ -48,6 +48,8 @@ pub struct Plan {
     pub cost: f64,
     /// The part of `cost` before the first row.
     pub startup_cost: f64,
+    /// The node hashes its second input, which has the same rows in every run of the subqueries and recursions around it.
+    pub hashes_invariant: bool,
 }
 
 /// Copying is recursive and is how plans grow, so it is a checkpoint.

@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 
 use env::FastPath;
-use planner::plan::{ApplyKind, Node};
+use planner::plan::{ApplyKind, Node, Plan, deeper};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
 
@@ -29,6 +29,9 @@ const LOCAL_NODES_MAX: usize = 128;
 
 /// The most parameter values that are copied for a batch.
 const PARAMS_MAX: usize = 1 << 16;
+
+/// Hashing more rows than this for each run costs more than a request of its own.
+const REHASHED_ROWS_MAX: f64 = 2000.0;
 
 pub struct OuterRows {
     input: BoxOperator,
@@ -183,7 +186,7 @@ fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
     let nodes_max = if is_local { LOCAL_NODES_MAX } else { NODES_MAX };
     let fitting = (nodes_max / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
     let width = fitting / subquery.scope.runs.unwrap_or(1);
-    if width < 2 {
+    if width < 2 || keeps_large_table(inner) {
         return 1;
     }
     let largest_scan = inner.nodes().filter_map(Node::scan).map(|scan| scan.bulk_rows()).max();
@@ -194,6 +197,13 @@ fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
         return 1;
     }
     width.min(WIDTH_MAX)
+}
+
+/// A [kept table](crate::kept_tables) serves one run at a time.
+fn keeps_large_table(plan: &Plan) -> bool {
+    let inputs = plan.node.input_list();
+    plan.hashes_invariant && inputs[1].rows > REHASHED_ROWS_MAX
+        || inputs.into_iter().any(|input| deeper(|| keeps_large_table(input)))
 }
 
 /// The context of the run for an outer row; `None` if the row needs no run.

@@ -30,9 +30,9 @@ impl Subquery {
     pub fn new(node: PlanRef<Apply>, evaluator: Evaluator, scope: &Scope, opener: Opener) -> Subquery {
         Subquery {
             inner: node.map(|node| &*node.inner),
+            scope: if node.bindings.is_empty() { scope.clone() } else { scope.repeating() },
             node,
             evaluator,
-            scope: scope.clone(),
             opener,
             started: None,
             ctx: None,

@@ -12,6 +12,7 @@ use super::outer_rows::OuterRows;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
+use crate::kept_tables::Loan;
 use crate::spill::{LastBlock, Meter, Spool};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
 
@@ -26,7 +27,7 @@ pub struct SubqueryValue {
     memo: Option<Memo>,
     is_started: bool,
     /// The rows of an uncorrelated IN or NOT IN subquery.
-    members: Option<Box<Membership>>,
+    members: Loan<Membership>,
     compared: Option<Box<Compared>>,
     meter: Meter,
     error: DeferredError,
@@ -55,14 +56,14 @@ impl Compared {
 }
 
 impl SubqueryValue {
-    pub fn new(outer: OuterRows, subquery: Subquery, meter: Meter) -> SubqueryValue {
+    pub(super) fn new(outer: OuterRows, subquery: Subquery, members: Loan<Membership>, meter: Meter) -> SubqueryValue {
         SubqueryValue {
             outer,
             subquery,
             cached: None,
             memo: None,
             is_started: false,
-            members: None,
+            members,
             compared: None,
             meter,
             error: DeferredError::default(),
@@ -142,13 +143,16 @@ impl SubqueryValue {
         operators: &[FunctionId],
         all: bool,
     ) -> SqlResult<Option<bool>> {
-        if self.members.is_none() && !self.subquery.is_correlated() && Membership::serves(operators, all) {
+        if self.members.table.is_none() && !self.subquery.is_correlated() && Membership::serves(operators, all) {
             let mut inner = self.subquery.open(ctx, outer, &Demand::default()).await?;
             let types = self.subquery.node.inner.types();
             let members = Box::pin(Membership::read(&mut *inner, types, ctx, &self.meter)).await?;
-            self.members = Some(Box::new(members));
+            self.members.table = Some(Box::new(members));
+            if !ctx.fast_paths().are_enabled() {
+                self.members.abandon();
+            }
         }
-        if let Some(members) = &mut self.members {
+        if let Some(members) = &mut self.members.table {
             return Ok(members.contains(ctx, left).await?.map(|found| found != all));
         }
         let mut is_unknown = false;

@@ -2,13 +2,14 @@
 //! step of a recursive query, or in ON CONFLICT DO UPDATE.
 //!
 //! It becomes a CTE above the node that repeats it. Like the subquery, a CTE is computed only when a row needs it.
+//! The joins and IN tests that hash such rows are marked, so that the executor can keep their hash tables.
 
 use sqlstate::SqlResult;
 
-use crate::optimise::analysis::slots::{bound_by, refers_to_slots};
+use crate::optimise::analysis::slots::{bound_by, has_slot, refers_to_slots};
 use crate::optimise::logical::PassContext;
 use crate::plan::write::{ConflictAction, OnConflict, Operation};
-use crate::plan::{ApplyKind, Cte, Node, Plan};
+use crate::plan::{ApplyKind, Cte, JoinKind, Node, Plan};
 
 pub fn share_invariant_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     Sharing::of(|_| true).outside(plan, cx)
@@ -92,21 +93,40 @@ impl Sharing {
             _ => {}
         }
         cx.each_input(plan, |input, cx| self.inside(input, cx))?;
+        let hashed = match &plan.node {
+            // The table of a right or full join records the matches of one run.
+            Node::Join(join) if !join.equal.is_empty() && !matches!(join.kind, JoinKind::Right | JoinKind::Full) => {
+                join.equal.iter().all(|key| !has_slot(&key.right, &self.varying)).then_some(&join.right)
+            }
+            Node::Apply(apply) if matches!(apply.kind, ApplyKind::Compare { .. }) && apply.bindings.is_empty() => {
+                Some(&apply.inner)
+            }
+            _ => None,
+        };
+        plan.hashes_invariant = hashed.is_some_and(|input| {
+            let is_shared = |id| self.ctes.iter().any(|cte| cte.id == id);
+            !plan.node.is_volatile() && input.is_repeatable() && self.is_invariant(input, is_shared)
+        });
         self.varying.truncate(depth);
         Ok(())
     }
 
-    fn share(&mut self, subquery: &mut Plan) {
+    /// The plan may read the visible CTEs, and those for which `may_read` holds.
+    fn is_invariant(&self, plan: &Plan, may_read: impl Fn(usize) -> bool) -> bool {
         let may_vary = |node: &Node| match node {
-            Node::CteScan { id } => !self.visible.contains(id),
+            Node::CteScan { id } => !self.visible.contains(id) && !may_read(*id),
             _ => matches!(node, Node::WorkingTable { .. }),
         };
-        if !(self.is_wanted)(subquery) || subquery.nodes().any(may_vary) || refers_to_slots(subquery, &self.varying) {
+        !plan.nodes().any(may_vary) && !refers_to_slots(plan, &self.varying)
+    }
+
+    fn share(&mut self, subquery: &mut Plan) {
+        if !(self.is_wanted)(subquery) || !self.is_invariant(subquery, |_| false) {
             return;
         }
         let id = self.next_id;
         self.next_id -= 1;
-        let reader = Plan::defining(Node::CteScan { id }, subquery.outputs());
+        let reader = Plan { rows: subquery.rows, ..Plan::defining(Node::CteScan { id }, subquery.outputs()) };
         let name = format!("subquery_{}", usize::MAX - self.next_id);
         self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader), materialized: Some(true) });
     }
