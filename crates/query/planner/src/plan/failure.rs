@@ -215,11 +215,24 @@ pub fn keeps_value(expr: &Expr) -> bool {
             | (T::INT8, T::NUMERIC)
             | (T::FLOAT4, T::FLOAT8)
     );
-    // A modifier shortens or rounds.
-    ty.typmod < 0
+    // Any other modifier shortens or rounds.
+    (ty.typmod < 0 || matches!(**arg, Expr::Column { ty: from, .. } if fits_modifier(from, *ty)))
         && *method != CastMethod::InOut
         && (widens || arg.ty().base() == ty.base())
         && sort_alike(arg.ty().collation, ty.collation)
+}
+
+/// Whether the modifier of `to` leaves every value of `from` as it is.
+fn fits_modifier(from: SqlType, to: SqlType) -> bool {
+    let digits = |ty: SqlType| types::numeric_precision_and_scale(ty.typmod);
+    match from.base() {
+        _ if from.oid != to.oid => false,
+        SqlType::VARCHAR => (0..=to.typmod).contains(&from.typmod),
+        // Six digits are the most, and the default.
+        SqlType::TIMESTAMP | SqlType::TIMESTAMPTZ => to.typmod == 6 || (0..=to.typmod).contains(&from.typmod),
+        SqlType::NUMERIC => digits(from).zip(digits(to)).is_some_and(|(from, to)| from.0 <= to.0 && from.1 == to.1),
+        _ => false,
+    }
 }
 
 /// Removes a written cast that only drops a modifier or a domain. It matters to the binder alone, and would keep an expression

@@ -1,6 +1,6 @@
 //! The canonical form of expressions: constants are folded, AND and OR are flat, and NOT is pushed inwards.
 
-use functions::Expr;
+use functions::{Expr, Quantifier};
 use types::{Datum, FunctionId, SqlType, Volatility, operators};
 
 use super::nulls::is_strict;
@@ -242,6 +242,11 @@ fn negation(arg: &mut Expr) -> Option<Expr> {
         }
         Expr::And(list) => Expr::Or(list.drain(..).map(negated).collect()),
         Expr::Or(list) => Expr::And(list.drain(..).map(negated).collect()),
+        // An index can serve ANY, but not ALL.
+        Expr::AnyAll { operator, quantifier: quantifier @ Quantifier::All, .. } => {
+            (*operator, *quantifier) = (operators::negator(*operator)?, Quantifier::Any);
+            std::mem::replace(arg, none())
+        }
         Expr::Call { function, .. } => {
             *function = operators::negator(*function)?;
             std::mem::replace(arg, none())

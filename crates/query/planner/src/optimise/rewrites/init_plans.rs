@@ -2,8 +2,8 @@
 //! whether any row passes.
 //!
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
-//! `InitPlan` fills before the scan starts. So does the operand in `ORDER BY place <-> (SELECT …)`. Other subqueries stay as they
-//! are, and run only if a row needs them.
+//! `InitPlan` fills before the scan starts. So does the operand in `ORDER BY place <-> (SELECT …)`, and the first key of
+//! `ORDER BY (SELECT NULL), id`. Other subqueries stay as they are, and run only if a row needs them.
 
 use functions::Expr;
 use functions::distance::Distance;
@@ -28,7 +28,7 @@ pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
         *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
     } else if let Node::Sort { input, keys, .. } = &mut plan.node
         && let Some(key) = keys.first()
-        && let Some(subquery) = neighbour_target(input, &key.expr)
+        && let Some(subquery) = sort_operand(input, &key.expr)
     {
         let (slot, value) = hoist(subquery, cx);
         *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
@@ -49,11 +49,15 @@ fn hoist(input: &mut Plan, cx: &mut PassContext<'_>) -> (usize, Plan) {
     (slot, value)
 }
 
-/// The uncorrelated subquery in `plan` from whose value `key` measures the distance of a shape or a vector.
-fn neighbour_target<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> {
+/// The uncorrelated subquery in `plan` that is `key`, or from whose value `key` measures the distance of a shape or a vector.
+fn sort_operand<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> {
     if let Node::Apply(apply) = &plan.node {
         let is_distance = |function| metric(function).is_some() || Distance::of_function(function).is_some();
-        let is_target = matches!(key, Expr::Call { function, .. } if is_distance(*function))
+        let is_constant = matches!(key, Expr::Column { .. })
+            && apply.inner.is_repeatable()
+            && !apply.inner.can_fail()
+            && has_valid_result(apply);
+        let is_target = (is_constant || matches!(key, Expr::Call { function, .. } if is_distance(*function)))
             && matches!(apply.kind, ApplyKind::Scalar)
             && apply.bindings.is_empty()
             && apply.guard.is_none()
@@ -64,7 +68,7 @@ fn neighbour_target<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> 
     let Node::Apply(_) = input.node else { return None };
     let mut key = key.clone();
     Definitions::new(&plan.ids, &exprs[..]).substitute(&mut key);
-    neighbour_target(input, &key)
+    sort_operand(input, &key)
 }
 
 /// Whether `input` is an uncorrelated subquery whose value `condition` tests alone, or needs in a scan.
