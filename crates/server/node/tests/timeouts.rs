@@ -133,6 +133,22 @@ async fn a_slot_whose_creation_times_out_is_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slot_whose_removal_times_out_stays() {
+    let (cluster, observer) = slow_cluster(&["SELECT pg_create_logical_replication_slot('s', 'test_decoding')"]).await;
+    for step in 1..1000 {
+        let client = connect(cluster.node(1)).await;
+        client.batch_execute(&format!("SET statement_timeout = {}", step * DELAY_MS + 2)).await.unwrap();
+        if run(&client, "SELECT pg_drop_replication_slot('s')").await != "57014" {
+            assert_eq!(run(&observer, "SELECT count(*) FROM pg_replication_slots").await, "0");
+            return;
+        }
+        sleep(Duration::from_millis(500)).await;
+        assert_eq!(run(&observer, "SELECT temporary OR active FROM pg_replication_slots").await, "f", "step {step}");
+    }
+    panic!("no timeout was long enough");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_table_lock_whose_request_times_out_ends_with_its_savepoint() {
     let (cluster, observer) = slow_cluster(&["CREATE TABLE t (id int)", "SET lock_timeout = '1s'"]).await;
     // At least one of the nodes does not lead the system range.

@@ -9,7 +9,7 @@ use env::sync::Mutex;
 use keyspace::Timestamp;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, oneshot};
 use txn::TxnOptions;
 use types::{NAME_BYTES_MAX, Oid};
 
@@ -25,6 +25,9 @@ const WAIT_POLL: Duration = Duration::from_millis(100);
 
 /// How often a consumer looks at an active slot again. Releasing one takes a commit, which a client that reconnects can overtake.
 const RELEASE_POLLS: u32 = 10;
+
+/// The lease of a slot that is being dropped. Any session may finish that, because the first one may have lost its node.
+const REMOVAL_LEASE: u64 = 0;
 
 /// The temporary slots of a session, which it holds until it ends.
 #[derive(Default)]
@@ -54,6 +57,9 @@ pub struct NewSlot {
 /// A new slot, and its lease if it is temporary.
 type Created = (Slot, Option<Arc<SlotHold>>);
 
+/// See [`SlotSession::task_permit`].
+type Permit = Result<OwnedSemaphorePermit, AcquireError>;
+
 /// The slots of all databases by name, and the time at which they were read.
 pub async fn list(service: &Service) -> SqlResult<(Vec<Slot>, Timestamp)> {
     let txn = service.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
@@ -77,7 +83,7 @@ impl SlotSession {
         let (session, owned) = (self.clone(), new.clone());
         let store: BoxFuture<'static, SqlResult<Created>> =
             Box::pin(async move { session.store_new(&owned, snapshot).await });
-        let (slot, hold) = self.run_or_undo(store, |service, (slot, _)| Box::pin(delete(service, slot))).await?;
+        let (slot, hold) = self.run_or_undo(store, |service, (slot, _)| Box::pin(delete(service, slot))).await?.0;
         if let Some(hold) = hold {
             self.temporary.0.lock().insert(new.name.clone(), hold);
         }
@@ -114,17 +120,41 @@ impl SlotSession {
             .with_detail(format!("Replication slot \"{}\" may have been created.", new.name)))
     }
 
-    /// With `wait`, it waits for an active slot instead of failing.
+    /// With `wait`, it waits for an active slot instead of failing. A call that is cancelled leaves the slot as it was.
+    ///
+    /// The slot first becomes a temporary one of this session, which can be undone. A task then deletes it, and holds the
+    /// session's permit until it is gone. If that task fails, the slot expires.
     pub async fn drop_slot(&self, name: &str, wait: bool) -> SqlResult<()> {
-        let own = self.temporary.0.lock().get(name).map(|hold| hold.slot().id);
-        let change = |stored: &mut Option<Slot>, now| {
-            let slot = stored.take().ok_or_else(|| missing(name))?;
-            if Some(slot.id) == own { Ok(()) } else { check_free(&slot, now) }
-        };
         let polls = if wait { u32::MAX } else { RELEASE_POLLS };
-        self.when_free(polls, || Box::pin(slot::update(&self.service, name, change))).await?;
-        self.temporary.0.lock().remove(name);
+        let (slot, permit) = self.when_free(polls, || Box::pin(self.try_make_temporary(name))).await?;
+        let (service, hold) = (self.service.clone(), self.temporary.0.lock().remove(name));
+        self.service.env.spawn("replication slot removal", async move {
+            if let Err(error) = delete(service, slot).await {
+                tracing::warn!(%error, "could not delete a dropped replication slot, which will expire");
+            }
+            drop((hold, permit));
+        });
         Ok(())
+    }
+
+    /// Returns the slot as it was before.
+    async fn try_make_temporary(&self, name: &str) -> SqlResult<(Slot, Permit)> {
+        let own = self.temporary.0.lock().get(name).map(|hold| hold.slot().id);
+        let (session, name) = (self.clone(), name.to_owned());
+        let work: BoxFuture<'static, SqlResult<Slot>> = Box::pin(async move {
+            let change = |stored: &mut Option<Slot>, now| {
+                let slot = stored.as_mut().ok_or_else(|| missing(&name))?;
+                let before = slot.clone();
+                if Some(slot.id) != own && slot.holder.as_ref().is_none_or(|holder| holder.lease != REMOVAL_LEASE) {
+                    check_free(slot, now)?;
+                    (slot.is_temporary, slot.holder) =
+                        (true, Some(Holder { lease: REMOVAL_LEASE, ..session.holder(now) }));
+                }
+                Ok(before)
+            };
+            slot::update(&session.service, &name, change).await
+        });
+        self.run_or_undo(work, |service, before| Box::pin(keep(service, before))).await
     }
 
     /// Takes a slot of the session's database for its exclusive use.
@@ -140,7 +170,7 @@ impl SlotSession {
         let (session, name) = (self.clone(), name.to_owned());
         let take: BoxFuture<'static, SqlResult<Arc<SlotHold>>> =
             Box::pin(async move { session.take_lease(&name).await });
-        self.run_or_undo(take, |_, hold| Box::pin(async move { hold.finish().await })).await
+        Ok(self.run_or_undo(take, |_, hold| Box::pin(async move { hold.finish().await })).await?.0)
     }
 
     async fn take_lease(&self, name: &str) -> SqlResult<Arc<SlotHold>> {
@@ -162,12 +192,12 @@ impl SlotSession {
         &self,
         work: BoxFuture<'static, SqlResult<T>>,
         undo: fn(Arc<Service>, T) -> BoxFuture<'static, SqlResult<()>>,
-    ) -> SqlResult<T> {
+    ) -> SqlResult<(T, Permit)> {
         let permit = self.task_permit.clone().acquire_owned().await;
-        let (service, (sender, receiver)) = (self.service.clone(), oneshot::channel::<SqlResult<T>>());
+        let (service, (sender, receiver)) = (self.service.clone(), oneshot::channel::<SqlResult<(T, Permit)>>());
         self.service.env.spawn("replication slot change", async move {
-            let outcome = work.await;
-            let Err(Ok(abandoned)) = sender.send(outcome) else { return };
+            let outcome = work.await.map(|done| (done, permit));
+            let Err(Ok((abandoned, permit))) = sender.send(outcome) else { return };
             if let Err(error) = undo(service, abandoned).await {
                 tracing::warn!(%error, "could not undo a cancelled change of a replication slot");
             }
@@ -218,13 +248,24 @@ impl SlotSession {
     }
 }
 
-/// Deletes a slot whose creation has failed, unless another one has taken its name.
-async fn delete(service: Arc<Service>, created: Slot) -> SqlResult<()> {
+/// Undoes [`SlotSession::try_make_temporary`].
+async fn keep(service: Arc<Service>, before: Slot) -> SqlResult<()> {
     let change = |stored: &mut Option<Slot>, _: Timestamp| {
-        stored.take_if(|slot| slot.id == created.id);
+        if let Some(slot) = stored.as_mut().filter(|slot| slot.id == before.id && !before.is_temporary) {
+            (slot.is_temporary, slot.holder) = (false, None);
+        }
         Ok(())
     };
-    slot::update(&service, &created.name, change).await
+    slot::update(&service, &before.name, change).await
+}
+
+/// Deletes a slot, unless another one has taken its name.
+async fn delete(service: Arc<Service>, known: Slot) -> SqlResult<()> {
+    let change = |stored: &mut Option<Slot>, _: Timestamp| {
+        stored.take_if(|slot| slot.id == known.id);
+        Ok(())
+    };
+    slot::update(&service, &known.name, change).await
 }
 
 fn missing(name: &str) -> SqlError {

@@ -18,7 +18,7 @@ use crate::services::Phase;
 use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};
 use crate::settings::{self, Value};
 use crate::statement::block::Block;
-use crate::statement::replication::{may_use_slots, slot_session, text_style};
+use crate::statement::replication::{end_statement, may_use_slots, slot_session, text_style};
 use crate::statement::{Placement, StatementContext, snapshot, transaction};
 
 /// What a replication connection keeps between commands.
@@ -92,6 +92,7 @@ impl Session {
     }
 
     async fn end_command(&self, outcome: SqlResult<()>, text: &str) -> SqlResult<()> {
+        end_statement(&self.context).await;
         let began_at = self.context.block(|block| block.began_at);
         let phase = if began_at.is_some() { Phase::InTransaction } else { Phase::Idle };
         self.context.state.set_phase(phase, began_at, self.now_micros());
