@@ -45,7 +45,7 @@ impl Generator {
         }
         let other_depth = self.below(depth);
         let (x, y) = (self.query(depth - 1), self.query(other_depth));
-        match self.below(14) {
+        match self.below(15) {
             0 => format!("SELECT * FROM ({x}) x WHERE {}", self.condition()),
             1 => format!("SELECT coalesce(b, 0) AS a, shifted(a + b) AS b, -c AS c FROM ({x}) x"),
             2 => format!("SELECT DISTINCT a % 2 AS a, b, c FROM ({x}) x"),
@@ -53,6 +53,10 @@ impl Generator {
             5 => {
                 let (test, table) = (self.pick(&["EXISTS", "NOT EXISTS"]), self.pick(&TABLES));
                 format!("SELECT * FROM ({x}) x WHERE {test} (SELECT FROM {table} y WHERE x.a = y.b)")
+            }
+            14 => {
+                let (key, table, condition) = (self.pick(&["a", "b", "a, b"]), self.pick(&TABLES), self.condition());
+                format!("SELECT * FROM ({x}) x WHERE ({key}) NOT IN (SELECT {key} FROM {table} WHERE {condition})")
             }
             6..9 => self.aggregation(&x),
             9 => {

@@ -4,6 +4,8 @@
 //! an end.
 
 use columnar::fragment::KeyFilter;
+use functions::Expr;
+use planner::plan::expression::is_volatile;
 use planner::plan::{self, JoinKind, Node};
 use sqlstate::SqlResult;
 use types::Datum;
@@ -26,6 +28,8 @@ pub struct ExistenceJoin {
     /// The right rows so far.
     read: Spool,
     condition: JoinCondition,
+    /// A left row that fails it has no match.
+    left_term: JoinCondition,
     demand: Demand,
     step: Step,
     error: DeferredError,
@@ -54,6 +58,7 @@ impl ExistenceJoin {
             right_demand,
             read: Spool::new(&scope.meter(plan)),
             condition: JoinCondition::new(node.try_map(|join| join.condition.as_ref())),
+            left_term: JoinCondition::new(node.try_map(left_term)),
             demand: demand.clone(),
             step,
             error: DeferredError::default(),
@@ -87,6 +92,9 @@ impl ExistenceJoin {
             if self.condition.holds(ctx, left, right).await? {
                 return Ok(true);
             }
+            if position == 0 && !self.left_term.holds(ctx, left, right).await? {
+                break;
+            }
             position += 1;
         }
         Ok(false)
@@ -103,6 +111,17 @@ impl ExistenceJoin {
         self.right_demand.set(self.read.len());
         Ok(true)
     }
+}
+
+/// The first term of the condition, if the left row alone decides it and the right input may stay unread.
+fn left_term(join: &plan::Join) -> Option<&Expr> {
+    let first = match join.condition.as_ref()? {
+        Expr::And(terms) => terms.first()?,
+        only => only,
+    };
+    let width = join.left.fields.len();
+    let reads_right = first.any(&mut |part| matches!(part, Expr::Column { index, .. } if *index >= width));
+    (!reads_right && !is_volatile(first) && join.right.is_repeatable()).then_some(first)
 }
 
 impl Operator for ExistenceJoin {

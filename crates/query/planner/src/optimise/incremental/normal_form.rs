@@ -9,6 +9,7 @@ use crate::optimise::rewrites::REWRITES;
 use crate::plan::{Append, Node, Plan, SetKind};
 
 pub(super) fn normalise(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.requires_joins = true;
     prepare(plan, cx)?;
     for (_, pass) in REWRITES {
         pass(plan, cx)?;

@@ -23,6 +23,8 @@ pub struct PassContext<'a> {
     pub joined: ColumnSet,
     /// The statement calls `set_config` repeatedly, so a stable expression may have another value for each row.
     pub changes_settings: bool,
+    /// The plan is that of an incremental view, which can maintain a subquery only as a join.
+    pub requires_joins: bool,
     pub sources: Sources,
     pub sensitivity: Sensitivity,
     pub hints: Hints<'a>,
@@ -47,6 +49,7 @@ impl<'a> PassContext<'a> {
             needed,
             joined,
             changes_settings: plan.repeats_set_config(),
+            requires_joins: false,
             sources,
             sensitivity,
             hints,

@@ -3,7 +3,7 @@
 //! ```text
 //! WHERE EXISTS (…), x IN (…)          semi join
 //! WHERE NOT EXISTS (…)                anti join
-//! WHERE x NOT IN (…), x > ALL (…)     anti join, if it is correlated or NOT IN meets no NULL
+//! WHERE x NOT IN (…), x > ALL (…)     anti join, if it is correlated or NOT IN meets no NULL, and in an incremental view
 //! LATERAL (…)                         inner or left join
 //! ```
 //!
@@ -28,10 +28,13 @@ pub use self::uncorrelated::{Link, uncorrelated_form};
 use crate::optimise::analysis::nulls::is_never_null;
 use crate::optimise::analysis::sargs::conditions_of;
 use crate::optimise::analysis::simplify::simplify_expr;
-use crate::optimise::logical::{PassContext, forwards};
-use crate::plan::expression::{boolean, conjunction, conjuncts, is_volatile};
+use crate::optimise::logical::{PassContext, forwards, renew_ids};
+use crate::plan::expression::{boolean, conjunction, conjuncts, is_volatile, map_columns};
 use crate::plan::failure::can_fail_by_row;
 use crate::plan::{Apply, ApplyKind, JoinKey, JoinKind, Node, Plan};
+
+/// The most nodes in a subquery that is copied. Nested subqueries would otherwise triple the plan at each level.
+const COPIED_NODES_MAX: usize = 1000;
 
 pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, decorrelate)?;
@@ -84,9 +87,20 @@ fn semi_join(input: &mut Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Op
     if apply.guard.is_some() || !is_stable_between_rows(apply) {
         return None;
     }
-    let (kind, comparison) = join_for(apply, value)?;
-    let conditions = pull_join_conditions(apply, cx)?.into_iter().chain(comparison);
-    let join = apply.outer.take().joined(kind, apply.inner.take(), conditions);
+    let (kind, comparison) = join_for(apply, value, cx)?;
+    let correlation = pull_join_conditions(apply, cx)?;
+    let join = match comparison {
+        Some(Expr::IsBool { arg, value: Some(false), negated: true })
+            if cx.requires_joins
+                && kind == JoinKind::Anti
+                && correlation.is_empty()
+                && are_hashed(&arg)
+                && apply.inner.nodes().count() <= COPIED_NODES_MAX =>
+        {
+            not_in_joins(apply.outer.take(), apply.inner.take(), *arg, cx)
+        }
+        _ => apply.outer.take().joined(kind, apply.inner.take(), correlation.into_iter().chain(comparison)),
+    };
     let mut remaining = conditions_of(condition).to_vec();
     remaining.remove(position);
     Some(join.forwarding(|_| true).with_column(result, boolean(value)).filtered(remaining))
@@ -106,7 +120,7 @@ fn required_value(condition: &Expr, id: usize) -> Option<bool> {
 }
 
 /// The join that keeps the outer rows for which the subquery has `value`, and its condition apart from the correlation.
-fn join_for(apply: &Apply, value: bool) -> Option<(JoinKind, Option<Expr>)> {
+fn join_for(apply: &Apply, value: bool, cx: &PassContext<'_>) -> Option<(JoinKind, Option<Expr>)> {
     let is_correlated = !apply.bindings.is_empty();
     let (left, functions, all) = match &apply.kind {
         // An uncorrelated EXISTS runs once as it is, and stops at its first row.
@@ -134,15 +148,46 @@ fn join_for(apply: &Apply, value: bool) -> Option<(JoinKind, Option<Expr>)> {
         return Some((JoinKind::Semi, Some(decides)));
     }
     // The other result needs it to be false for every row, which a NULL prevents.
-    let is_never_unknown = conditions_of(&decides).iter().all(|it| it.builtin_function().is_some_and(JoinKey::hashes))
+    let is_never_unknown = are_hashed(&decides)
         && left.iter().all(|operand| is_never_null(operand, &apply.outer))
         && right.iter().all(|column| is_never_null(column, &apply.inner));
     match is_never_unknown {
         true => Some((JoinKind::Anti, Some(decides))),
-        false => is_correlated.then(|| {
-            (JoinKind::Anti, Some(Expr::IsBool { arg: Box::new(decides), value: Some(false), negated: true }))
-        }),
+        false => (is_correlated || cx.requires_joins).then(|| (JoinKind::Anti, Some(is_not_false(decides)))),
     }
+}
+
+/// Whether all terms are equalities that can be join keys. They are unknown only if an operand is NULL.
+fn are_hashed(terms: &Expr) -> bool {
+    conditions_of(terms).iter().all(|term| term.builtin_function().is_some_and(JoinKey::hashes))
+}
+
+fn is_not_false(condition: Expr) -> Expr {
+    Expr::IsBool { arg: Box::new(condition), value: Some(false), negated: true }
+}
+
+/// An anti join on `equal IS NOT FALSE`, which would compare all pairs of rows, as one on `equal` and one for the NULLs of each side.
+fn not_in_joins(mut outer: Plan, inner: Plan, equal: Expr, cx: &mut PassContext<'_>) -> Plan {
+    for side in 0..2 {
+        let operands = conditions_of(&equal).iter().filter_map(|term| match term {
+            Expr::Call { args, .. } => args.get(side),
+            _ => None,
+        });
+        let nullable = operands.filter(|operand| !is_never_null(operand, if side == 0 { &outer } else { &inner }));
+        let nulls: Vec<Expr> = nullable.map(|it| Expr::IsNull { arg: Box::new(it.clone()), negated: false }).collect();
+        if nulls.is_empty() {
+            continue;
+        }
+        let (mut copy, mut terms) = (inner.clone(), [Expr::Or(nulls), is_not_false(equal.clone())]);
+        renew_ids(&mut copy, &mut || cx.new_column());
+        let (old, new) = (inner.outputs(), copy.outputs());
+        for term in &mut terms {
+            map_columns(term, &mut |id| old.iter().position(|it| it.id == id).map_or(id, |position| new[position].id));
+            simplify_expr(term);
+        }
+        outer = outer.joined(JoinKind::Anti, copy, terms);
+    }
+    outer.joined(JoinKind::Anti, inner, [equal])
 }
 
 fn lateral_join(apply: &mut Apply, cx: &mut PassContext<'_>) -> Option<Plan> {
