@@ -75,6 +75,7 @@ pub use self::locks::{Locking, locks_needed, redefines_tables};
 pub use self::online_rewrite::{RewriteStep, rewritten_tables};
 pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;
+pub use self::relation::row_type::catch_up_with_fields;
 pub use self::subscription::{Refresh, refresh_of};
 pub use self::table::temporary::has_commit_actions;
 use self::user_type::{composite, domain, enumeration};

@@ -353,6 +353,28 @@ fn a_table_is_not_restored_under_objects_that_would_misread_its_keys_or_values()
 }
 
 #[test]
+fn a_restored_table_follows_the_changes_of_its_types() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        let tables = "CREATE TYPE pair AS (a int, b int);
+            CREATE TABLE t (p pair DEFAULT ROW(1, 2) CHECK (p <> '(0,0)'::pair));
+            CREATE TABLE indexed (p pair); CREATE INDEX ON indexed ((p IS NOT NULL));
+            CREATE DOMAIN amount AS int; CREATE TABLE amounts (n amount);
+            ALTER DOMAIN amount ADD CONSTRAINT positive CHECK (VALUE > 0) NOT VALID";
+        cluster.run(tables).await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        cluster.run("DROP TABLE t, indexed, amounts").await;
+        cluster.run("ALTER TYPE pair ADD ATTRIBUTE c int; ALTER DOMAIN amount VALIDATE CONSTRAINT positive").await;
+        cluster.run("RESTORE TABLE t FROM 'file:a'").await;
+        assert_eq!(cluster.run("INSERT INTO t DEFAULT VALUES RETURNING p").await, "(1,2,)");
+        assert!(cluster.fails("INSERT INTO t VALUES ('(0,0,)')").await.starts_with("23514"));
+        assert!(cluster.fails("RESTORE TABLE indexed FROM 'file:a'").await.starts_with("42804"));
+        let result = cluster.run("RESTORE TABLE amounts FROM 'file:a'").await;
+        assert!(result.contains("the changed type \"amount\""), "{result}");
+    });
+}
+
+#[test]
 fn the_functions_of_a_restored_table_are_compared_at_any_depth() {
     support::block_on(async {
         let (mut source, _) = two_clusters().await;

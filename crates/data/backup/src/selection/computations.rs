@@ -13,7 +13,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use super::casts::{Cast, casts, definition_of};
-use super::dependencies::{RESTORE_THE_DATABASE, fits, inputs, namesakes, without_oids};
+use super::dependencies::{RESTORE_THE_DATABASE, fits, inputs, is_stricter, namesakes, without_oids};
 use super::lookup::describe;
 use super::oids::Renumbering;
 
@@ -30,22 +30,32 @@ pub(super) fn compare(oids: &Renumbering<'_>, root: &Table, database: Oid) -> Sq
         let conditions = table.checks.iter().map(|check| &check.condition);
         of_rows.extend(generations.chain(conditions).flat_map(StoredExpr::objects));
     }
+    let mut changed = Vec::new();
     for (kind, oid) in oids.source.types_stored_in(root) {
-        if let Some((_, Descriptor::Type(ty))) = oids.source.get(kind, oid)
+        if let Some((_, old)) = oids.source.get(kind, oid)
+            && let Descriptor::Type(ty) = &old
             && let TypeDefinition::Domain(domain) = &ty.kind
         {
             of_rows.extend(domain.checks.iter().flat_map(|check| check.condition.objects()));
+            if namesakes(oids, &old, database).iter().any(|existing| is_stricter(&old, existing)) {
+                changed.push(describe(&old));
+            }
         }
     }
     let (mut keys, mut rows) = (Comparison::new(oids, root, database), Comparison::new(oids, root, database));
     if let Some(name) = keys.first_changed(of_keys) {
-        let message = format!("the table needs {name}, which has another definition than in the backup");
-        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
-            .with_detail("It has computed the keys of an index or of the partitions.")
-            .with_hint(RESTORE_THE_DATABASE));
+        return Err(changed_keys(&name));
     }
-    let of_rows = rows.first_changed(of_rows).map(|name| format!("a check of the rows against the changed {name}"));
+    changed.extend(rows.first_changed(of_rows));
+    let of_rows = changed.iter().map(|name| format!("a check of the rows against the changed {name}"));
     Ok(keys.doubts.iter().map(|it| format!("a check of the keys against {it}")).chain(of_rows).collect())
+}
+
+pub(super) fn changed_keys(name: &str) -> SqlError {
+    let message = format!("the table needs {name}, which has another definition than in the backup");
+    SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
+        .with_detail("It has computed the keys of an index or of the partitions.")
+        .with_hint(RESTORE_THE_DATABASE)
 }
 
 struct Comparison<'a> {

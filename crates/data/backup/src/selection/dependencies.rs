@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, StoredExpr, TableDescriptor,
-    TypeDefinition,
+    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, StoredExpr, Table,
+    TableDescriptor, TypeDefinition,
 };
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, SqlType};
@@ -43,6 +43,15 @@ fn map(oids: &mut Renumbering<'_>, object: ObjectId, old: &Descriptor, existing:
     }
     oids.identify(old.oid(), existing.id());
     Ok(())
+}
+
+/// The mapped row types that have gained fields since the backup.
+pub(super) fn widened_row_types<'c>(oids: &Renumbering<'c>) -> Vec<&'c Table> {
+    let widened = oids.objects().keys().filter_map(|oid| {
+        let (old, new) = oids.source.table(Oid(*oid)).zip(oids.target.table(oids.new_oid(Oid(*oid))))?;
+        (oids.is_existing(new.oid) && columns(new).len() > columns(old).len()).then_some(new)
+    });
+    widened.collect()
 }
 
 pub(super) fn require_extensions(oids: &mut Renumbering<'_>, member: &Descriptor, database: Oid) -> SqlResult<()> {
@@ -106,8 +115,8 @@ pub(super) fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid)
 pub(super) fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
     match (wanted, existing) {
         (Descriptor::Type(old), Descriptor::Type(new)) => {
-            let held_then = conditions(wanted);
-            type_fits(&old.kind, &new.kind) && conditions(existing).iter().all(|it| held_then.contains(it))
+            let held_then = conditions(wanted, false);
+            type_fits(&old.kind, &new.kind) && conditions(existing, false).iter().all(|it| held_then.contains(it))
         }
         (Descriptor::Relation(wanted), Descriptor::Relation(existing)) => {
             wanted.kind_name() == existing.kind_name()
@@ -132,11 +141,17 @@ pub(super) fn without_oids(descriptor: &Descriptor) -> Descriptor {
     descriptor.remapped(&mut |oid| translate(&blanks, oid))
 }
 
+/// True if a domain promises a condition that the values in the backup may violate.
+pub(super) fn is_stricter(old: &Descriptor, existing: &Descriptor) -> bool {
+    let held_then = conditions(old, true);
+    conditions(existing, true).iter().any(|it| !held_then.contains(it))
+}
+
 /// The conditions of a domain.
-fn conditions(descriptor: &Descriptor) -> Vec<StoredExpr> {
+fn conditions(descriptor: &Descriptor, only_valid: bool) -> Vec<StoredExpr> {
     let Descriptor::Type(ty) = without_oids(descriptor) else { return Vec::new() };
     let TypeDefinition::Domain(domain) = &ty.kind else { return Vec::new() };
-    domain.checks.iter().map(|check| check.condition.clone()).collect()
+    domain.checks.iter().filter(|check| check.validated || !only_valid).map(|check| check.condition.clone()).collect()
 }
 
 fn columns(table: &TableDescriptor) -> Vec<(u32, SqlType)> {

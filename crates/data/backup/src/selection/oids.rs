@@ -122,6 +122,11 @@ impl<'c> Renumbering<'c> {
         self.depend_on(existing);
     }
 
+    /// True if `new` is an object of the cluster, to which one of the backup was mapped.
+    pub fn is_existing(&self, new: Oid) -> bool {
+        self.restored.referenced.iter().any(|(_, it)| defining_object(*it) == new)
+    }
+
     pub fn depend_on(&mut self, existing: DescriptorId) {
         self.restored.referenced.insert(existing);
     }
@@ -156,7 +161,7 @@ impl<'c> Renumbering<'c> {
     pub fn finish(self, members: &[Descriptor]) -> Restored {
         let is_new = |oid: Oid| {
             let new = self.objects.get(&defining_object(oid).0);
-            new.is_some_and(|new| !self.restored.referenced.iter().any(|(_, it)| defining_object(*it).0 == *new))
+            new.is_some_and(|new| !self.is_existing(Oid(*new)))
         };
         let comments = self.source.comments().into_iter().filter(|comment| is_new(comment.object));
         let comments: Vec<Descriptor> = comments.map(|comment| Descriptor::Comment(comment.clone())).collect();

@@ -40,11 +40,15 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     named.extend(namesakes::objects((oids.source, root.database), (oids.target, schema.database)));
     oids.retire_missing(&mut named, namesakes::all_objects(oids.source, root.database));
     let stored_oids = StoredOids::find(oids.source, &members, named, oids.is_strict);
+    let (target, widened) = (oids.target, dependencies::widened_row_types(&oids));
     let mut restored = oids.finish(&members);
     for (position, descriptor) in restored.descriptors.iter_mut().enumerate() {
         if let Descriptor::Relation(table) = descriptor {
             let table = Arc::make_mut(table);
             (table.database, table.schema) = (schema.database, homes[position]);
+            if let Some(ty) = widened.iter().find(|ty| !ddl::catch_up_with_fields(target, ty, table)) {
+                return Err(computations::changed_keys(&format!("type \"{}\"", ty.name)));
+            }
         } else if let Descriptor::Statistics(object) = descriptor {
             let object = Arc::make_mut(object);
             (object.database, object.schema) = (schema.database, schema.oid);

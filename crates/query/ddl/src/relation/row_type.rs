@@ -24,6 +24,28 @@ pub fn follow_added_fields(editor: &mut Editor<'_>, relation: Oid) -> SqlResult<
     follow(editor, relation, &fields, None, &BTreeSet::new())
 }
 
+/// Like [`follow_added_fields`], for a table that was defined before `relation` gained fields, and is not in the catalog yet.
+/// Returns false if its index entries or its partitions would differ now.
+pub fn catch_up_with_fields(catalog: &Catalog, relation: &TableDescriptor, table: &mut TableDescriptor) -> bool {
+    let Some(ty) = relation.row_type() else { return true };
+    let fields: Vec<SqlType> = relation.visible_columns().map(|column| column.ty).collect();
+    let change = Change { catalog, ty, fields: &fields, removed: None, own_order: None };
+    let (mut containers, _) = users_of(catalog, relation.oid);
+    if table.visible_columns().filter_map(|it| ObjectId::of_type(it.ty.oid)).any(|it| containers.contains(&it)) {
+        containers.insert(ObjectId::Relation(table.oid));
+    }
+    for (user, is_key, stored) in expressions_of_table(table) {
+        let Ok(mut expr) = stored.to_expr() else { continue };
+        let decides_entries = is_key || matches!(user, ObjectId::Index { .. });
+        if decides_entries && expr.any(&mut |node| depends_on_fields(node, &containers, false)) {
+            return false;
+        }
+        expr.walk_mut(&mut |node| _ = change.adjust(node));
+        *stored = StoredExpr::new(expr);
+    }
+    true
+}
+
 /// Removes the columns among `objects`, which are about to be dropped, from the expressions that remain.
 pub fn follow_dropped_fields(editor: &mut Editor<'_>, objects: &[ObjectId]) -> SqlResult<()> {
     let dropped: BTreeSet<ObjectId> = objects.iter().copied().collect();
