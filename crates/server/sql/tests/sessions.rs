@@ -457,3 +457,23 @@ fn a_pushed_statement_commits_at_a_later_timestamp() {
         assert_eq!(error.state(), "23505");
     });
 }
+
+#[test]
+fn a_parameter_may_have_a_domain_whose_check_calls_a_function() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut session = connect(&server).await;
+        let objects = "CREATE FUNCTION is_odd(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN $1 % 2 = 1; END';
+            CREATE DOMAIN odd AS int CHECK (is_odd(VALUE)); CREATE TABLE t (one odd, many odd[])";
+        run(&mut session, objects).await.unwrap();
+        for (params, expected) in [(["1", "{3}"], None), (["2", "{3}"], Some("23514")), (["1", "{4}"], Some("23514"))] {
+            let mut session = connect(&server).await;
+            session.parse("q", "INSERT INTO t VALUES ($1, $2)", &[]).await.unwrap();
+            let params = params.map(|text| Some(bytes::Bytes::from_static(text.as_bytes()))).to_vec();
+            session.bind("", "q", params, &[]).await.unwrap();
+            let error = session.execute("", 0, &mut Answer::default()).await.err();
+            assert_eq!(error.as_ref().map(SqlError::state), expected);
+            session.close().await;
+        }
+    });
+}

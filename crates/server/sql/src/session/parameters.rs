@@ -1,6 +1,7 @@
 //! Parameter values as Bind brings them.
 
 use bytes::Bytes;
+use functions::PostponedChecks;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, SqlType};
 
@@ -35,9 +36,23 @@ pub fn read_parameters(
     let scope = session.eval_scope();
     let read = |(at, (param, ty)): (usize, (&Option<Bytes>, &SqlType))| {
         let format = formats.get(at).or(formats.first()).copied().unwrap_or(0);
-        param.as_ref().map_or(Ok(Datum::Null), |bytes| read_parameter(at, bytes, format, *ty, &scope.eval()))
+        let Some(bytes) = param else { return Ok(Datum::Null) };
+        without_own_routines(*ty, || read_parameter(at, bytes, format, *ty, &scope.eval()))
     };
     params.iter().zip(types).enumerate().map(read).collect()
+}
+
+/// Skips the checks of a parameter's own domain if they call a routine, which Bind cannot do. The statement runs them
+/// wherever it uses the parameter.
+fn without_own_routines(ty: SqlType, read: impl Fn() -> SqlResult<Datum>) -> SqlResult<Datum> {
+    let own = ty.element().unwrap_or(ty);
+    if !own.is_domain() {
+        return read();
+    }
+    let mut skipped = PostponedChecks::default();
+    let value = skipped.collect(&read)?;
+    // The statement does not check the domains of fields.
+    if skipped.0.iter().all(|(domain, _)| domain.oid == own.oid) { Ok(value) } else { read() }
 }
 
 /// Format 0 is text, 1 is binary.
