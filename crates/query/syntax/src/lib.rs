@@ -33,7 +33,7 @@ use self::grammar::Parser;
 use self::lexer::TokenKind;
 pub use self::normalize::{normalize, statement_id};
 pub use self::position::position;
-pub use self::redact::{is_sensitive, redact};
+pub use self::redact::{QUOTED_BYTES_MAX, abridge, is_sensitive, redact};
 
 /// One statement of a source text.
 #[derive(Clone, Debug)]

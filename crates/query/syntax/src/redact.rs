@@ -6,6 +6,15 @@ use crate::lexer;
 
 const REDACTED: &str = "'[redacted]'";
 
+/// Errors and views show a longer statement [abridged](abridge), because searching it for secrets takes too long.
+pub const QUOTED_BYTES_MAX: usize = 1 << 20;
+
+/// The first words of a statement. They end before its first string literal, so they hold no secret.
+pub fn abridge(text: &str) -> String {
+    let start = &text[..text.floor_char_boundary(200)];
+    format!("{}...", &start[..start.find(['\'', '$']).unwrap_or(start.len())])
+}
+
 /// The text with every string literal replaced, if it [is sensitive](is_sensitive).
 ///
 /// The test is deliberately coarse, because a password can be nested in a `DO` block or be an argument of `format`.
@@ -56,6 +65,7 @@ mod tests {
             "create changefeed for t into 'https://ann:hunter2@example.com'",
         ] {
             assert!(!redact(text).contains("ter2"), "{}", redact(text));
+            assert!(!abridge(text).contains("ter2"), "{}", abridge(text));
         }
     }
 

@@ -67,7 +67,8 @@ impl CallStack {
     pub(super) fn describe(&self, mut context: String) -> String {
         for caller in self.callers.lock().iter().rev() {
             if let Some(id) = caller.fragment {
-                context.extend(["\n", &SqlText::of(&caller.source.function.fragments[id]).describe()]);
+                let line = SqlText::of(&caller.source.function.fragments[id]).describe(&context);
+                context.extend(["\n", &line]);
             }
             context.extend(["\n", &caller.position.describe(&caller.source)]);
         }
@@ -80,6 +81,9 @@ impl Drop for CallerGuard<'_> {
         self.0.callers.lock().pop();
     }
 }
+
+/// A context quotes whole statements up to this size. Each level of a recursion copies it.
+const CONTEXT_BYTES_MAX: usize = 128 << 10;
 
 /// An SQL text as errors quote it.
 #[derive(Clone, Copy)]
@@ -100,14 +104,19 @@ impl<'a> SqlText<'a> {
         SqlText { text, kind: FragmentKind::Statement, prefix: 0 }
     }
 
-    fn describe(&self) -> String {
+    /// The line that follows `context`.
+    fn describe(&self, context: &str) -> String {
+        let abridged = (context.len() + self.text.len() > CONTEXT_BYTES_MAX).then(|| syntax::abridge(self.text));
         let kind = if self.kind == FragmentKind::Expression { "expression" } else { "statement" };
-        format!("SQL {kind} \"{}\"", self.text)
+        format!("SQL {kind} \"{}\"", abridged.as_deref().unwrap_or(self.text))
     }
 
     /// Attributes an error to this text: as its internal query if it has a position, and otherwise in its context.
     pub fn attribute(&self, mut error: SqlError) -> SqlError {
-        let Some(position) = error.0.position.take() else { return error.in_context(self.describe()) };
+        let Some(position) = error.0.position.take() else {
+            let line = self.describe(error.0.context.as_deref().unwrap_or_default());
+            return error.in_context(line);
+        };
         error.0.internal_query = Some(self.text.to_owned());
         error.0.internal_position = Some(position.saturating_sub(self.prefix).max(1));
         error

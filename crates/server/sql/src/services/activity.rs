@@ -75,7 +75,16 @@ impl Activity {
 
     /// The same without passwords, and of a limited size.
     pub fn shown_query(&self) -> String {
+        if self.query().len() > syntax::QUOTED_BYTES_MAX {
+            return syntax::abridge(self.query());
+        }
         truncated(&syntax::redact(self.query()), SHOWN_BYTES_MAX).to_owned()
+    }
+
+    /// `None` for a text that is too long to read for each query of `pg_stat_activity`.
+    pub fn query_id(&self) -> Option<i64> {
+        let text = self.query();
+        (self.query_start.is_some() && text.len() <= syntax::QUOTED_BYTES_MAX).then(|| syntax::statement_id(text))
     }
 
     /// A statement outside a transaction block is a transaction of its own.

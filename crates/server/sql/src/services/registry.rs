@@ -238,7 +238,7 @@ impl SessionView for Registry {
                 state_change: activity.state_change,
                 state: activity.phase.name().to_owned(),
                 query: activity.shown_query(),
-                query_id: activity.query_start.map(|_| syntax::statement_id(activity.query())),
+                query_id: activity.query_id(),
                 transaction: owner.txn.0,
                 advisory_owner: owner.advisory.0,
                 progress: activity.progress,

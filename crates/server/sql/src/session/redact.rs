@@ -8,15 +8,19 @@ const NEAR: &str = " at or near \"";
 pub fn without_secrets(mut error: SqlError, text: &str) -> SqlError {
     let failure = &mut *error.0;
     let statement = failure.internal_query.as_deref().unwrap_or(text);
-    if let Some((message, token)) = failure.message.split_once(NEAR).filter(|_| syntax::is_sensitive(statement)) {
+    let is_long = statement.len() > syntax::QUOTED_BYTES_MAX;
+    if let Some((message, token)) =
+        failure.message.split_once(NEAR).filter(|_| is_long || syntax::is_sensitive(statement))
+    {
         let follows_keyword =
             || statement.to_lowercase().contains(&format!("password {}", token.trim_end_matches('"').to_lowercase()));
         if token.contains(['\'', '$']) || follows_keyword() {
             failure.message = message.to_owned();
         }
     }
-    if let Some(query) = failure.internal_query.as_mut().filter(|query| syntax::is_sensitive(query)) {
-        (*query, failure.internal_position) = (syntax::redact(query).into_owned(), None);
+    if let Some(query) = failure.internal_query.as_mut().filter(|query| is_long || syntax::is_sensitive(query)) {
+        *query = if is_long { syntax::abridge(query) } else { syntax::redact(query).into_owned() };
+        failure.internal_position = None;
     }
     // CONTEXT quotes statements among other text, so it cannot be split into tokens.
     if let Some(context) = failure.context.as_mut().filter(|context| syntax::is_sensitive(context))
