@@ -145,6 +145,57 @@ fn the_past_needs_usage_on_the_schema_of_then_and_now() {
 }
 
 #[test]
+fn a_grant_that_was_revoked_in_between_opens_the_past_again() {
+    block_on(async {
+        const START_MS: u64 = 1_795_233_600_000;
+        let (server, cluster) = cluster(Vec::new()).await;
+        let mut root = connect(&server).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+        execute(&mut root, SETUP).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+        let mut ann = log_in(&server, "ann").await;
+        for (change, expected) in [("REVOKE ALL ON t FROM ann", "42501"), ("GRANT ALL ON t TO ann", "1 2")] {
+            execute(&mut root, change).await;
+            assert_eq!(outcome(&mut ann, "SELECT id FROM t AS OF SYSTEM TIME '-5s'").await, expected);
+        }
+    });
+}
+
+#[test]
+fn a_schema_change_within_a_statement_does_not_undo_a_revocation() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        execute(&mut root, SETUP).await;
+        let definer = "CREATE PROCEDURE p() LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN CREATE TEMP TABLE x (); END'";
+        execute(&mut root, definer).await;
+        let mut ann = log_in(&server, "ann").await;
+        for change in ["CREATE TEMP TABLE x ()", "CALL p()"] {
+            execute(&mut root, "GRANT ALL ON t TO ann").await;
+            execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t").await;
+            execute(&mut root, "REVOKE ALL ON t FROM ann").await;
+            assert_eq!(outcome(&mut ann, &format!("DO 'BEGIN {change}; PERFORM FROM t; END'")).await, "42501");
+            execute(&mut ann, "ROLLBACK").await;
+        }
+    });
+}
+
+#[test]
+fn a_very_long_statement_is_shown_only_up_to_its_first_literal() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        let dynamic = |start: &str| format!("DO $$ BEGIN EXECUTE '{start}, ''a'' ' || repeat(' ', 1 << 20); END $$");
+        let Err(error) = run(&mut root, &dynamic("SELECT 1 / 0")).await else { panic!("it divides by zero") };
+        assert!(error.0.context.is_some_and(|context| context.starts_with("SQL statement \"SELECT 1 / 0, ...\"")));
+        let Err(error) = run(&mut root, &dynamic("SELECT missing")).await else { panic!("it has no such column") };
+        assert!(error.0.internal_query.is_some_and(|query| query == "SELECT missing, ..."));
+        let start = "SELECT query FROM pg_stat_activity WHERE pid = pg_backend_pid() AND state <> ";
+        assert_eq!(outcome(&mut root, &format!("{start}'{}'", " ".repeat(1 << 20))).await, format!("{start}..."));
+    });
+}
+
+#[test]
 fn an_open_transaction_uses_todays_views_and_functions() {
     block_on(async {
         let server = server(Vec::new()).await;

@@ -78,9 +78,14 @@ impl Catalog {
         Some(catalog)
     }
 
-    /// True if [`Catalog::with_privileges_of`] has made this catalog for the other kind of read, whose rules differ.
+    /// True if [`Catalog::with_privileges_of`] has made this catalog.
+    pub fn has_later_privileges(&self) -> bool {
+        self.privileges_version.is_some()
+    }
+
+    /// True if it has done so for the other kind of read, whose rules differ.
     pub fn has_privileges_for_other_read(&self, is_historic: bool) -> bool {
-        self.privileges_version.is_some() && self.is_historic != is_historic
+        self.has_later_privileges() && self.is_historic != is_historic
     }
 
     /// True if the policies of the table, or those that it had in the snapshot, may restrict a role.

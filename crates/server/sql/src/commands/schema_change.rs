@@ -172,7 +172,7 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
         cx.guard(deferred.remove_passing_exclusions(&ctx)).await?;
     }
     let has_queried = cx.session().block_is(|block| block.has_queried);
-    let open = snapshot.open.clone();
+    let (open, had_later_privileges) = (snapshot.open.clone(), snapshot.catalog.has_later_privileges());
     // As in PostgreSQL, DDL acts on the latest state even if the transaction keeps its snapshot for queries.
     let mut reads_latest = None;
     if open.txn.isolation() == Isolation::RepeatableRead && !statement.is_some_and(ddl::runs_query) {
@@ -203,7 +203,7 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
     Box::pin(schema_locks::complete(cx, &open, &outcome)).await.map_err(|error| change.postponed(error))?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
     let catalog = match reads_latest.take().is_some() && has_queried {
-        true => shown_at_snapshot(cx, open.txn.timestamp(), &before, &outcome.catalog).await?,
+        true => shown_at_snapshot(cx, open.txn.timestamp(), &before, &outcome.catalog, had_later_privileges).await?,
         false => outcome.catalog,
     };
     cx.session().set_catalog(Some(catalog));
@@ -235,17 +235,26 @@ fn audit_event(statement: &Ddl) -> audit::Event {
 }
 
 /// The catalog for the queries of a REPEATABLE READ transaction, which continue at its snapshot after a schema change.
+///
+/// The rest of the enclosing statement runs under it too. If that statement had later privileges than the snapshot, it keeps them.
 async fn shown_at_snapshot(
     cx: &StatementContext,
     snapshot: txn::CatalogTimestamp,
     before: &Catalog,
     changed: &Catalog,
+    had_later_privileges: bool,
 ) -> SqlResult<Arc<Catalog>> {
     let then = cx.guard(cx.server().catalogs.at(snapshot, None)).await?;
-    let shown = changed.shown_at(&then);
+    let mut shown = changed.shown_at(&then);
     let detail = match changed.rewritten_since(&then, before) {
         Some(table) => format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name),
-        None if changed.own_changes_fit(&shown, &then) => return Ok(Arc::new(shown)),
+        None if changed.own_changes_fit(&shown, &then) => {
+            if had_later_privileges {
+                let now = Box::pin(cx.guard(cx.server().catalogs.latest(None))).await?;
+                shown = shown.with_privileges_of(&now, false).unwrap_or(shown);
+            }
+            return Ok(Arc::new(shown));
+        }
         None => "A related table or composite type was changed by a concurrent transaction.".to_owned(),
     };
     Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN))

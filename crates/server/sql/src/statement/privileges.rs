@@ -74,9 +74,14 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
         return Ok(catalog);
     }
     let now = Box::pin(cx.guard(catalog_of_privileges(cx, open))).await?;
-    let Some(current) = catalog.with_privileges_of(&now, open.txn.is_historic()).map(Arc::new) else {
+    let Some(mut current) = catalog.with_privileges_of(&now, open.txn.is_historic()).map(Arc::new) else {
         return Ok(catalog);
     };
+    // Only the rights of then and now count, not those that the session has seen in between.
+    if open.txn.is_historic() && catalog.has_later_privileges() {
+        let stored = Box::pin(cx.guard(server.catalogs.to_change(open.txn.timestamp(), Some(&catalog)))).await?;
+        current = stored.with_privileges_of(&now, true).map_or(stored, Arc::new);
+    }
     cx.session.set_catalog(Some(current.clone()));
     Ok(current)
 }
