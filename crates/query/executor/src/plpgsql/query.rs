@@ -138,7 +138,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             let mut query = self.start(statement).await?;
             self.drain(&mut query).await?;
         }
-        let Some(statement) = last else { return into.map_or(Ok(()), |_| Err(returns_no_data())) };
+        let Some(statement) = last else {
+            self.row_count = 0;
+            return into.map_or(Ok(()), |_| Err(returns_no_data()));
+        };
         if statement.is_select_into {
             let message = "EXECUTE of SELECT ... INTO is not implemented";
             let hint = "You might want to use EXECUTE ... INTO or EXECUTE CREATE TABLE ... AS instead.";
