@@ -110,6 +110,7 @@ pub(super) fn user_defined_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
 pub(super) fn attributes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |composite: &Table, column: &ColumnDescriptor| {
         let (ty, size) = (DataType::of(cx, column.declared_type()), Size::of(column.ty));
+        let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
         row! { equal.relation;
             udt_catalog: cx.database_name(),
             udt_schema: cx.schema_name(composite.schema),
@@ -124,6 +125,9 @@ pub(super) fn attributes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
             numeric_precision_radix: size.radix,
             numeric_scale: size.scale,
             datetime_precision: size.fraction,
+            collation_catalog: collation.map(|_| cx.database_name()),
+            collation_schema: collation.map(|(schema, _)| schema),
+            collation_name: collation.map(|(_, name)| name),
             attribute_udt_catalog: cx.database_name(),
             attribute_udt_schema: ty.udt_schema,
             attribute_udt_name: ty.udt_name,
