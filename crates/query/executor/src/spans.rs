@@ -139,11 +139,10 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
                 continue;
             }
             for prefix in index.prefixes_of(&values)? {
-                let span = match &bounds {
-                    Some((interval, column)) => interval.span(prefix, column)?,
-                    None => Span::prefix(prefix.into()),
-                };
-                spans.extend(Some(span).filter(|span| !span.is_empty()));
+                match &bounds {
+                    Some((interval, column)) => interval.add_spans(prefix, column, &mut spans)?,
+                    None => spans.push(Span::prefix(prefix.into())),
+                }
             }
         }
     }

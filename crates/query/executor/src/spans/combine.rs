@@ -4,7 +4,7 @@
 
 use env::Reservation;
 use keyspace::Key;
-use planner::plan::{KeyBound, KeyRanges, Scan, like_prefix};
+use planner::plan::{KeyRanges, Scan};
 use sqlstate::SqlResult;
 use types::Datum;
 
@@ -71,12 +71,13 @@ async fn row_keys(
     Ok(Some(keys))
 }
 
-/// Whether a range is bounded only by a LIKE pattern that begins with a wildcard.
+/// Whether a range is bounded only by a pattern without a fixed prefix.
 async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool> {
     let KeyRanges::Some(ranges) = ranges else { return Ok(false) };
     for range in ranges {
-        if let ([], [KeyBound::Like(pattern)]) = (&range.equal[..], &range.bounds[..])
-            && matches!(ctx.value(pattern, &[]).await?, Datum::Text(pattern) if like_prefix(&pattern).is_empty())
+        if let ([], [bound]) = (&range.equal[..], &range.bounds[..])
+            && let Some(pattern) = bound.pattern()
+            && matches!(ctx.value(pattern, &[]).await?, Datum::Text(pattern) if bound.prefix(&pattern).is_empty())
         {
             return Ok(true);
         }

@@ -3,10 +3,11 @@
 use functions::Expr;
 use keyspace::{Key, Span};
 use types::keys::{self, KeyColumn};
+use types::modules::inet::Inet;
 use types::{Datum, EvalContext, SqlType};
 
 use super::convert::Position;
-use planner::plan::{KeyBound, like_prefix};
+use planner::plan::KeyBound;
 use sqlstate::SqlResult;
 
 /// It never contains NULL.
@@ -15,6 +16,8 @@ pub struct Interval {
     /// Each with whether it is inclusive. All of them hold.
     lower: Vec<(Datum, bool)>,
     upper: Vec<(Datum, bool)>,
+    /// If there are any, only the values within one of these are wanted.
+    pieces: Vec<Interval>,
     pub is_empty: bool,
 }
 
@@ -22,8 +25,10 @@ impl Interval {
     /// The expression of a bound that narrows an interval.
     pub fn operand(bound: &KeyBound) -> Option<&Expr> {
         match bound {
-            KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => Some(value),
-            _ => None,
+            KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Supernets { value, .. } => {
+                Some(value)
+            }
+            _ => bound.pattern(),
         }
     }
 
@@ -41,8 +46,11 @@ impl Interval {
             (_, Datum::Null) => self.is_empty = true,
             (KeyBound::Lower { inclusive, .. }, value) => self.above(position(value), *inclusive),
             (KeyBound::Upper { inclusive, .. }, value) => self.below(position(value), *inclusive),
-            (_, Datum::Text(pattern)) => self.like(&pattern),
-            (_, other) => unreachable!("a LIKE pattern is text, not {other:?}"),
+            (KeyBound::Supernets { with_subnets, .. }, value) => {
+                self.pieces = value.downcast().map(|network| supernets(network, *with_subnets)).unwrap_or_default();
+            }
+            (_, Datum::Text(pattern)) => self.starting_with(bound.prefix(&pattern)),
+            (_, other) => unreachable!("a pattern is text, not {other:?}"),
         }
     }
 
@@ -66,11 +74,24 @@ impl Interval {
         }
     }
 
-    /// `LIKE 'abc%'`: from `abc` up to, but not including, `abd`.
-    pub fn like(&mut self, pattern: &str) {
-        let prefix = like_prefix(pattern);
+    /// For `abc`: from `abc` up to, but not including, `abd`.
+    fn starting_with(&mut self, prefix: String) {
         self.upper.extend(text_after(&prefix).map(|after| (Datum::text(after), false)));
         self.lower.push((Datum::text(prefix), true));
+    }
+
+    /// Adds the parts of [`Interval::span`] that can have wanted values.
+    pub fn add_spans(&self, prefix: Vec<u8>, column: &KeyColumn, spans: &mut Vec<Span>) -> SqlResult<()> {
+        let mut add = |span: Span| spans.extend(Some(span).filter(|span| !span.is_empty()));
+        if self.pieces.is_empty() {
+            return self.span(prefix, column).map(add);
+        }
+        let whole = self.span(prefix.clone(), column)?;
+        for piece in &self.pieces {
+            let piece = piece.span(prefix.clone(), column)?;
+            add(Span::new(piece.start.max(whole.start.clone()), piece.end.min(whole.end.clone())));
+        }
+        Ok(())
     }
 
     /// The keys that begin with `prefix` and go on with a value in the interval.
@@ -93,6 +114,20 @@ impl Interval {
         }
         Ok(Span::new(start, end))
     }
+}
+
+/// One interval for each length of a prefix, because addresses sort by their network, then by that length.
+fn supernets(value: &Inet, with_subnets: bool) -> Vec<Interval> {
+    let piece = |prefix| {
+        let first = Inet { prefix, ..*value }.network();
+        let mut last = first.with_address(first.address | first.host_mask());
+        if with_subnets && prefix == value.prefix {
+            last.prefix = last.width;
+        }
+        let [lower, upper] = [first, last].map(|end| vec![(Datum::custom(end), true)]);
+        Interval { lower, upper, ..Interval::default() }
+    };
+    (0..=value.prefix).map(piece).collect()
 }
 
 /// The first text, in byte order, after all that begin with `prefix`.

@@ -171,7 +171,7 @@ struct Finder<'f, 'e> {
 }
 
 impl Finder<'_, '_> {
-    /// Visits conditions and sort keys. The other expressions cannot change how tables are read.
+    /// Visits conditions, sort keys and the inputs of aggregation. The other expressions cannot change how tables are read.
     fn visit(&mut self, plan: &mut Plan, sorted: &mut ColumnSet) {
         match &mut plan.node {
             Node::Filter { condition, .. } | Node::Join(Join { condition: Some(condition), .. }) => {
@@ -188,6 +188,10 @@ impl Finder<'_, '_> {
                 }
             }
             Node::Sort { keys, .. } => keys.iter().for_each(|key| columns(&key.expr, &mut |id| _ = sorted.insert(id))),
+            Node::Aggregate { keys, aggregates, .. } => {
+                let arguments = aggregates.iter_mut().flat_map(|aggregate| &mut aggregate.args);
+                keys.iter_mut().chain(arguments).for_each(|expr| _ = self.match_keys(expr));
+            }
             Node::Project { exprs, .. } => {
                 let keys = exprs.iter_mut().zip(&plan.ids).filter(|(_, id)| sorted.contains(**id));
                 keys.for_each(|(key, _)| self.branches(key, false));

@@ -131,6 +131,14 @@ pub enum KeyBound {
     },
     /// Texts that begin with the fixed prefix of this LIKE pattern.
     Like(Expr),
+    /// The same for a regular expression.
+    Regex(Expr),
+    StartsWith(Expr),
+    /// The networks that contain or equal the value, and optionally those within it.
+    Supernets {
+        value: Expr,
+        with_subnets: bool,
+    },
     /// A superset of the ranges that are so related to the value. The key part is stored as [`types::range_keys`], and has
     /// no other kind of bound. Of several such bounds only the first is used.
     Range {
@@ -138,6 +146,26 @@ pub enum KeyBound {
         value: Expr,
     },
     NotNull,
+}
+
+impl KeyBound {
+    /// The pattern of a bound that fixes the prefix of a text.
+    pub fn pattern(&self) -> Option<&Expr> {
+        match self {
+            KeyBound::Like(pattern) | KeyBound::Regex(pattern) | KeyBound::StartsWith(pattern) => Some(pattern),
+            _ => None,
+        }
+    }
+
+    /// The prefix that it fixes if its pattern has this value.
+    pub fn prefix(&self, pattern: &str) -> String {
+        match self {
+            KeyBound::Like(_) => like_prefix(pattern),
+            KeyBound::Regex(_) => regex_prefix(pattern).unwrap_or_default().to_owned(),
+            KeyBound::StartsWith(_) => pattern.to_owned(),
+            _ => String::new(),
+        }
+    }
 }
 
 /// How a value of one type is located among the keys of a column of another.
@@ -160,9 +188,11 @@ impl Conversion {
             (T::INT2 | T::INT4 | T::INT8, T::INT2 | T::INT4 | T::INT8)
             | (T::FLOAT4 | T::FLOAT8, T::FLOAT4 | T::FLOAT8)
             | (T::TEXT | T::VARCHAR | T::NAME, T::TEXT | T::VARCHAR | T::NAME)
+            | (T::CIDR, T::INET)
             | (T::OID, T::REGCLASS | T::REGTYPE | T::REGPROC | T::REGPROCEDURE | T::REGNAMESPACE | T::REGROLE) => {
                 Conversion::None
             }
+            (column, T::OID) if column.is_reg() => Conversion::None,
             // A bigint column does not qualify for floats: several bigints equal the same double.
             (T::INT2 | T::INT4 | T::INT8, T::NUMERIC)
             | (T::INT2 | T::INT4, T::FLOAT4 | T::FLOAT8)
@@ -187,6 +217,18 @@ pub fn like_prefix(pattern: &str) -> String {
             Some(plain) => prefix.push(plain),
         }
     }
+}
+
+/// A text that every match of an anchored regular expression begins with.
+fn regex_prefix(pattern: &str) -> Option<&str> {
+    let rest = pattern.strip_prefix('^').filter(|rest| !rest.contains('|'))?;
+    // SIMILAR TO puts one group around its pattern.
+    let group = rest.strip_prefix("(?:").or_else(|| rest.strip_prefix('(')).and_then(|rest| rest.strip_suffix(")$"));
+    let rest = group.filter(|inner| !inner.contains(')')).unwrap_or(rest);
+    let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !" -/:@_".contains(it)).unwrap_or(rest.len());
+    // A quantifier may make the last character optional, also behind a comment in parentheses.
+    let is_optional = rest[end..].starts_with(['*', '+', '?', '{', '(']);
+    Some(&rest[..end.checked_sub(usize::from(is_optional))?])
 }
 
 impl KeyRange {

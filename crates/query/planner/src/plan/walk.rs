@@ -90,7 +90,8 @@ macro_rules! range_exprs {
                     for bound in &$($m)? range.bounds {
                         match bound {
                             KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => $visit(value),
-                            KeyBound::Range { value, .. } => $visit(value),
+                            KeyBound::Regex(value) | KeyBound::StartsWith(value) => $visit(value),
+                            KeyBound::Range { value, .. } | KeyBound::Supernets { value, .. } => $visit(value),
                             KeyBound::NotNull => {}
                         }
                     }

@@ -9,6 +9,7 @@ use crate::sql::{Sql, sql};
 const COMPARISONS: &[&str] = &["=", "=", "=", "<", "<=", ">", ">=", "<>"];
 const PATTERNS: &[&str] =
     &["a%", "ab%", "a", "a_", "%b%", "%", "", "a\\%", "a\\%%", "a %", "é%", "a\u{10FFFF}%", "_b%", "%abc%"];
+const REGEXES: &[&str] = &["^a", "^ab?", "^a|b$", "a(bc)+", "^(ab|a b)$", "[aA]bc", "^é"];
 const CASELESS_PATTERNS: &[&str] = &["x%", "X%", "xY", "%y", "X_"];
 const SEARCHES: &[&str] = &[
     "cat",
@@ -117,8 +118,8 @@ impl Generator<'_> {
                 sql!("({} {} ({}))", left, self.quantifier(), self.array_of(scope, family))
             }
             10..15 if family == Family::Text => {
-                let pattern = sql!("'{}'", self.one_of(PATTERNS));
-                let operator = self.random.pick(&["LIKE", "LIKE", "LIKE", "NOT LIKE", "ILIKE"]);
+                let operator = self.random.pick(&["LIKE", "LIKE", "LIKE", "NOT LIKE", "ILIKE", "~", "^@"]);
+                let pattern = sql!("'{}'", self.one_of(if operator == "~" { REGEXES } else { PATTERNS }));
                 sql!("({} {} {})", left, operator, self.or_parameter(pattern.clone(), "text", pattern.to_string()))
             }
             10 | 11 if family == Family::Citext => {

@@ -4,6 +4,7 @@ use sqlstate::SqlResult;
 use types::convert::FromDatum;
 use types::modules::text_search::query::{Node, Operator, TsQuery};
 use types::modules::text_search::vector::TsVector;
+use types::regular::{self, Options};
 use types::{Datum, EvalContext};
 
 use super::query::{ENTRY_BYTES_MAX, Methods, Query};
@@ -21,6 +22,8 @@ pub(super) const TRIGRAM_METHODS: Methods = Methods {
     strategies: &[
         ("textlike", |pattern, _| Ok(like(FromDatum::from_datum(pattern)?))),
         ("texticlike", |pattern, _| Ok(like(FromDatum::from_datum(pattern)?))),
+        ("textregexeq", |pattern, _| regex(pattern, Options::default())),
+        ("texticregexeq", |pattern, _| regex(pattern, Options::ignoring_case(true))),
         ("texteq", |text, _| {
             Ok(Query::and(trigram::trigrams(FromDatum::from_datum(text)?).into_iter().map(has_trigram)))
         }),
@@ -58,6 +61,11 @@ fn similar(text: &Datum, measure: Measure, ctx: &EvalContext<'_>) -> SqlResult<Q
     let needed = ((trigrams.len() as f64 * threshold) as usize).max(1);
     // Trigrams with leading blanks sort first, and are the least selective.
     Ok(Query::or(trigrams.into_iter().skip(needed - 1).map(has_trigram)))
+}
+
+fn regex(pattern: &Datum, options: Options) -> SqlResult<Query> {
+    let outline = regular::outline(FromDatum::from_datum(pattern)?, options);
+    Ok(outline.map_or(Query::All, |patterns| Query::or(patterns.iter().map(|pattern| like(pattern)))))
 }
 
 /// A word in the pattern is padded on the sides where no wildcard can continue it.

@@ -15,6 +15,7 @@ mod cache;
 mod classes;
 mod matcher;
 mod options;
+mod outline;
 mod parse;
 mod plan;
 mod reason;
@@ -26,6 +27,7 @@ use automaton::{Automaton, Fragment};
 pub use classes::is_alphanumeric;
 pub use matcher::Matcher;
 pub use options::Options;
+pub use outline::outline;
 use plan::Part;
 use reason::{Reason, TOO_COMPLEX};
 

@@ -72,7 +72,9 @@ impl<'e> Formula<'e> {
             }
             Expr::IsBool { arg, value: Some(value), negated: false } => Some(Formula::is(arg, *value)),
             Expr::Not(arg) => Some(Formula::is(arg, false)),
-            Expr::Column { .. } => Some(Formula::is(expr, true)),
+            Expr::Column { .. } | Expr::Cast { .. } | Expr::Coalesce { .. } | Expr::Routine { .. } => {
+                Some(Formula::is(expr, true))
+            }
             _ => None,
         }
     }

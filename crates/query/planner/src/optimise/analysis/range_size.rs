@@ -59,8 +59,12 @@ impl Estimator<'_> {
                 }
             }
             fraction *= of_dependent_columns(scan, &analysed);
-            let windows =
-                if matches!(range.bounds[..], [KeyBound::Range { .. }, ..]) { range_keys::CLASSES } else { 1 };
+            let windows = match range.bounds.first() {
+                Some(KeyBound::Range { .. }) => range_keys::CLASSES,
+                // One for each length of an IPv4 prefix.
+                Some(KeyBound::Supernets { .. }) => 33,
+                _ => 1,
+            };
             let shards = f64::from(shards_with(index, range.equal.len()));
             all_keys += keys;
             size.seeks += keys * shards * f64::from(windows);

@@ -9,7 +9,7 @@ use super::datetimes::without_range_test;
 use super::simplify::simplify_expr;
 use crate::plan::expression::{boolean, constant, is_row_free, is_volatile};
 use crate::plan::failure::{keeps_value, sort_alike};
-use crate::plan::{Conversion, KeyBound, KeyMatch, like_prefix};
+use crate::plan::{Conversion, KeyBound, KeyMatch};
 
 /// One condition on a column, or on a key expression of an index.
 #[derive(Clone, Debug)]
@@ -152,9 +152,7 @@ impl<'t> Keys<'t> {
         match (self.expressions.iter().position(is_same), expr) {
             (Some(position), _) => Some(ColumnId::of_expression(position)),
             (None, Expr::Column { index, .. }) => Some(self.columns[self.ids.iter().position(|id| id == index)?]),
-            (None, Expr::Cast { arg, .. } | Expr::Collate { arg, .. }) if keeps_value(expr) => {
-                self.uncollated_part(arg)
-            }
+            (None, Expr::Cast { arg, .. } | Expr::Collate { arg, .. }) if keeps_key(expr) => self.uncollated_part(arg),
             (None, _) => None,
         }
     }
@@ -266,6 +264,8 @@ impl<'t> Keys<'t> {
         let exact = conversion != Conversion::Widened;
         let lower = |inclusive| SargKind::Bound(KeyBound::Lower { value: value.clone(), inclusive });
         let upper = |inclusive| SargKind::Bound(KeyBound::Upper { value: value.clone(), inclusive });
+        let is_network = value.ty().base() == SqlType::INET;
+        let is_bytewise = value.ty().base() == SqlType::TEXT && sort_alike(collation, Collation::C);
         match operators::conventional(function)?.name {
             "=" if exact => found(column, SargKind::Match(KeyMatch::Value(value.clone())), true),
             "=" => {
@@ -275,23 +275,29 @@ impl<'t> Keys<'t> {
             _ if !sort_alike(collation, value.ty().collation) && value.ty().collation != Collation::DEFAULT => {}
             name @ (">" | ">=") => found(column, lower(name == ">="), exact),
             name @ ("<" | "<=") => found(column, upper(name == "<="), exact),
-            "<<" | "<<=" if self.type_of(column)?.base() == SqlType::INET => {
+            name @ ("~>~" | "~>=~") if is_bytewise => found(column, lower(name == "~>=~"), exact),
+            name @ ("~<~" | "~<=~") if is_bytewise => found(column, upper(name == "~<=~"), exact),
+            name @ (">>" | ">>=" | "&&") if is_network => {
+                let bound = KeyBound::Supernets { value: value.clone(), with_subnets: name == "&&" };
+                found(column, SargKind::Bound(bound), false);
+            }
+            "<<" | "<<=" if is_network => {
                 let first = inet_call("network", vec![value.clone()])?;
                 let whole_mask = constant(Datum::Int4(-1), SqlType::INT4);
                 let last = inet_call("set_masklen", vec![inet_call("broadcast", vec![value.clone()])?, whole_mask])?;
                 found(column, SargKind::Bound(KeyBound::Lower { value: first, inclusive: true }), false);
                 found(column, SargKind::Bound(KeyBound::Upper { value: last, inclusive: true }), false);
             }
-            "~~" if value.ty().base() == SqlType::TEXT
-                && sort_alike(collation, Collation::C)
-                && may_have_prefix(value) =>
-            {
-                found(column, SargKind::Bound(KeyBound::Like(value.clone())), false);
-            }
-            name @ ("^@" | "~") if value.ty().base() == SqlType::TEXT && sort_alike(collation, Collation::C) => {
-                let Expr::Const { value: Datum::Text(text), .. } = value else { return None };
-                let prefix = if name == "~" { regex_prefix(text)? } else { &text[..] };
-                found(column, SargKind::Bound(KeyBound::Like(pattern_for(prefix)?)), false);
+            name @ ("~~" | "~" | "^@") if is_bytewise => {
+                let bound = match name {
+                    "~~" => KeyBound::Like(value.clone()),
+                    "~" => KeyBound::Regex(value.clone()),
+                    _ => KeyBound::StartsWith(value.clone()),
+                };
+                if !matches!(value, Expr::Const { value: Datum::Text(pattern), .. } if bound.prefix(pattern).is_empty())
+                {
+                    found(column, SargKind::Bound(bound), false);
+                }
             }
             _ => {}
         }
@@ -317,10 +323,17 @@ impl<'t> Keys<'t> {
     }
 }
 
+/// Like [`keeps_value`], but includes the casts of types that use the operators of another, which change only the text form.
+fn keeps_key(expr: &Expr) -> bool {
+    let borrows_operators =
+        |from: SqlType, to| (from, to) == (SqlType::CIDR, SqlType::INET) || from.is_reg() && to == SqlType::OID;
+    keeps_value(expr) || matches!(expr, Expr::Cast { arg, ty, .. } if borrows_operators(arg.ty().base(), ty.base()))
+}
+
 /// Strips casts that change neither the value nor its order.
 pub fn without_widening(expr: &Expr) -> &Expr {
     match expr {
-        Expr::Cast { arg, .. } | Expr::Collate { arg, .. } if keeps_value(expr) => without_widening(arg),
+        Expr::Cast { arg, .. } | Expr::Collate { arg, .. } if keeps_key(expr) => without_widening(arg),
         other => other,
     }
 }
@@ -351,31 +364,6 @@ fn is(value: bool) -> SargKind {
 /// Whether one evaluation serves for all rows of a scan.
 pub fn is_scan_constant(expr: &Expr) -> bool {
     is_row_free(expr) && !is_volatile(expr)
-}
-
-fn may_have_prefix(pattern: &Expr) -> bool {
-    match pattern {
-        Expr::Const { value: Datum::Text(pattern), .. } => !like_prefix(pattern).is_empty(),
-        _ => true,
-    }
-}
-
-/// A text that every match of an anchored regular expression begins with.
-fn regex_prefix(pattern: &str) -> Option<&str> {
-    let rest = pattern.strip_prefix('^').filter(|rest| !rest.contains('|'))?;
-    // SIMILAR TO puts one group around its pattern.
-    let group = rest.strip_prefix("(?:").or_else(|| rest.strip_prefix('(')).and_then(|rest| rest.strip_suffix(")$"));
-    let rest = group.filter(|inner| !inner.contains(')')).unwrap_or(rest);
-    let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !" -/:@_".contains(it)).unwrap_or(rest.len());
-    // A quantifier may make the last character optional, also behind a comment in parentheses.
-    let is_optional = rest[end..].starts_with(['*', '+', '?', '{', '(']);
-    Some(&rest[..end.checked_sub(usize::from(is_optional))?])
-}
-
-/// The LIKE pattern for the texts that begin with `prefix`, unless that is empty.
-fn pattern_for(prefix: &str) -> Option<Expr> {
-    let pattern = prefix.replace('\\', "\\\\").replace('%', "\\%").replace('_', "\\_") + "%";
-    (!prefix.is_empty()).then(|| constant(Datum::Text(pattern.into()), SqlType::TEXT))
 }
 
 /// The terms of a simplified condition.

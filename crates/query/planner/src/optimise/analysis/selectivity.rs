@@ -244,7 +244,7 @@ impl<'e> Estimator<'e> {
                     negate(column, symbol == "<>", column.equal_fraction(self.value(value).as_ref()))
                 }
                 (column, symbol @ ("~~" | "!~~"), pattern) => {
-                    let by_prefix = self.of_prefix(column, pattern);
+                    let by_prefix = self.of_prefix(column, &KeyBound::Like(pattern.clone()));
                     let is_prefix =
                         matches!(self.value(pattern), Some(Datum::Text(it)) if *it == like_prefix(&it) + "%");
                     let evaluated = if is_prefix && by_prefix.is_some() { None } else { self.by_evaluation(condition) };
@@ -296,10 +296,10 @@ impl<'e> Estimator<'e> {
         }
     }
 
-    /// The fraction of the values that begin with the fixed prefix of a LIKE pattern.
-    fn of_prefix(self, column: &ColumnStatistics, pattern: &Expr) -> Option<f64> {
-        let Datum::Text(pattern) = self.value(pattern)? else { return None };
-        let prefix = Some(like_prefix(&pattern)).filter(|prefix| !prefix.is_empty())?;
+    /// The fraction of the values that begin with the prefix that a bound fixes.
+    fn of_prefix(self, column: &ColumnStatistics, bound: &KeyBound) -> Option<f64> {
+        let Datum::Text(pattern) = self.value(bound.pattern()?)? else { return None };
+        let prefix = Some(bound.prefix(&pattern)).filter(|prefix| !prefix.is_empty())?;
         let end = column.fraction_below(&Datum::text(format!("{prefix}{}", char::MAX)), true)?;
         Some((end - column.fraction_below(&Datum::text(prefix), false)?).max(column.equal_fraction(None)))
     }
@@ -337,7 +337,11 @@ impl<'e> Estimator<'e> {
             match bound {
                 KeyBound::Lower { value, inclusive } => interval.add(true, below(value, !inclusive)),
                 KeyBound::Upper { value, inclusive } => interval.add(false, below(value, *inclusive)),
-                KeyBound::Like(pattern) => return column.and_then(|it| self.of_prefix(it, pattern)).unwrap_or(BETWEEN),
+                KeyBound::Like(_) | KeyBound::Regex(_) | KeyBound::StartsWith(_) => {
+                    return column.and_then(|it| self.of_prefix(it, bound)).unwrap_or(BETWEEN);
+                }
+                KeyBound::Supernets { with_subnets: true, .. } => return BETWEEN,
+                KeyBound::Supernets { .. } => return column.map_or(EQUALITY, |it| it.equal_fraction(None)),
                 KeyBound::Range { relation, value } => {
                     let known = column.and_then(|it| it.range_fraction(*relation, self.value(value).as_ref()));
                     return known.unwrap_or(EQUALITY);

@@ -27,7 +27,7 @@ use crate::optimise::analysis::selectivity::{key_statistics, table_rows};
 use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::{PassContext, refers_to};
 use crate::plan::index::covers;
-use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
+use crate::plan::{KeyMatch, KeyRange, KeyRanges, Scan};
 
 /// A filtered scan is charged up to this fraction of its range before its first row.
 const HEDGED_FRACTION: f64 = 0.01;
@@ -412,8 +412,8 @@ impl<'g> Generator<'g> {
     }
 }
 
-/// Whether the range is bounded only by a LIKE pattern that is not known yet.
+/// Whether the range is bounded only by a pattern that is not known yet.
 fn may_be_whole(range: &KeyRange) -> bool {
     range.equal.is_empty()
-        && matches!(&range.bounds[..], [KeyBound::Like(pattern)] if !matches!(pattern, Expr::Const { .. }))
+        && matches!(&range.bounds[..], [bound] if bound.pattern().is_some_and(|it| !matches!(it, Expr::Const { .. })))
 }

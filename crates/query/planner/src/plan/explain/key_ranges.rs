@@ -101,6 +101,11 @@ fn range(catalog: Deparser<'_>, names: &[String], range: &KeyRange, outer: &[Str
                 format!("<{} {}", or_equal(*inclusive), expression(catalog, value, outer))
             }
             KeyBound::Like(pattern) => format!("~~ {}", expression(catalog, pattern, outer)),
+            KeyBound::Regex(pattern) => format!("~ {}", expression(catalog, pattern, outer)),
+            KeyBound::StartsWith(prefix) => format!("^@ {}", expression(catalog, prefix, outer)),
+            KeyBound::Supernets { value, with_subnets } => {
+                format!("{} {}", if *with_subnets { "&&" } else { ">>=" }, expression(catalog, value, outer))
+            }
             KeyBound::Range { relation, value } => {
                 format!("{} {}", relation.symbol(), expression(catalog, value, outer))
             }
