@@ -31,6 +31,8 @@ pub struct Environment<'a> {
     pub(super) session: Option<EvalContext<'a>>,
     /// The arguments of [`Environment::fix_literals_in`].
     pub(super) literal_context: Option<(EvalContext<'a>, bool)>,
+    /// The argument of [`Environment::match_indexes_in`].
+    pub(super) index_context: Option<EvalContext<'a>>,
 }
 
 /// Rows that the caller supplies under a name, such as a trigger's transition table.
@@ -63,6 +65,7 @@ impl<'a> Environment<'a> {
             is_unbound_view: false,
             session: None,
             literal_context: None,
+            index_context: None,
         }
     }
 
@@ -100,6 +103,11 @@ impl<'a> Environment<'a> {
     /// Reads the literals of [`super::Bound::has_dependent_literals`] at once, in this context and with this value of `array_nulls`.
     pub fn fix_literals_in(self, context: EvalContext<'a>, array_nulls: bool) -> Environment<'a> {
         Environment { literal_context: Some((context, array_nulls)), ..self }
+    }
+
+    /// Reads the literals of an ON CONFLICT target in this context. The plan is then valid only under its settings.
+    pub fn match_indexes_in(self, context: EvalContext<'a>) -> Environment<'a> {
+        Environment { index_context: Some(context), ..self }
     }
 
     /// `check` fails once the statement is cancelled or has timed out. The binder calls it for each query and join.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use catalog::quote::split_name;
-use catalog::{Referent, StoredExpr, StoredQuery};
+use catalog::{Referent, StoredExpr, StoredQuery, Table};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
@@ -12,8 +12,9 @@ use types::{
     CastMethod, DateOrder, DateStyle, Datum, EvalContext, Numeric, Oid, Settings, SqlType, Volatility, WithDefinitions,
 };
 
-use super::Binder;
 use super::coerce::{cast, with_modifier};
+use super::{Binder, Bound};
+use crate::plan::{Node, Plan, deeper};
 
 /// `42`, `4200000000`, `4.2`: the smallest of int4, int8 and numeric that holds it, as PostgreSQL has it.
 pub(super) fn number(digits: &str) -> Expr {
@@ -75,8 +76,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let own_position = self.literals.positions.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
-        // The modifier of an interval affects how its text is parsed. Other modifiers apply to the parsed value.
-        let ty = if to.oid == SqlType::INTERVAL.oid { to } else { to.base() };
+        let ty = parsed_as(to);
         let stored_at = |at: ast::At| match self.referent(at) {
             Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => Some(stored),
             _ => None,
@@ -195,6 +195,58 @@ impl Binder<'_> {
             _ => expr,
         }
     }
+}
+
+/// The modifier of an interval affects how its text is parsed. Other modifiers apply to the parsed value.
+fn parsed_as(to: SqlType) -> SqlType {
+    if to.oid == SqlType::INTERVAL.oid { to } else { to.base() }
+}
+
+impl Bound {
+    /// Reads the literals that may have to match a constant in an index or in a child table's check, as in
+    /// `valid_to = 'infinity'`. The plan is then valid only under the settings of `context`.
+    pub fn read_indexed_literals(&mut self, context: &EvalContext<'_>) {
+        fn visit(plan: &mut Plan, context: &EvalContext<'_>) {
+            plan.node.exprs_mut(&mut |expr| read_deferred(expr, context));
+            plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| visit(input, context)));
+        }
+        let has_constant =
+            |expr: Expr| expr.any(&mut |part| matches!(part, Expr::Const { ty, .. } if needs_only_settings(*ty)));
+        let has_constants = |table: &Table| {
+            let mut stored = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
+            // The checks of children are not known yet.
+            table.had_children && table.partition_scheme().is_none()
+                || stored.any(|it| it.to_expr().is_ok_and(has_constant))
+        };
+        if self.plan.nodes().filter_map(Node::scan).any(|scan| has_constants(&scan.table)) {
+            visit(&mut self.plan, context);
+        }
+    }
+}
+
+/// Reads the literals that [`Binder::typed_literal`] has left to a cast, unless they depend on the clock or the catalog.
+pub(super) fn read_deferred(expr: &mut Expr, context: &EvalContext<'_>) {
+    expr.walk_mut(&mut |part| {
+        if let Expr::Cast { arg, ty: to, explicit, .. } = part
+            && let Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN } = &**arg
+            && needs_only_settings(*to)
+            && !reads_clock(text)
+            // The cast reports an error in the text.
+            && let Ok(value) = Datum::parse(text, parsed_as(*to), context)
+            && !value.is_addition()
+        {
+            let written = if *explicit { CastContext::Explicit } else { CastContext::Implicit };
+            *part = with_modifier(Expr::Const { value, ty: parsed_as(*to) }, *to, written);
+        }
+    });
+}
+
+/// Whether the input function of a type may read settings, but not the catalog. That of `timetz` also reads today's offset.
+fn needs_only_settings(ty: SqlType) -> bool {
+    let ty = ty.element().unwrap_or(ty).base();
+    is_time(ty) && ty != SqlType::TIMETZ
+        || ty == SqlType::MONEY
+        || ty.entry().is_some() && types::range_keys::is_range(ty)
 }
 
 /// Whether an input function has refused the text itself. Other errors may come from the lack of a session: a field may

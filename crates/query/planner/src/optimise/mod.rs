@@ -28,6 +28,7 @@ use functions::Expr;
 use sqlstate::SqlResult;
 
 use self::analysis::selectivity::Sources;
+pub(crate) use self::analysis::simplify::simplify_expr;
 pub use self::candidates::IndexCandidate;
 use self::finish::FINISH;
 pub use self::hints::Hints;
@@ -125,6 +126,6 @@ fn find_statistics(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
 /// Whether `predicate` is known to be true for every row for which all of `known` are.
 pub fn implies(known: &[Expr], predicate: &Expr) -> bool {
     let (mut known, mut predicate) = (known.to_vec(), predicate.clone());
-    known.iter_mut().chain([&mut predicate]).for_each(analysis::simplify::simplify_expr);
+    known.iter_mut().chain([&mut predicate]).for_each(simplify_expr);
     analysis::implication::implies(&known, &predicate)
 }

@@ -247,7 +247,8 @@ fn bind_and_optimise(
         }
         None => environment,
     };
-    let mut bound = bind::bind(statement, environment)?;
+    let mut bound = bind::bind(statement, environment.match_indexes_in(scope.eval()))?;
+    bound.read_indexed_literals(&scope.eval());
     if settings.restricts_views {
         refuse_user_views(&bound.tables)?;
     }

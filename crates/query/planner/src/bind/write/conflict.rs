@@ -12,10 +12,11 @@ use types::{EvalContext, SqlType};
 use super::target::Target;
 use crate::bind::Binder;
 use crate::bind::columns::Positions;
+use crate::bind::literal::read_deferred;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
-use crate::optimise::{implies, with_values};
+use crate::optimise::{implies, simplify_expr, with_values};
 use crate::plan::expression::conjuncts;
 use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
 use crate::plan::{Field, Node};
@@ -163,7 +164,11 @@ impl Binder<'_> {
             Ok((keys, conjuncts(binder.condition(condition, "WHERE", written.at)?)))
         })?;
         positions.resolve(keys.iter_mut().chain(&mut known));
-        keys.iter_mut().chain(&mut known).for_each(|it| it.walk_mut(&mut crate::plan::failure::remove_neutral_cast));
+        let context = self.environment.index_context.unwrap_or(EvalContext::detached());
+        for expr in keys.iter_mut().chain(&mut known) {
+            expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
+            read_deferred(expr, &context);
+        }
         let classes = items.iter().map(|item| self.operator_class(item)).collect::<SqlResult<Vec<_>>>()?;
         let (mut arbiters, mut has_parameters) = (Vec::new(), false);
         for term in &mut known {
@@ -237,8 +242,7 @@ fn has_keys(
         }
     };
     let parts = index.columns.iter().map(as_expr).collect::<SqlResult<Vec<_>>>()?;
-    let is_in =
-        |list: &[Expr], expr: &Expr| list.iter().any(|other| without_collation(other).same_as(without_collation(expr)));
+    let is_in = |list: &[Expr], expr: &Expr| list.iter().any(|other| canonical(other).same_as(&canonical(expr)));
     let is_part = |(key, class): (&Expr, &Option<&OperatorClass>)| {
         parts.iter().zip(&index.columns).any(|(value, part)| {
             let collation = part.collation.unwrap_or_else(|| value.ty().collation.oid());
@@ -254,11 +258,11 @@ fn has_keys(
     Ok(parts.iter().all(|part| is_in(keys, part)) && keys.iter().zip(classes).all(is_part))
 }
 
-fn without_collation(expr: &Expr) -> &Expr {
-    match expr {
-        Expr::Collate { arg, .. } => arg,
-        other => other,
-    }
+/// A key in its simplest form, without its collation.
+fn canonical(expr: &Expr) -> Expr {
+    let mut expr = Expr::clone(if let Expr::Collate { arg, .. } = expr { arg } else { expr });
+    simplify_expr(&mut expr);
+    expr
 }
 
 fn has_implied_predicate(table: &Table, index: &IndexDescriptor, known: &[Expr]) -> SqlResult<bool> {
