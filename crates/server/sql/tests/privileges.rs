@@ -145,6 +145,14 @@ fn the_past_needs_usage_on_the_schema_of_then_and_now() {
 }
 
 #[test]
+fn a_function_in_a_closed_schema_is_not_found_by_its_old_name() {
+    let before = "CREATE FUNCTION f() RETURNS int RETURN 7; CREATE VIEW v AS SELECT f(); GRANT SELECT ON v TO ann";
+    let close = "ALTER FUNCTION f SET SCHEMA closed";
+    assert_eq!(outcome_in_the_past(before, close, "SELECT f() FROM t"), "42883");
+    assert_eq!(outcome_in_the_past(before, close, "SELECT f FROM v"), "7");
+}
+
+#[test]
 fn a_grant_that_was_revoked_in_between_opens_the_past_again() {
     block_on(async {
         const START_MS: u64 = 1_795_233_600_000;

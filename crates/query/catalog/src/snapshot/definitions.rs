@@ -333,9 +333,9 @@ impl ExprDefinitions for CatalogDefinitions<'_> {
         for schema in self.schemas(schema) {
             found.extend(built_in.iter().filter(|entry| self.is_in(schema, entry.extension)).map(Function::BuiltIn));
             if schema != PG_CATALOG {
-                found.extend(
-                    self.catalog.routines_in(schema, name).into_iter().map(|routine| self.user_function(routine)),
-                );
+                let mut routines = self.catalog.routines_in(schema, name);
+                routines.retain(|routine| self.catalog.is_found_by_old_name(self.path, routine.oid));
+                found.extend(routines.into_iter().map(|routine| self.user_function(routine)));
             }
         }
         // A program for PostgreSQL 15 may define what later versions have built in. Its calls keep their meaning.
