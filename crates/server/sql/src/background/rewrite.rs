@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::builtin;
+use env::BoxFuture;
 use jobs::{Job, JobKind};
 use keyspace::cluster_version::V8;
 use prost::Message;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, Table};
+use env::BoxFuture;
 use jobs::{Control, INCREMENTAL_VIEW, Job, JobError, JobKind, JobState, NewJob, ProtectionScope, protection_owner};
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
