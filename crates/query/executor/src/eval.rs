@@ -5,7 +5,7 @@
 
 mod effectful;
 
-use functions::Expr;
+use functions::{Expr, PostponedChecks};
 use planner::plan::expression::{is_row_free, is_volatile};
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, FunctionId, Row};
@@ -33,6 +33,28 @@ impl Context {
         } else {
             Ok(expr.eval(row, &self.eval())?)
         }
+    }
+
+    /// Makes a synchronous call of `function`, and then runs the checks that it has postponed.
+    pub(crate) async fn call_builtin<T>(
+        &self,
+        function: FunctionId,
+        call: impl FnOnce() -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        if !PostponedChecks::arise_in(function) {
+            return call();
+        }
+        let mut checks = PostponedChecks::default();
+        let result = checks.collect(call)?;
+        self.run_postponed(checks).await?;
+        Ok(result)
+    }
+
+    pub async fn run_postponed(&self, checks: PostponedChecks) -> SqlResult<()> {
+        for (domain, values) in checks.0 {
+            Box::pin(effectful::check_domain(self, &domain, &values)).await?;
+        }
+        Ok(())
     }
 
     /// See [`Expr::holds`].

@@ -36,6 +36,23 @@ fn a_violated_constraint_names_the_lines_of_its_batch() {
     });
 }
 
+#[test]
+fn the_domain_of_a_field_can_call_a_routine() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        // A volatile check makes COPY read single lines.
+        let schema = "CREATE FUNCTION ok(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN $1 > 0; END'; \
+                      CREATE DOMAIN positive AS int CHECK (ok(VALUE)); CREATE TYPE item AS (n positive); \
+                      CREATE TABLE batched (a item); CREATE TABLE single (a item CHECK (ok(1)))";
+        run(&mut session, schema).await.unwrap();
+        for table in ["batched", "single"] {
+            copy_in(&mut session, table, "(1)\n(2)\n").await.unwrap();
+            let error = copy_in(&mut session, table, "(1)\n(0)\n").await.unwrap_err();
+            assert_eq!(error.state(), sqlstate::CHECK_VIOLATION);
+        }
+    });
+}
+
 /// Sends `data` in messages of `size` bytes.
 async fn copy_in_pieces(session: &mut Session, data: &str, size: usize) -> SqlResult<()> {
     let copy_in = data.as_bytes().chunks(size).map(bytes::Bytes::copy_from_slice).collect();

@@ -35,6 +35,7 @@ pub use modules::text_search::{Dictionary, LexemeCounts, Rewriter, document_vect
 pub use native::{Call, ScalarFn};
 pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays};
 pub use tree::{
-    Aggregate, Domain, DomainCheck, Expr, FieldUse, Quantifier, Routine, SliceBounds, SortKey, UserAggregate, codec,
+    Aggregate, Domain, DomainCheck, Expr, FieldUse, PostponedChecks, Quantifier, Routine, SliceBounds, SortKey,
+    UserAggregate, codec,
 };
 pub use types::procs::{ArgMode, FunctionEntry, FunctionKind, Volatility, all, by_id, by_name};

@@ -3,7 +3,7 @@
 use std::task::Poll;
 
 use env::BoxFuture;
-use functions::{Domain, Expr, Volatility};
+use functions::{Domain, Expr, PostponedChecks, Volatility};
 use planner::plan::deeper;
 use sqlstate::SqlResult;
 use types::{ArrayValue, Datum, FunctionId, SqlType};
@@ -18,7 +18,9 @@ pub fn may_wait(expr: &Expr) -> bool {
             // Only this evaluator charges the results for an array's elements to the statement.
             Expr::Routine { .. } | Expr::Let { each_element: true, .. } => true,
             Expr::Call { function, args, .. } => {
-                function_may_wait(*function) || may_describe_large_object(*function, args)
+                function_may_wait(*function)
+                    || PostponedChecks::arise_in(*function)
+                    || may_describe_large_object(*function, args)
             }
             Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
             _ => false,
@@ -76,7 +78,8 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                     return call.await;
                 }
                 let args = args.iter().enumerate().map(|(index, arg)| Expr::Column { index, ty: arg.ty() }).collect();
-                Ok(Expr::Call { function: *function, args, ty: *ty }.eval(&values, &ctx.eval())?)
+                let call = Expr::Call { function: *function, args, ty: *ty };
+                ctx.call_builtin(*function, || call.eval(&values, &ctx.eval())).await
             }
             Expr::And(args) => connective(ctx, args, row, false).await,
             Expr::Or(args) => connective(ctx, args, row, true).await,
@@ -148,7 +151,7 @@ async fn connective(ctx: &Context, args: &[Expr], row: &[Datum], decisive: bool)
     Ok(result)
 }
 
-async fn check_domain(ctx: &Context, domain: &Domain, values: &[Datum]) -> SqlResult<()> {
+pub async fn check_domain(ctx: &Context, domain: &Domain, values: &[Datum]) -> SqlResult<()> {
     for value in values {
         domain.check_not_null(value)?;
         for check in &domain.checks {

@@ -93,7 +93,8 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
         }
         Callee::Builtin(function) if set_returning::is_native(*function) => {
             let args: Vec<&Datum> = args.iter().collect();
-            return set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args);
+            let call = || set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args);
+            return ctx.call_builtin(*function, call).await;
         }
         Callee::Builtin(function) => match host.call_blocking(ctx, *function, &args) {
             Some(running) => rows_of_array(running.await?),

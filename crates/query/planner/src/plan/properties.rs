@@ -58,11 +58,14 @@ impl Plan {
         self.calls_volatile_routine() || self.any_expr(reads_last_value)
     }
 
-    /// Whether any node calls a user-defined function.
+    /// Whether any node may call a user-defined function.
     pub fn calls_routine(&self) -> bool {
         self.nodes().any(|node| {
             node.any_expr(Expr::calls_routine)
-                || node.set_calls().any(|call| matches!(call.function, Callee::Routine(_)))
+                || node.set_calls().any(|call| match call.function {
+                    Callee::Routine(_) => true,
+                    Callee::Builtin(function) => functions::PostponedChecks::arise_in(function),
+                })
                 || node.aggregates().any(|call| call.user.is_some())
         })
     }

@@ -1,9 +1,9 @@
 //! The constraints of a domain.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, DomainConstraints, EvalContext, Oid, SqlType};
+use types::{Datum, DomainConstraints, EvalContext, FunctionId, Oid, SqlType};
 
 use super::Expr;
 
@@ -35,6 +35,9 @@ impl DomainConstraints for Domain {
     fn check(&self, value: &Datum, each_element: bool, ctx: &EvalContext<'_>) -> SqlResult<()> {
         for value in Domain::checked_values(value, each_element) {
             self.check_not_null(value)?;
+            if self.postpone(value) {
+                continue;
+            }
             for check in &self.checks {
                 if nested(|| check.condition.eval_bool(std::slice::from_ref(value), ctx))? == Some(false) {
                     return Err(self.violation(check));
@@ -53,6 +56,31 @@ impl Domain {
             _ if each_element => &[],
             _ => std::slice::from_ref(value),
         }
+    }
+
+    /// Adds the value to the list that is being collected, if there is one and a check needs a routine.
+    fn postpone(&self, value: &Datum) -> bool {
+        POSTPONED.with_borrow_mut(|postponed| {
+            let Some(PostponedChecks(list)) = postponed.as_mut().filter(|_| NESTING.get() == 0) else { return false };
+            if let Some((_, values)) = list.iter_mut().find(|(domain, _)| domain.oid == self.oid) {
+                values.push(value.clone());
+            } else if self.checks.iter().any(|check| check.condition.calls_routine()) && !self.may_postpone_others() {
+                list.push((self.clone(), vec![value.clone()]));
+            } else {
+                return false;
+            }
+            true
+        })
+    }
+
+    /// Such a domain is not postponed itself, because only [`nested`] limits its recursion.
+    fn may_postpone_others(&self) -> bool {
+        let mut postpones = |node: &Expr| match node {
+            Expr::Call { function, .. } => PostponedChecks::arise_in(*function),
+            Expr::CheckDomain { domain, .. } => domain.may_postpone_others(),
+            _ => false,
+        };
+        self.checks.iter().any(|check| check.condition.any(&mut postpones))
     }
 
     pub fn check_not_null(&self, value: &Datum) -> SqlResult<()> {
@@ -76,12 +104,43 @@ impl Domain {
     }
 }
 
+/// Values of domains whose checks call a routine, and have not run yet.
+///
+/// The input of a row checks the domains of its fields, but cannot wait for a routine. A caller that can wait collects those
+/// checks, and runs them before it uses the row. For any other caller the input fails.
+#[derive(Default)]
+pub struct PostponedChecks(pub Vec<(Domain, Vec<Datum>)>);
+
+impl PostponedChecks {
+    /// Whether this is `json[b]_populate_record[set]` or hstore's `populate_record`, whose checks the executor collects.
+    pub fn arise_in(function: FunctionId) -> bool {
+        matches!(function.0, 3209 | 3475 | 3960 | 3961 | 9126)
+    }
+
+    /// Runs `input`, and adds the checks that it postpones. `input` must not catch violations.
+    pub fn collect<T>(&mut self, input: impl FnOnce() -> T) -> T {
+        /// Ends the collection, also after a panic.
+        struct Collecting<'a>(&'a mut PostponedChecks);
+        impl Drop for Collecting<'_> {
+            fn drop(&mut self) {
+                *self.0 = POSTPONED.take().unwrap_or_default();
+            }
+        }
+        let outer = POSTPONED.replace(Some(std::mem::take(self)));
+        let _collecting = Collecting(self);
+        assert!(outer.is_none(), "collections are not nested");
+        input()
+    }
+}
+
 /// How many domain checks may enclose each other.
 const NESTING_MAX: u32 = 64;
 
 thread_local! {
     /// The number of checks that this thread is evaluating. They never wait, so they cannot move to another one.
     static NESTING: Cell<u32> = const { Cell::new(0) };
+    /// Set within [`PostponedChecks::collect`].
+    static POSTPONED: RefCell<Option<PostponedChecks>> = const { RefCell::new(None) };
 }
 
 /// Restores [`NESTING`], also after a panic.

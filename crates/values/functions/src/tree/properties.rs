@@ -2,7 +2,7 @@
 
 use types::{CastMethod, FunctionId, SqlType, Volatility, casts, procs};
 
-use super::Expr;
+use super::{Expr, PostponedChecks};
 
 /// `text || anynonarray` and `anynonarray || text`.
 const TEXT_ANY_CONCAT: FunctionId = FunctionId(2003);
@@ -59,10 +59,11 @@ impl Expr {
         highest
     }
 
-    /// Whether evaluation calls a user-defined function, directly or in a constraint of a domain.
+    /// Whether evaluation may call a user-defined function, directly or in a constraint of a domain.
     pub fn calls_routine(&self) -> bool {
         self.any(&mut |node| match node {
             Expr::Routine { .. } => true,
+            Expr::Call { function, .. } => PostponedChecks::arise_in(*function),
             Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| check.condition.calls_routine()),
             _ => false,
         })

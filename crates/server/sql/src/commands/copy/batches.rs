@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 
 use env::{BoxFuture, Env};
 use executor::{BATCH_ROWS, Batch};
+use functions::PostponedChecks;
 use futures::future::{poll_immediate, ready};
 use sqlstate::{SqlError, SqlResult};
 
@@ -28,6 +29,7 @@ const PIECE_VALUES: usize = 32 << 10;
 pub(super) struct ParsedLines {
     /// The fields of each line.
     pub rows: Batch,
+    pub checks: PostponedChecks,
     pub numbers: RangeInclusive<u64>,
 }
 
@@ -53,6 +55,7 @@ impl<'a> Batches<'a> {
             rows: Batch::default(),
             bytes: 0,
             first_line: 1,
+            checks: PostponedChecks::default(),
             parsed: Vec::new(),
         });
         let parser: Option<BoxFuture<'static, _>> = Some(Box::pin(ready(parser)));
@@ -118,6 +121,7 @@ struct Parser {
     rows: Batch,
     bytes: usize,
     first_line: u64,
+    checks: PostponedChecks,
     parsed: Vec<ParsedLines>,
 }
 
@@ -153,18 +157,20 @@ impl Parser {
     /// Returns false if the data runs out first.
     fn fill_batch(&mut self) -> SqlResult<bool> {
         let eval = self.scope.eval();
-        while self.rows.len() < BATCH_ROWS {
-            if !self.reader.next(&eval, &mut self.rows)? {
-                return Ok(false);
+        self.reader.postponing(&mut self.checks, |reader| {
+            while self.rows.len() < BATCH_ROWS {
+                if !reader.next(&eval, &mut self.rows)? {
+                    return Ok(false);
+                }
             }
-        }
-        Ok(true)
+            Ok(true)
+        })
     }
 
     fn close_batch(&mut self) {
         let numbers = self.first_line..=self.reader.line();
         (self.first_line, self.bytes) = (numbers.end() + 1, 0);
         let next = Batch::with_capacity(self.rows.len(), self.rows.width());
-        self.parsed.push(ParsedLines { rows: replace(&mut self.rows, next), numbers });
+        self.parsed.push(ParsedLines { rows: replace(&mut self.rows, next), checks: take(&mut self.checks), numbers });
     }
 }

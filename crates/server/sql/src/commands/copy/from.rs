@@ -118,7 +118,8 @@ impl Load<'_> {
         loop {
             self.show_progress(batches.bytes_received);
             self.ctx.yield_if_due().await?;
-            let Some(ParsedLines { rows: lines, numbers }) = batches.next().await? else { return Ok(()) };
+            let Some(ParsedLines { rows: lines, checks, numbers }) = batches.next().await? else { return Ok(()) };
+            self.ctx.run_postponed(checks).await.map_err(|error| in_lines(error, self.table, numbers.clone()))?;
             let rows = self.rows_of(lines).await?;
             self.modification.write(self.ctx, rows).await.map_err(|error| in_lines(error, self.table, numbers))?;
         }

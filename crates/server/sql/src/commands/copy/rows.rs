@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use executor::Batch;
+use functions::PostponedChecks;
 use types::encoding::utf8_text;
 use types::{Datum, EvalContext};
 
@@ -70,6 +71,11 @@ impl RowReader {
     /// The number of the last line that was read.
     pub fn line(&self) -> u64 {
         self.parser.line
+    }
+
+    /// Calls `read`, and adds the checks of domains that its rows still need. ON_ERROR must know of a violation at once.
+    pub fn postponing<T>(&mut self, checks: &mut PostponedChecks, read: impl FnOnce(&mut RowReader) -> T) -> T {
+        if self.parser.rejects.is_some() { read(self) } else { checks.collect(|| read(self)) }
     }
 
     /// Appends the next row, unless it is rejected. Returns false until more is fed, and after the last.

@@ -1,6 +1,7 @@
 //! Receives the data of COPY FROM, and parses each line only in its turn, under the settings that the rows before it have left.
 
 use executor::{Batch, Context};
+use functions::PostponedChecks;
 use sqlstate::SqlResult;
 
 use super::channel::Channel;
@@ -25,10 +26,10 @@ impl<'a> SingleLines<'a> {
 
     /// The fields of the next line that is not rejected; `None` at the end.
     pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
-        let mut line = Batch::default();
+        let (mut line, mut checks) = (Batch::default(), PostponedChecks::default());
         while line.is_empty() {
             ctx.yield_if_due().await?;
-            if self.reader.next(&ctx.eval(), &mut line)? {
+            if self.reader.postponing(&mut checks, |reader| reader.next(&ctx.eval(), &mut line))? {
                 continue;
             }
             if self.has_all_data {
@@ -44,6 +45,7 @@ impl<'a> SingleLines<'a> {
                 None => self.reader.finish()?,
             }
         }
+        ctx.run_postponed(checks).await?;
         Ok(Some(line))
     }
 }
