@@ -6,10 +6,11 @@ use catalog::{Deparser, StoredExpr, StoredQuery, TableDescriptor};
 use functions::resolve::Resolver;
 use functions::{Expr, ExprDefinitions};
 use planner::bind::{self, Bound, Definition, Environment};
+use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Name, Query, SourceExpr, Statement, TypeName};
 use types::casts::CastContext;
-use types::{Collation, Datum, Definitions, Oid, SqlType};
+use types::{Collation, Datum, Definitions, Oid, Row, SqlType};
 
 use crate::Editor;
 
@@ -113,14 +114,35 @@ impl Editor<'_> {
         })
     }
 
-    /// Evaluates a partition bound or split key as a value of the key column `column`.
-    pub fn constant(&self, written: &ast::Expr, column: &str, ty: SqlType, context: CastContext) -> SqlResult<Datum> {
+    /// Binds a partition bound or split key as a value of the key column `column`.
+    pub fn bind_key_value(
+        &self,
+        written: &ast::Expr,
+        column: &str,
+        ty: SqlType,
+        context: CastContext,
+    ) -> SqlResult<Expr> {
         let Some(value) = self.convert(self.bind_expr(written, Definition::PartitionBound)?, ty, context)? else {
             let message =
                 format!("specified value cannot be cast to type {} for column \"{column}\"", self.type_name(ty.oid));
             return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         };
-        self.cx.host.evaluate(&value)
+        Ok(value)
+    }
+
+    /// Evaluates an expression that has no column references, and may call user functions.
+    pub async fn evaluate(&self, expr: Expr) -> SqlResult<Datum> {
+        if !expr.calls_routine() {
+            return self.cx.host.evaluate(&expr);
+        }
+        let plan = Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new()).project(vec![expr]);
+        let (catalog, mut rows) = (self.snapshot(), Vec::new());
+        let mut keep = |batch: Vec<Row>| -> SqlResult<()> {
+            rows.extend(batch);
+            Ok(())
+        };
+        self.cx.host.run(&catalog, &plan, &mut keep).await?;
+        Ok(rows.first().and_then(|row| row.first()).cloned().unwrap_or_default())
     }
 
     /// Binds an expression of the table `before` again, as if its text had been written for the table of `usage`.

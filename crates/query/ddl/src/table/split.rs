@@ -26,10 +26,9 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
             ));
         }
         let columns = primary.columns.iter().filter_map(|part| table.column(part.column));
-        let values = row
-            .iter()
-            .zip(columns)
-            .map(|(value, column)| editor.constant(value, &column.name, column.ty, CastContext::Explicit));
+        let values = row.iter().zip(columns).map(|(value, column)| {
+            editor.cx.host.evaluate(&editor.bind_key_value(value, &column.name, column.ty, CastContext::Explicit)?)
+        });
         keys.extend(editor.cx.host.split_keys(table, IndexId::PRIMARY, &values.collect::<SqlResult<Vec<_>>>()?)?);
         if keys.len() > KEYS_MAX {
             let message = format!("SPLIT AT can have at most {KEYS_MAX} split keys");

@@ -4,10 +4,9 @@ use catalog::cluster_version::V8;
 use catalog::{ColumnDescriptor, ColumnId, ObjectId, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility};
 use functions::Expr;
 use planner::bind;
-use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnChange, ColumnDefinition, DropBehavior, Name, SequenceOption};
-use types::{Datum, Oid, Row, SqlType};
+use types::{Datum, Oid, SqlType};
 
 use crate::editor::lookup;
 use crate::relation::columns::ColumnType;
@@ -66,11 +65,7 @@ impl Alteration {
             self.rewrite_column(column.id, default);
             return Ok(());
         }
-        let value = if default.calls_routine() {
-            evaluate(editor, default).await?
-        } else {
-            editor.cx.host.evaluate(&default)?
-        };
+        let value = editor.evaluate(default).await?;
         // A table that is empty now may have rows at an older snapshot.
         if self.original.stores_rows() && !value.is_null() {
             if let Datum::Enum(label) = &value
@@ -189,18 +184,6 @@ impl Alteration {
         editor.save_table(table);
         Ok(())
     }
-}
-
-/// Evaluates an expression that has no column references, and may call user functions.
-async fn evaluate(editor: &Editor<'_>, expr: Expr) -> SqlResult<Datum> {
-    let plan = Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new()).project(vec![expr]);
-    let (catalog, mut rows) = (editor.snapshot(), Vec::new());
-    let mut keep = |batch: Vec<Row>| -> SqlResult<()> {
-        rows.extend(batch);
-        Ok(())
-    };
-    editor.cx.host.run(&catalog, &plan, &mut keep).await?;
-    Ok(rows.first().and_then(|row| row.first()).cloned().unwrap_or_default())
 }
 
 pub(super) fn drop(

@@ -92,7 +92,7 @@ pub async fn attach(
 /// Makes a saved table a partition, and checks that its rows and those of the default partition are where they belong.
 pub async fn link(editor: &mut Editor<'_>, parent: Oid, table: Oid, written: &ast::PartitionBound) -> SqlResult<()> {
     let mut partition = editor.edit_table(table);
-    let bound = bound::bind(editor, &editor.table(parent), &partition.name, written)?;
+    let bound = Box::pin(bound::bind(editor, &editor.table(parent), &partition.name, written)).await?;
     let default = editor.table(parent).partition_scheme().and_then(PartitionScheme::default_partition);
     editor.lock_with_dependents(ObjectId::Relation(parent));
     partitions::edit_partitions(editor, parent, |partitions| partitions.push(Partition { table, bound }));

@@ -13,7 +13,7 @@ use types::{Datum, KeyRule, SqlType};
 use crate::Editor;
 use crate::relation::index::method;
 
-pub fn bind(
+pub async fn bind(
     editor: &Editor<'_>,
     parent: &TableDescriptor,
     name: &str,
@@ -29,9 +29,11 @@ pub fn bind(
             ));
         }
         (PartitionBoundKind::Default, _) => PartitionBound::Default,
-        (PartitionBoundKind::List(values), PartitionStrategy::List) => PartitionBound::List(key.list(editor, values)?),
+        (PartitionBoundKind::List(values), PartitionStrategy::List) => {
+            PartitionBound::List(key.list(editor, values).await?)
+        }
         (PartitionBoundKind::Range { from, to }, PartitionStrategy::Range) => {
-            let (from, to) = (key.range_end(editor, from, "FROM")?, key.range_end(editor, to, "TO")?);
+            let (from, to) = (key.range_end(editor, from, "FROM").await?, key.range_end(editor, to, "TO").await?);
             if key.compare_ends(&from, &to).is_ge() {
                 let message = format!("empty range bound specified for partition \"{name}\"");
                 return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
@@ -103,15 +105,16 @@ impl Key {
         Key(parts.collect())
     }
 
-    fn value(&self, editor: &Editor<'_>, position: usize, written: &ast::Expr) -> SqlResult<StoredExpr> {
+    async fn value(&self, editor: &Editor<'_>, position: usize, written: &ast::Expr) -> SqlResult<StoredExpr> {
         let (name, ty, _) = &self.0[position];
-        Ok(StoredExpr::constant(editor.constant(written, name, *ty, CastContext::Assignment)?, *ty))
+        let value = editor.bind_key_value(written, name, *ty, CastContext::Assignment)?;
+        Ok(StoredExpr::constant(editor.evaluate(value).await?, *ty))
     }
 
-    fn list(&self, editor: &Editor<'_>, written: &[ast::Expr]) -> SqlResult<Vec<StoredExpr>> {
+    async fn list(&self, editor: &Editor<'_>, written: &[ast::Expr]) -> SqlResult<Vec<StoredExpr>> {
         let mut values: Vec<StoredExpr> = Vec::new();
         for value in written {
-            let value = self.value(editor, 0, value)?;
+            let value = self.value(editor, 0, value).await?;
             if values.iter().all(|known| self.compare(0, known, &value).is_ne()) {
                 values.push(value);
             }
@@ -119,7 +122,12 @@ impl Key {
         Ok(values)
     }
 
-    fn range_end(&self, editor: &Editor<'_>, written: &[RangeBound], keyword: &str) -> SqlResult<Vec<RangeDatum>> {
+    async fn range_end(
+        &self,
+        editor: &Editor<'_>,
+        written: &[RangeBound],
+        keyword: &str,
+    ) -> SqlResult<Vec<RangeDatum>> {
         if written.len() != self.0.len() {
             let message = format!("{keyword} must specify exactly one value per partitioning column");
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
@@ -129,7 +137,7 @@ impl Key {
             let datum = match bound {
                 RangeBound::MinValue(_) => RangeDatum::MinValue,
                 RangeBound::MaxValue(_) => RangeDatum::MaxValue,
-                RangeBound::Value(value) => RangeDatum::Value(self.value(editor, position, value)?),
+                RangeBound::Value(value) => RangeDatum::Value(self.value(editor, position, value).await?),
             };
             if matches!(&datum, RangeDatum::Value(value) if value.value().is_some_and(Datum::is_null)) {
                 return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "cannot specify NULL in range bound"));
