@@ -130,8 +130,9 @@ impl Upsert<'_> {
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
         if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
             // A nested statement, or a CTE that a subquery reads, may have inserted a key that was absent.
-            let may_be_outdated =
-                self.is_row_at_a_time || matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
+            let may_be_outdated = self.is_row_at_a_time
+                || self.writer.has_nested_commands(ctx)
+                || matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
             let known_absent = if may_be_outdated { &[][..] } else { &keys.absent };
             if self.writer.policies.is_some() {
                 self.writer.check_policies(ctx, changes.iter().filter(|change| change.old.is_some()).collect()).await?;
