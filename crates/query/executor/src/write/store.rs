@@ -103,7 +103,9 @@ pub(super) async fn store(
     }
     let claims = writes.unique_by_key(&writes.written);
     // The commit must report a duplicate exactly as the statement would, although it knows only the key.
+    // It would not notice a row that a nested statement has buffered under that key.
     let is_checked_at_commit = options.is_last_write
+        && ctx.txn().snapshot().command == snapshot.command
         && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
         && !ctx.txn().may_inherit(writes.key(claims[0]))
         && ctx.fast_paths().take(FastPath::CheckAtCommit)
