@@ -16,6 +16,11 @@ impl Expr {
 /// Compares everything but the operands.
 fn same_node(a: &Expr, b: &Expr) -> bool {
     use Expr::*;
+    // `date(x)` calls the function of the cast `x::date`.
+    if let (Cast { arg, ty, .. }, Call { function, .. }) | (Call { function, .. }, Cast { arg, ty, .. }) = (a, b) {
+        let cast = types::casts::find(arg.ty().oid, ty.oid);
+        return a.ty() == b.ty() && cast.is_some_and(|cast| cast.function == Some(*function));
+    }
     if std::mem::discriminant(a) != std::mem::discriminant(b) || a.builtin_function() != b.builtin_function() {
         return false;
     }
