@@ -2,7 +2,6 @@
 
 mod large_scans;
 mod limits;
-mod one_time_conditions;
 
 use sqlstate::SqlResult;
 
@@ -13,7 +12,6 @@ use crate::plan::Plan;
 pub const FINISH: &[(&str, Pass)] = &[
     ("order filters", order_filters),
     ("limits", limits::push_limits),
-    ("one-time conditions", one_time_conditions::lift_one_time_conditions),
     ("invariant subqueries", share_invariant_subqueries),
     ("large scans", large_scans::mark_large_scans),
     ("estimates", complete_estimates),
