@@ -2,7 +2,8 @@
 CREATE TABLE offer (id int PRIMARY KEY, name varchar(20) UNIQUE, price numeric(9, 2) UNIQUE, at timestamp UNIQUE);
 INSERT INTO offer SELECT g, 'n' || g, g, timestamp '2020-01-01' + g * interval '1 hour' FROM generate_series(1, {rows}) g;
 CREATE TABLE tag (k int, v int);
-INSERT INTO tag SELECT g, g FROM generate_series(1, 100) g;
+-- Runs in a batch would each hash a smaller table again.
+INSERT INTO tag SELECT g, g FROM generate_series(1, 2500) g;
 -- measured
 SELECT * FROM offer WHERE name::varchar(255) = 'n7';
 SELECT * FROM offer WHERE price::numeric(38, 2) = 7;
