@@ -44,6 +44,11 @@ impl Binder<'_> {
             return if self.is_definition { convert(self, value) } else { self.in_slot(value, convert) };
         }
         if let Some(ty) = value.ty().element() {
+            // The stored conversion outlives its cast, and has no SQL text that a dump could then restore.
+            if self.is_definition {
+                let message = "this definition cannot apply a user-defined cast to json to the elements of an array";
+                return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
             let slot = self.slots.for_let(0);
             let body = self.with_json_cast(Expr::Param { index: slot, ty }, at)?;
             return Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body), each_element: true });
