@@ -240,6 +240,8 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
         ("TRUNCATE hidden; GRANT SELECT ON hidden TO ann", "TABLE hidden", "42501"),
         ("TRUNCATE hidden; GRANT SELECT ON outer_view TO ann", "TABLE outer_view", "42501"),
         ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "TABLE parent", "42501"),
+        ("TRUNCATE hidden; GRANT SELECT ON outer_view TO ann", "LOCK t; TABLE outer_view", "42501"),
+        ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "LOCK t; TABLE parent", "42501"),
         ("GRANT SELECT ON outer_view TO ann", "SELECT count(*) FROM outer_view", "2"),
         ("ALTER FUNCTION f SECURITY DEFINER", "SELECT f()", "40001"),
         (NEW_BODY, "SELECT f()", "40001"),

@@ -128,7 +128,7 @@ impl Catalog {
     }
 
     /// The tables that have rows or columns here which `now` lacks, and the parents and views that show them.
-    fn relations_with_lost_data(&self, now: &Catalog) -> BTreeSet<Oid> {
+    pub(super) fn relations_with_lost_data(&self, now: &Catalog) -> BTreeSet<Oid> {
         let changed = self.differences_from(now).filter(|(id, _)| !self.own.contains_key(*id));
         let tables = changed.filter_map(|(_, entry)| TableDescriptor::of(&entry.descriptor));
         let mut pending: Vec<&Table> =
