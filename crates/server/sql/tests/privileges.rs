@@ -242,6 +242,8 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
         ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "TABLE parent", "42501"),
         ("TRUNCATE hidden; GRANT SELECT ON outer_view TO ann", "LOCK t; TABLE outer_view", "42501"),
         ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "LOCK t; TABLE parent", "42501"),
+        ("TRUNCATE hidden; CREATE VIEW late AS TABLE hidden; GRANT SELECT ON late TO ann", "TABLE late", "40001"),
+        ("CREATE VIEW late AS TABLE hidden; GRANT SELECT ON late TO ann", "SELECT count(*) FROM late", "2"),
         ("GRANT SELECT ON outer_view TO ann", "SELECT count(*) FROM outer_view", "2"),
         ("ALTER FUNCTION f SECURITY DEFINER", "SELECT f()", "40001"),
         (NEW_BODY, "SELECT f()", "40001"),
