@@ -54,7 +54,7 @@ impl<T: Send> Loan<T> {
         self.slot.is_some()
     }
 
-    /// From now on, each run builds a table of its own.
+    /// Disables reuse, so that each later run rebuilds the hash table.
     pub fn abandon(&mut self) {
         if let Some(slot) = self.slot.take() {
             slot.lock().is_abandoned = true;
