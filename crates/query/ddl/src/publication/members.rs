@@ -246,7 +246,7 @@ fn row_filter(editor: &Editor<'_>, table: &Table, written: &ast::Expr) -> SqlRes
     if filter.any(&mut |part| part.ty().oid.stored() >= FIRST_USER_OID || matches!(part, Expr::CheckDomain { .. })) {
         return Err(refusal("User-defined types are not allowed."));
     }
-    if filter.calls_routine() || filter.volatility() != Volatility::Immutable {
+    if filter.names_routine() || filter.volatility() != Volatility::Immutable {
         return Err(refusal("User-defined or built-in mutable functions are not allowed."));
     }
     Ok(StoredExpr::of_row(table, filter))

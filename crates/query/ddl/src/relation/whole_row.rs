@@ -53,7 +53,7 @@ pub fn is_checked_or_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool
 pub fn prevents_retyping(catalog: &Catalog, table: &TableDescriptor, id: ColumnId) -> bool {
     let conditions = table.checks.iter().map(|check| &check.condition);
     let need_row_type = conditions.filter(|stored| {
-        names_column(catalog, table, stored, id) || stored.to_expr().is_ok_and(|expr| expr.calls_routine())
+        names_column(catalog, table, stored, id) || stored.to_expr().is_ok_and(|expr| expr.names_routine())
     });
     is_indexed(catalog, table) || is_read_by(catalog, table, need_row_type)
 }

@@ -69,6 +69,16 @@ impl Expr {
         })
     }
 
+    /// Like [`Expr::calls_routine`], but without the [`PostponedChecks`] that a built-in function may or may not meet.
+    /// A rule that refuses user-defined functions needs this exact result.
+    pub fn names_routine(&self) -> bool {
+        self.any(&mut |node| match node {
+            Expr::Routine { .. } => true,
+            Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| check.condition.names_routine()),
+            _ => false,
+        })
+    }
+
     /// The built-in function that this node calls, if it names one.
     pub fn builtin_function(&self) -> Option<FunctionId> {
         match self {

@@ -182,7 +182,7 @@ impl Binding<'_> {
             }
             error
         })?;
-        if expr.calls_routine() || expr.volatility() != Volatility::Immutable {
+        if expr.names_routine() || expr.volatility() != Volatility::Immutable {
             let message = "a change feed can use only immutable built-in functions";
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
