@@ -229,7 +229,7 @@ impl Run {
         self.heal(&clients).await;
         self.survive_an_outage().await;
         // Also after another violation: what the clients saw may say more.
-        self.recorded.iter().for_each(|recorded| recorded.judge());
+        self.recorded.iter().for_each(|recorded| recorded.check());
     }
 
     /// Starts the nodes one after the other and lets the tables be split.

@@ -71,7 +71,7 @@ async fn record(world: &World, kind: Kind) -> sim::TraceHash {
     world.sleep(Duration::from_secs(20)).await;
     assert_eq!(shift.working(), 0, "all clients come to an end");
     assert!(recorded.read_all(&gateways.get(0).unwrap()).await);
-    recorded.judge();
+    recorded.check();
     assert_eq!(world.violations(), []);
     let (acknowledged, judged) = recorded.counts();
     assert!(acknowledged > 300, "{kind}: {acknowledged} of {judged}");

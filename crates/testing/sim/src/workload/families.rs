@@ -278,15 +278,8 @@ impl Recorded for Families {
         self.state.lock().acknowledged
     }
 
-    /// Violations are reported as they happen.
-    fn judge(&self) {}
-
     fn counts(&self) -> (u64, u64) {
         let acknowledged = self.state.lock().acknowledged;
         (acknowledged, acknowledged)
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

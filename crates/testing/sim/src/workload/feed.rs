@@ -11,7 +11,6 @@ use std::time::Duration;
 use env::sync::Mutex;
 use external::Store;
 use futures::future::BoxFuture;
-use keyspace::Key;
 use serde_json::Value;
 use sql::SqlResult;
 use txn::IdKind;
@@ -196,14 +195,6 @@ impl Recorded for Feed {
         "feed"
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
-    fn more_split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         self.state.lock().gateways = Some(gateways.clone());
         let (feed, gateways, mut random) = (self.clone(), gateways.clone(), self.world.split_random());
@@ -236,16 +227,5 @@ impl Recorded for Feed {
 
     fn acknowledged(&self) -> u64 {
         self.state.lock().acknowledged
-    }
-
-    /// Violations are reported when they are seen.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

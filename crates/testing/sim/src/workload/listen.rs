@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use keyspace::Key;
 use sql::session::Server;
 
 use super::recorder::Recorded;
@@ -143,14 +142,6 @@ impl Recorded for Listen {
         "listen"
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
-    fn more_split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     /// Each call starts a notifier, and the first also starts the listeners.
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         if !std::mem::replace(&mut self.state.lock().has_listeners, true) {
@@ -175,20 +166,12 @@ impl Recorded for Listen {
         self.state.lock().listeners.iter().map(|listener| listener.heard.len() as u64).sum()
     }
 
-    fn judge(&self) {
+    fn check(&self) {
         let state = self.state.lock();
         for (index, listener) in state.listeners.iter().enumerate() {
             if let Err(violation) = state.check(listener, &state.listeners[index + 1..]) {
                 self.world.violation("listen", violation);
             }
         }
-    }
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

@@ -193,16 +193,9 @@ impl Recorded for Notices {
         self.counts().0
     }
 
-    /// Violations are reported as they happen.
-    fn judge(&self) {}
-
     fn counts(&self) -> (u64, u64) {
         let state = self.state.lock();
         let acknowledged = state.written.len() as u64 + state.looks;
         (acknowledged, acknowledged)
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

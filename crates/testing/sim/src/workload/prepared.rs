@@ -224,15 +224,4 @@ impl Recorded for Prepared {
     fn acknowledged(&self) -> u64 {
         self.ledger.lock().decided.len() as u64
     }
-
-    /// [`Recorded::read_all`] reports the violations.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
-    }
 }

@@ -219,15 +219,4 @@ impl Recorded for Queue {
         let state = self.state.lock();
         (state.inserted.len() + state.taken.len()) as u64
     }
-
-    /// Violations are reported when they are seen.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
-    }
 }

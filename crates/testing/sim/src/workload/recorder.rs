@@ -44,22 +44,40 @@ pub(super) trait Workload: Send + Sync + 'static {
     }
 }
 
-/// A workload of any kind, as a run sees it.
+/// A workload of any kind, as a run sees it. The defaults suit one that reports violations as it sees them, and keeps no history.
 pub trait Recorded: Send + Sync {
     fn name(&self) -> &'static str;
-    fn split_keys(&self) -> Vec<Key>;
-    fn more_split_keys(&self) -> Vec<Key>;
+
     fn start_client(&self, gateways: &Gateways, shift: &Shift);
+
     /// Reads everything. Returns false if there was no response, and it must be retried.
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool>;
+
     /// Operations that were acknowledged so far.
     fn acknowledged(&self) -> u64;
-    /// Judges what there is, and reports what is wrong.
-    fn judge(&self);
-    /// Operations that were acknowledged, and all that were judged.
-    fn counts(&self) -> (u64, u64);
-    /// As a file.
-    fn history(&self) -> String;
+
+    /// See [`Workload::split_keys`].
+    fn split_keys(&self) -> Vec<Key> {
+        Vec::new()
+    }
+
+    /// See [`Workload::more_split_keys`].
+    fn more_split_keys(&self) -> Vec<Key> {
+        Vec::new()
+    }
+
+    /// Checks the history, and reports its violations.
+    fn check(&self) {}
+
+    /// The operations that were acknowledged, and all that were checked.
+    fn counts(&self) -> (u64, u64) {
+        (self.acknowledged(), self.acknowledged())
+    }
+
+    /// The history in the checker's file format.
+    fn history(&self) -> String {
+        String::new()
+    }
 }
 
 /// Cheap to clone.
@@ -179,7 +197,7 @@ impl<W: Workload> Recorded for Recorder<W> {
         self.inner.acknowledged.load(Ordering::SeqCst)
     }
 
-    fn judge(&self) {
+    fn check(&self) {
         let verdict = self.inner.history.lock().check();
         if !verdict.holds(self.inner.workload.promise()) {
             self.inner.world.violation(W::Op::WORKLOAD, verdict.to_string());

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use keyspace::Key;
 use sql::SqlResult;
 use sql::session::Server;
 use txn::{IdKind, TxnClient};
@@ -160,14 +159,6 @@ impl Recorded for Regions {
         "regions"
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
-    fn more_split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let running = self.clone().keep_running(gateways.clone(), shift.clone(), self.world.split_random());
         let working = shift.clock_in();
@@ -186,18 +177,10 @@ impl Recorded for Regions {
         self.state.lock().reads.len() as u64
     }
 
-    fn judge(&self) {
+    fn check(&self) {
         let state = self.state.lock();
         if let Err(violation) = state.reads.iter().try_for_each(|read| state.check(read)) {
             self.world.violation("regions", violation);
         }
-    }
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use keyspace::Key;
 use sql::session::Server;
 use txn::IdKind;
 
@@ -122,14 +121,6 @@ impl Recorded for Scripted {
         self.script.name
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
-    fn more_split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         self.state.lock().gateways = Some(gateways.clone());
         let running = self.clone().keep_running(gateways.clone(), shift.clone(), self.world.split_random());
@@ -156,16 +147,5 @@ impl Recorded for Scripted {
 
     fn acknowledged(&self) -> u64 {
         self.state.lock().acknowledged
-    }
-
-    /// Violations are reported when they are seen.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

@@ -102,10 +102,6 @@ impl Recorded for Sequence {
         "sequence"
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     fn more_split_keys(&self) -> Vec<Key> {
         vec![row_key(TABLE, &[]), key(), rows_span(TABLE, &[]).end]
     }
@@ -125,16 +121,5 @@ impl Recorded for Sequence {
 
     fn acknowledged(&self) -> u64 {
         self.values.lock().len() as u64
-    }
-
-    /// Every value is checked when it is returned.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

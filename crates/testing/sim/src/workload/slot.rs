@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use keyspace::Key;
 use serde_json::Value;
 use sql::SqlResult;
 use sql::session::Server;
@@ -258,14 +257,6 @@ impl Recorded for Slot {
         "slot"
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
-    fn more_split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     /// The first client comes with the consumer.
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let is_first = self.progress.lock().gateways.replace(gateways.clone()).is_none();
@@ -301,16 +292,5 @@ impl Recorded for Slot {
 
     fn acknowledged(&self) -> u64 {
         self.progress.lock().writes
-    }
-
-    /// Violations are reported when they are seen.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use keyspace::{Key, Timestamp};
+use keyspace::Timestamp;
 use sql::SqlResult;
 use sql::session::Server;
 use txn::IdKind;
@@ -238,14 +238,6 @@ impl Recorded for Backups {
         "backups"
     }
 
-    fn split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
-    fn more_split_keys(&self) -> Vec<Key> {
-        Vec::new()
-    }
-
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         self.state.lock().gateways = Some(gateways.clone());
         let work = self.clone().work(gateways.clone(), shift.clone(), self.world.split_random());
@@ -270,16 +262,5 @@ impl Recorded for Backups {
 
     fn acknowledged(&self) -> u64 {
         self.state.lock().acknowledged
-    }
-
-    /// Violations are reported when they are seen.
-    fn judge(&self) {}
-
-    fn counts(&self) -> (u64, u64) {
-        (self.acknowledged(), self.acknowledged())
-    }
-
-    fn history(&self) -> String {
-        String::new()
     }
 }
