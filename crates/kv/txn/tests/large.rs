@@ -182,38 +182,60 @@ async fn owned_rows(txn: &Transaction) -> usize {
     }
 }
 
-/// Each round lays down one intent more and is refused for the others: more refusals than a commit takes in a row, in more time than
-/// it may be silent, and no round is as long as the pause between two heartbeats.
-#[tokio::test(start_paused = true)]
-async fn a_commit_that_makes_progress_survives_pushes_and_heartbeats() {
-    const KEYS: u32 = 17;
+const PUSHED_KEYS: u32 = 17;
+
+/// Commits one key in each range. The prewrite of the n-th key is late n times, and a reader reads all late keys in each round.
+/// Returns the count of prewrites and of heartbeats.
+async fn commit_under_readers(is_older_release: bool) -> (usize, usize) {
     const ROUND: Duration = Duration::from_millis(400);
     let env = fake::env();
-    let fake = Fake::new(env.clone(), 1, (1..KEYS).map(|range| key(range * 10)));
+    let fake = Fake::new(env.clone(), 1, (1..PUSHED_KEYS).map(|range| key(range * 10)));
+    if is_older_release {
+        fake.act_as_older_release();
+    }
     let client = fake.client(NodeId(1));
     let writer = client.begin(TxnOptions::default()).await.unwrap();
     // A lock outside the anchor's range: the commit is not staged.
     let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: true };
     writer.get(writer.snapshot(), &[key(11)], Some(lock)).await.unwrap();
-    for range in 0..KEYS {
+    for range in 0..PUSHED_KEYS {
         writer.put(key(range * 10), Some(value(range)), false).unwrap();
         (0..range).for_each(|_| fake.inject(Step::Prewrite, Some(key(range * 10)), Fault::Delay(ROUND)));
     }
-    let read_what_is_late = async {
+    let read_late_keys = async {
+        let mut reads = Vec::new();
         env.sleep(ROUND / 2).await;
-        for round in 1..KEYS {
+        for round in 1..PUSHED_KEYS {
             let reader = client.begin(TxnOptions::default()).await.unwrap();
-            let late: Vec<Key> = (round..KEYS).map(|range| key(range * 10)).collect();
-            reader.get(reader.snapshot(), &late, None).await.unwrap();
+            let late: Vec<Key> = (round..PUSHED_KEYS).map(|range| key(range * 10)).collect();
+            reads.push((reader.timestamp().at, reader.get(reader.snapshot(), &late, None).await.unwrap()));
             env.sleep(ROUND).await;
         }
+        reads
     };
-    let (committed, ()) = tokio::join!(writer.commit(), read_what_is_late);
-    committed.unwrap();
+    let (committed, reads) = tokio::join!(writer.commit(), read_late_keys);
+    let committed_at = committed.unwrap();
+    for (read_at, values) in reads {
+        assert!(values.iter().all(|value| value.is_some() == (read_at > committed_at)), "at {read_at}: {values:?}");
+    }
     let traffic = fake.take_traffic();
     let count = |kind| traffic.iter().filter(|message| message.starts_with(kind)).count();
-    assert!(count("Prewrite") >= (1..=KEYS as usize).sum(), "every round was refused: {traffic:?}");
-    assert!(count("Heartbeat") >= 5, "{traffic:?}");
+    (count("Prewrite"), count("Heartbeat"))
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_fourth_attempt_writes_its_intents_below_reads_and_commits_above_them() {
+    let (prewrites, _) = commit_under_readers(false).await;
+    assert!(prewrites <= 4 * PUSHED_KEYS as usize, "{prewrites}");
+}
+
+/// Leaders of an older release accept one more intent in each round. That makes more rejections than a commit takes without progress,
+/// in more time than it may be silent, and no round is as long as the pause between two heartbeats.
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_makes_progress_survives_pushes_and_heartbeats() {
+    let (prewrites, heartbeats) = commit_under_readers(true).await;
+    assert!(prewrites >= (1..=PUSHED_KEYS as usize).sum(), "{prewrites}");
+    assert!(heartbeats >= 5, "{heartbeats}");
 }
 
 async fn lock_absent(txn: &Transaction, numbers: std::ops::Range<u32>) -> txn::TxnResult<()> {

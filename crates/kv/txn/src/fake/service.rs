@@ -139,7 +139,12 @@ impl Fake {
         self.store.lock().evaluator = Some(evaluator);
     }
 
-    // ---- mistreatment ----
+    /// Makes all leaders reject every pushed prewrite, as those of cluster version 7 do.
+    pub fn act_as_older_release(&self) {
+        self.store.lock().is_older_release = true;
+    }
+
+    // ---- faults ----
 
     /// Every message, and every answer, is on its way for up to this long. At first they take no time at all, and
     /// tasks that do not have to wait run without a break.
@@ -599,6 +604,3 @@ impl Directory for FakeDirectory {
         })
     }
 }
-
-/// The oracle is handed in as a trait object.
-const _: fn(Arc<FakeOracle>) -> Arc<dyn Oracle> = |oracle| oracle;

@@ -70,6 +70,8 @@ pub(super) struct Store {
     oracle: Arc<FakeOracle>,
     pub evaluator: Option<Arc<dyn Evaluator>>,
     pub txn_expiry: Duration,
+    /// True if a pushed prewrite is rejected in spite of [`PrewriteRequest::ignores_pushes`].
+    pub is_older_release: bool,
     pub now: Mono,
     /// Newest first.
     versions: BTreeMap<Key, Vec<Version>>,
@@ -85,6 +87,7 @@ impl Store {
             oracle,
             evaluator: None,
             txn_expiry,
+            is_older_release: false,
             now: Mono::default(),
             versions: BTreeMap::new(),
             intents: BTreeMap::new(),
@@ -352,7 +355,10 @@ impl Store {
                 Some(intent) if intent.attempt > writes.attempt => {
                     return Err(KvError::Pushed { key: mutation.key.clone(), above: intent.at }.into());
                 }
-                _ => self.check_write(writes, mutation, true)?,
+                _ => match self.check_write(writes, mutation, true) {
+                    Err(Stop::Fail(KvError::Pushed { .. })) if request.ignores_pushes && !self.is_older_release => {}
+                    outcome => outcome?,
+                },
             }
         }
         for locked in &writes.locked {
@@ -408,11 +414,11 @@ impl Store {
             }
             return Err(KvError::WriteTooOld { key: key.clone(), newest: newest.at, by: newest.start }.into());
         }
-        if let Some(newest) = newest.filter(|version| version.at >= writes.at) {
-            return Err(KvError::Pushed { key: key.clone(), above: newest.at }.into());
-        }
         if mutation.must_be_absent && newest.is_some_and(|version| version.value.is_some()) {
             return Err(KvError::KeyExists { key: key.clone() }.into());
+        }
+        if let Some(newest) = newest.filter(|version| version.at >= writes.at) {
+            return Err(KvError::Pushed { key: key.clone(), above: newest.at }.into());
         }
         let above = self.cache.read_by_others(key, writes.txn);
         if above >= writes.at {
