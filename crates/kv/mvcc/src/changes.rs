@@ -82,7 +82,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Adds the version at the iterator, and steps to the one before it.
+    /// Adds the version at the iterator to the page. It advances to the next older version, which holds the old value.
     fn take(&mut self, iter: &mut dyn Iter, key: Key, at: Timestamp) -> Result<()> {
         let (new, mut old) = (value_of(iter, at)?, None);
         iter.next()?;
@@ -92,8 +92,8 @@ impl Reader<'_> {
                 old = value_of(iter, next_at)?;
             }
         }
-        // A transaction that inserts a row and deletes it again leaves a deletion of nothing. In a branch, only the
-        // gateway can tell that from the deletion of an inherited row.
+        // A transaction that inserts a row and deletes it again leaves a deletion without an old value, which is no
+        // change. A branch keeps it, because only the gateway knows whether it deleted an inherited row.
         if old.is_some() || new.is_some() || keyspace::branch::storage_of(&key).is_some() {
             self.taken += key.len() + old.iter().chain(&new).map(Bytes::len).sum::<usize>() + VERSION_OVERHEAD;
             self.page.changes.push((key, at, old, new));

@@ -30,7 +30,7 @@ impl<'a> Reader<'a> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    /// Bytes with a four-byte length prefix.
+    /// Reads bytes that have a four-byte length prefix.
     pub fn bytes(&mut self) -> Result<&'a [u8]> {
         let len = self.u32()? as usize;
         if self.rest.len() < len {
@@ -53,13 +53,13 @@ impl<'a> Reader<'a> {
         if self.rest.is_empty() { Ok(()) } else { Err(self.corrupt("is too long")) }
     }
 
-    /// The version byte that each format begins with.
+    /// Checks the version byte that each format begins with.
     pub fn expect_version(&mut self, version: u8) -> Result<()> {
         let found = self.u8()?;
         if found == version { Ok(()) } else { Err(self.corrupt(&format!("has the unknown format {found}"))) }
     }
 
-    /// A byte of flags among `known`.
+    /// Reads a byte of flags, and fails if it has a bit that is not in `known`.
     pub fn flags(&mut self, known: u8) -> Result<u8> {
         let flags = self.u8()?;
         if flags & !known == 0 { Ok(flags) } else { Err(self.corrupt(&format!("has unknown flags {flags:#04x}"))) }

@@ -19,7 +19,7 @@ pub struct DeletedRun {
 }
 
 impl DeletedRun {
-    /// Only such runs are remembered, because the lists of runs limit their count and not their size.
+    /// True if the bounds are short enough to be cached. The cache limits the count of its runs, not their size.
     pub fn has_short_bounds(&self) -> bool {
         let bounds = [&self.span.start, &self.span.end, &self.deleted.start, &self.deleted.end];
         bounds.iter().all(|bound| bound.len() <= TRACKED_KEY_BYTES_MAX)
@@ -59,22 +59,23 @@ impl RunFinder {
         (self.keys, self.since, self.has_met_row) = (0, Timestamp::ZERO, true);
     }
 
-    /// The scan has reached the end of `scanned`. A hole between two known runs is reported however few keys it has, so
-    /// that the three can become one.
+    /// Ends the scan of `scanned`. If `is_hole`, the span is between two known runs. It is then reported even if it has
+    /// few deleted keys, so that the three can be merged.
     pub fn finish(&mut self, scanned: &Span, direction: Direction, is_hole: bool) {
         if self.keys >= RUN_KEYS_MIN || (is_hole && !self.has_met_row) {
             self.push_run(scanned, direction, true);
         }
     }
 
-    /// A run extends to the bounds of the scan where no row is in between: the engine may have tombstones of its own there.
+    /// Records the current run. It extends to the bounds of the scan if no row is in between, because the engine may
+    /// have tombstones of its own there.
     fn push_run(&mut self, scanned: &Span, direction: Direction, reaches_end: bool) {
         let reaches_start = !self.has_met_row;
         let ((low, extends_down), (high, extends_up)) = match direction {
             Direction::Forward => ((&self.first, reaches_start), (&self.last, reaches_end)),
             Direction::Reverse => ((&self.last, reaches_end), (&self.first, reaches_start)),
         };
-        // Copies: the bounds may be slices of a large network buffer, and runs are kept for long.
+        // The bounds are copied, because they may be slices of a large network buffer and runs are long-lived.
         let scanned = Span::new(Key::from(&scanned.start[..]), Key::from(&scanned.end[..]));
         let deleted = match self.keys {
             0 => scanned.clone(),

@@ -18,7 +18,7 @@ pub struct History {
     /// `Some` selects all versions in `(after, at]`, and `None` the rows that are visible at `at`.
     pub after: Option<Timestamp>,
     pub at: Timestamp,
-    /// It takes the place of `at` for the key at which the span starts.
+    /// Replaces `at` for the first key of the span, so that a page can resume among the versions of one key.
     pub first_key_at: Timestamp,
 }
 

@@ -220,7 +220,7 @@ impl Collector<'_> {
         let replaced_at = std::mem::replace(&mut self.replaced_at, at);
         if self.covered {
             if self.pin.is_some_and(|pin| pin.sees(at, replaced_at)) {
-                // A deletion must go on hiding this version.
+                // The deletion must be kept, or this pinned version would become visible again.
                 self.deletion = None;
             } else {
                 self.remove(data_key.to_vec(), stored.len());

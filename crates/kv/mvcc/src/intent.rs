@@ -26,9 +26,9 @@ pub struct Intent {
     pub anchor: Key,
     /// The commit attempt that wrote it.
     pub attempt: u32,
-    /// Orders the pieces of one commit.
+    /// Part of the stored format. Prewrites always set it to 0.
     pub sequence: u32,
-    /// `None` deletes.
+    /// `None` for a deletion.
     pub value: Option<Bytes>,
     pub changes_key: bool,
     /// The last key, if `value` is a run. `changes_key` then tells whether any of its writes does.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyspace::encoding::take_uint;
 use keyspace::{Key, Span, TableId, Timestamp, table_span};
 
-/// By the prefix of the storage.
+/// The pins of each storage, by its key prefix.
 #[derive(Debug, Default)]
 pub struct Pins(BTreeMap<Key, Pin>);
 
@@ -43,7 +43,7 @@ impl Pins {
 }
 
 impl Pin {
-    /// True if a snapshot sees the version at `at`, which the one at `replaced_at` follows.
+    /// True if a pinned snapshot sees the version that was written at `at` and replaced at `replaced_at`.
     pub fn sees(&self, at: Timestamp, replaced_at: Timestamp) -> bool {
         self.snapshots.range(at..).next().is_some_and(|snapshot| *snapshot < replaced_at)
     }

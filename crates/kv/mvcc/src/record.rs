@@ -87,7 +87,7 @@ pub fn split_record_key(record_key: &[u8]) -> Result<(&[u8], TxnId)> {
 }
 
 impl Record {
-    /// Committed or aborted?
+    /// True if the transaction is committed or aborted.
     pub fn is_decided(&self) -> bool {
         matches!(self, Record::Committed { .. } | Record::Aborted)
     }

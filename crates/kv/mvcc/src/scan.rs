@@ -34,14 +34,14 @@ pub struct Limits {
     pub bytes: usize,
 }
 
-/// What to do with a row.
+/// A visitor's decision about a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visit {
-    /// It was taken and counts as one row and this many bytes.
+    /// The row counts towards the limits, as one row and this many bytes.
     Take { bytes: usize },
-    /// It was not wanted and counts as nothing.
+    /// The row is filtered out, and does not count towards the limits.
     Drop,
-    /// Stop before it; the rest begins with it.
+    /// The scan stops, and the resume span begins with this row.
     StopBefore,
 }
 

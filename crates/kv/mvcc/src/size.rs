@@ -37,8 +37,8 @@ impl Measured {
         self.split_keys(self.bytes / 2).into_iter().next()
     }
 
-    /// The keys at which to halve the span again and again, until its parts have about `bytes_max` at most. Each comes before
-    /// those that halve its two sides.
+    /// Split keys that divide the span into parts of about `bytes_max` at most. They are in bisection order: the
+    /// middle, then the quarters, and so on.
     pub fn split_keys(&self, bytes_max: u64) -> Vec<Key> {
         let parts = self.bytes.div_ceil(bytes_max.max(1)).clamp(1, PARTS_MAX).next_power_of_two();
         let mut numbers: Vec<u64> = (1..parts).collect();
@@ -64,7 +64,7 @@ pub fn measure(snapshot: &dyn Snapshot, span: &Span) -> Result<Measured> {
         if key >= &span.end[..] {
             break;
         }
-        // Entries of the key that a start bound succeeds may be on this side of it.
+        // If the span starts at the successor of a key, the iterator may return entries of that key.
         if span.contains(key) {
             match &mut last {
                 None => last = Some(key.to_vec()),

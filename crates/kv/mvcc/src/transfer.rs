@@ -13,7 +13,7 @@ use crate::version::split_data_key;
 use crate::{Error, Result};
 
 const FORMAT: u8 = 1;
-/// In the order in which they are sent.
+/// The column families, in the order in which they are sent.
 const FAMILIES: [Family; 3] = [Family::Data, Family::Intents, Family::Txns];
 
 /// Where the next chunk begins.
@@ -25,7 +25,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// The begin of a span's state.
+    /// The cursor for the first chunk of a span.
     pub fn start(span: &Span) -> Cursor {
         Cursor { family: FAMILIES[0], entry: span.start.to_bytes() }
     }

@@ -13,7 +13,7 @@ const CHANGES_KEY: u8 = 2;
 /// Format, flags, writer.
 pub const HEADER_LEN: usize = 1 + 1 + 8;
 
-/// All about a version but its value.
+/// A version's metadata, without its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionHead {
     /// The commit timestamp.
@@ -21,7 +21,7 @@ pub struct VersionHead {
     /// The transaction that wrote it.
     pub writer: TxnId,
     pub deleted: bool,
-    /// The row was deleted or one of its key columns changed: what KEY SHARE locks guard against.
+    /// True if the row was deleted or one of its key columns changed, which conflicts with KEY SHARE (rule 20).
     pub changes_key: bool,
 }
 
@@ -103,7 +103,7 @@ pub fn split_data_key(data_key: &[u8]) -> Result<(&[u8], Timestamp)> {
     }
 }
 
-/// The head; the value is what follows [`HEADER_LEN`] bytes.
+/// Decodes a version's head. Its value begins after [`HEADER_LEN`] bytes.
 #[inline]
 pub fn decode_head(at: Timestamp, stored: &[u8]) -> Result<VersionHead> {
     // Scans spend most of their steps on this case.

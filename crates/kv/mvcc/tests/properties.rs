@@ -13,7 +13,7 @@ use storage::{Batch, CachedEngine, Durability, Engine, Family, MemoryDisk, Memor
 type Model = BTreeMap<Key, BTreeMap<u64, Option<u8>>>;
 type Row = (Key, u64, u8);
 
-/// Prefix-free, with the bytes 0 and 255 where they hurt.
+/// The keys are prefix-free, and have the bytes 0 and 255 at the positions where bounds could go wrong.
 const KEYS: [&[u8]; 7] = [&[1, 0], &[1, 1, 0], &[1, 1, 0xff], &[1, 0xff], &[2, 0, 0], &[2, 0, 1], &[3]];
 
 fn key() -> impl Strategy<Value = Key> {
@@ -80,7 +80,7 @@ fn scan(engine: &MemoryEngine, span: &Span, at: u64, direction: Direction, rows:
 }
 
 proptest! {
-    /// There are enough keys for a scan to give up on the cache when their newest versions are too new.
+    /// There are enough keys for a scan to abandon the cache when their newest versions are too new.
     #[test]
     fn cached_scans_agree_with_the_model(
         histories in prop::collection::vec(history(), 1..6),

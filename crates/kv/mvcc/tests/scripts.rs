@@ -6,7 +6,7 @@
 //!   put KEY VALUE at=T [by=TXN] [changes_key=true]     a committed version
 //!   delete KEY at=T [by=TXN]                           a committed deletion
 //!   intend KEY [VALUE] txn=TXN [at=T] [anchor=KEY]     an intent; without a value it deletes
-//!   resolve KEY txn=TXN [at=T]                         to a version at T, or away
+//!   resolve KEY txn=TXN [at=T]                         to a version at T, or removed without it
 //!   record ANCHOR txn=TXN STATE [at=T] [resolved=true] pending, staging, committed, aborted
 //!   get KEY at=T
 //!   newest KEY

@@ -8,7 +8,7 @@ use crate::deleted::RunFinder;
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key};
 use crate::{Error, Result, VersionHead};
 
-/// Steps over versions of one key before a seek is cheaper.
+/// After this many steps over the versions of one key, a seek is cheaper.
 const STEPS_MAX: usize = 8;
 
 /// A cursor over visible rows.
@@ -18,7 +18,7 @@ pub(super) struct Scan<'s> {
     at: Timestamp,
     direction: Direction,
     started: bool,
-    /// The key the cursor stands on or has just left.
+    /// The key that the cursor is at, or has just left.
     key: Vec<u8>,
     /// In a reverse scan: a copy of the visible version, which is known to be the newest only after the iterator has
     /// passed it.
@@ -111,7 +111,7 @@ impl<'s> Scan<'s> {
         Ok(false)
     }
 
-    /// Past all versions of the current key.
+    /// Moves past all versions of the current key.
     #[inline]
     fn skip_key(&mut self) -> Result<()> {
         for _ in 0..STEPS_MAX {
@@ -123,7 +123,7 @@ impl<'s> Scan<'s> {
         self.iter.seek(&after_entries(&self.key))
     }
 
-    /// Past the versions of the current key that are too new.
+    /// Moves past the versions of the current key that are above the read timestamp.
     fn skip_invisible(&mut self) -> Result<()> {
         for _ in 0..STEPS_MAX {
             self.iter.next()?;
@@ -160,8 +160,9 @@ impl<'s> Scan<'s> {
         Ok(false)
     }
 
-    /// Seeks to the last entry of a key below the end. The widened bound includes the entries of `k` if the end is the
-    /// successor of `k`. If it finds a key that is not below the end, the end is no successor.
+    /// Seeks to the last entry whose key is below the end of the span. It first tries the widened bound, which includes
+    /// the entries of `k` if the end is the successor of `k`. If that overshoots, the end is not a successor and is
+    /// used as it is.
     fn seek_to_end(&mut self) -> Result<()> {
         self.iter.seek_for_prev(&entries_end(&self.span.end))?;
         if self.iter.valid() && split_data_key(self.iter.key())?.0 >= &self.span.end[..] {
@@ -170,7 +171,8 @@ impl<'s> Scan<'s> {
         Ok(())
     }
 
-    /// Oldest first, up to the newest visible version, which is copied. `false` if none is visible.
+    /// Steps through the key's versions from the oldest, and copies the newest visible one. Returns false if none is
+    /// visible.
     fn collect_visible(&mut self) -> Result<bool> {
         let mut found = false;
         for _ in 0..STEPS_MAX {

@@ -16,7 +16,7 @@ const SEEKS_MIN: usize = 8;
 
 pub(super) enum End {
     Reached,
-    /// The visitor has returned this.
+    /// The visitor has stopped the scan. This is the resume span.
     Stopped(Span),
     /// This part of the span is left to the engine, because it is not to be cached or too many rows are too new.
     Declined(Span),
