@@ -1,5 +1,5 @@
-//! What it takes to create, measure and detach a branch. The router merges it with its bases. All but reading links
-//! requires cluster version 8.
+//! Creating, measuring and detaching branches. The router merges a branch with its bases (`route/merge.rs`). Everything
+//! here except reading links requires cluster version 8.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::{ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 /// The links of all branches.
 #[derive(Default)]
 pub struct Links {
-    /// Each with the time of its last change.
+    /// The link of each storage, with the timestamp of its last change.
     pub by_storage: BTreeMap<TableId, (Link, Timestamp)>,
     /// See [`Link::watermark_key`].
     pub watermark: Timestamp,
@@ -67,7 +67,7 @@ impl Transaction {
 }
 
 impl TxnClient {
-    /// Reads at a fresh timestamp.
+    /// The links of all branches, at a fresh timestamp.
     pub fn links(&self) -> BoxFuture<'_, TxnResult<Links>> {
         Box::pin(async move {
             let txn = self.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
@@ -135,8 +135,8 @@ impl TxnClient {
         })
     }
 
-    /// Copies a page of the rows that `span` inherits below its own versions, which no reader or writer notices. The link was
-    /// attached at `linked_at`, and its storage in use. Returns the rest of the span.
+    /// Copies a page of the rows that `span` inherits. They are written below its own versions, so no reader or writer
+    /// notices. The link must have been attached, and its storage in use, at `linked_at`. Returns the rest of the span.
     pub fn copy_inherited(&self, link: Link, linked_at: Timestamp, span: Span) -> BoxFuture<'_, TxnResult<Span>> {
         Box::pin(async move {
             let (rows, rest) = self.shared.router.inherited_page(link, linked_at, span).await?;

@@ -1,4 +1,4 @@
-//! Where transactions begin: one [`TxnClient`] per node, shared by all its sessions.
+//! [`TxnClient`], which begins transactions. A node has one, which all its sessions share.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::shared::Client;
 use crate::state::{Core, State};
 use crate::{Transaction, TxnError, TxnResult};
 
-/// One per node; cheap to clone.
+/// A node's entry point to transactions. It is cheap to clone.
 #[derive(Clone)]
 pub struct TxnClient {
     pub(crate) shared: Arc<Client>,
@@ -193,7 +193,7 @@ impl TxnClient {
         self.shared.classify(error)
     }
 
-    /// Sets the sentences with which [`TxnError::DiskFull`] names what keeps old versions.
+    /// Sets the text in [`TxnError::DiskFull`] that tells the operator what holds back garbage collection.
     pub fn set_space_holders(&self, holders: String) {
         *self.shared.router.space_holders.write() = holders;
     }
@@ -300,7 +300,7 @@ impl TxnClient {
         self.shared.router.span_of(range)
     }
 
-    /// Splits the range that holds `at` there (`ALTER TABLE … SPLIT AT`).
+    /// Splits the range that contains `at` at that key (`ALTER TABLE … SPLIT AT`).
     pub fn split_at(&self, at: Key) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             let router = &self.shared.router;

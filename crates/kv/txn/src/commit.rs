@@ -127,7 +127,7 @@ struct Commit<'a> {
     version_key: Option<Key>,
     /// True if an earlier attempt has left an intent on the version key.
     has_version_intent: bool,
-    /// True if it stops short of the decision.
+    /// True for PREPARE TRANSACTION, which stops before the decision.
     prepares: bool,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
     undecided: Mutex<Option<Undecided>>,
@@ -266,7 +266,8 @@ impl<'a> Commit<'a> {
         self.version_key.is_some() || is_below || has_older_copy || !state.pins.is_empty()
     }
 
-    /// The gateway of a forwarded transaction may run the statement again once the deadline has passed.
+    /// Fails if `timestamp` is above the deadline of a forwarded transaction, after which its gateway may run the
+    /// statement again.
     fn within_deadline(&self, timestamp: CatalogTimestamp) -> TxnResult<()> {
         match timestamp.at <= self.core.state.lock().commit_deadline {
             true => Ok(()),

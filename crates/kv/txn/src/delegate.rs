@@ -4,7 +4,7 @@ use keyspace::{Span, Timestamp, TxnId};
 
 use crate::{Isolation, Snapshot, Transaction, TxnOptions};
 
-/// What the delegate needs in order to read as the transaction would.
+/// The state that a delegate needs in order to read as the transaction would.
 #[derive(Clone, Copy, Debug)]
 pub struct DelegatedRead {
     pub at: Timestamp,

@@ -22,10 +22,10 @@ pub enum TxnError {
     /// result, and otherwise reports 40001.
     #[error("the schema changed: {what}")]
     SchemaChanged { what: String },
-    /// 40P01.
+    /// 40P01: the transaction was chosen as a deadlock victim.
     #[error("deadlock detected")]
     Deadlock { cycle: Vec<TxnId> },
-    /// 55P03.
+    /// 55P03: a lock was not available under NOWAIT, or within the lock timeout.
     #[error("could not obtain lock")]
     LockNotAvailable { key: Key, holder: TxnId, timed_out: bool },
     /// 40003: the commit was sent, but its outcome is unknown because a range is unreachable.
@@ -43,7 +43,7 @@ pub enum TxnError {
     /// The snapshot is below the GC threshold.
     #[error("the snapshot is too old")]
     SnapshotTooOld { at: Timestamp, floor: Timestamp },
-    /// 25006.
+    /// 25006: a read-only transaction tried to write or lock.
     #[error("the transaction is read-only")]
     ReadOnly,
     /// 53100: a disk is too full for the write.

@@ -38,7 +38,7 @@ pub enum Forwarded {
     Unchanged,
     /// It has had no effect, so the gateway runs the statement.
     Declined,
-    /// The same, and another attempt would end alike.
+    /// Like `Declined`, and the proxy would decline this statement again.
     Unsupported,
 }
 
@@ -49,7 +49,7 @@ pub struct Forwarding<'a> {
     id: TxnId,
     began: Mono,
     deadline: Timestamp,
-    /// Keeps the evidence of a commit.
+    /// Keeps garbage collection from removing the version that proves a commit.
     _protection: ReadProtection,
 }
 
@@ -132,7 +132,8 @@ impl TxnClient {
 }
 
 impl Transaction {
-    /// What the commit of a forwarded transaction would report. `None` if it must not commit, because it lacks its anchor.
+    /// The outcome that the commit of a forwarded transaction would report. `None` if it must not commit, because it
+    /// has writes but none of its anchor.
     pub fn outcome_at(&self, anchor: &Key) -> TxnResult<Option<Forwarded>> {
         let state = &mut *self.core().state.lock();
         let below = state.next_command();

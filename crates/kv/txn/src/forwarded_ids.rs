@@ -29,7 +29,7 @@ pub(crate) struct ReceivedIds(Mutex<Received>);
 struct Received {
     /// An earlier process of this node may have run ids below this. `None` until the node takes sessions.
     incarnation: Option<Timestamp>,
-    /// The ids with deadlines below this are forgotten.
+    /// The latest known time of the oracle. Ids whose deadlines are below it are forgotten.
     now: Timestamp,
     by_deadline: BTreeSet<(Timestamp, TxnId)>,
 }

@@ -158,7 +158,8 @@ impl LockHandle {
                 Phase::Over => return Ok(()),
                 Phase::Committing => core.client.env.sleep(POLL_INTERVAL).await,
                 Phase::Open => match core.hold(key, mode, LockWait::NoWait, Keep::ToTheEnd).await {
-                    // A new leader has granted an old request, which is about to fail. The caller must not queue behind it alone.
+                    // A new leader has granted the key to an old request, which is about to fail. The caller would then
+                    // wait for that request only, and miss this transaction.
                     Err(TxnError::LockNotAvailable { .. })
                         if was_granted && is_granted() && core.state.lock().phase == Phase::Open =>
                     {

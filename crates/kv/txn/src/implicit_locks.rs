@@ -104,7 +104,7 @@ impl State {
         self.buffer.writes(key).unwrap_or(true)
     }
 
-    /// Exempts from a rollback the locks that stand for inserts which it leaves.
+    /// Removes from `undone` the locks of inserts that the rollback keeps.
     pub fn keep_implicit_locks(&self, undone: &mut Undone) {
         for key in self.inserts.made_explicit.iter().filter(|key| self.may_have_written(key)) {
             undone.keep(key, LockMode::NoKeyUpdate);

@@ -1,4 +1,4 @@
-//! What a transaction knows about the locks on the keys that it inserts (protocol.md, rule 50).
+//! A transaction's state for the locks on the keys that it inserts (protocol.md, rule 50).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -26,7 +26,8 @@ impl Inserts {
         (*key < **end).then_some(end)
     }
 
-    /// An index stays contended, because a leader's response may be older than its last inquiry.
+    /// Records that no other transaction inserts into `span`. A contended index stays contended, because this response
+    /// may be older than the leader's last inquiry.
     pub fn note_free(&mut self, span: Span) {
         if index_prefix(&span.start).is_some_and(|index| !self.contended.contains(index)) {
             self.free.insert(span.start, span.end);

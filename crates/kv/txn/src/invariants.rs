@@ -1,4 +1,5 @@
-//! What holds for the state of a transaction at the start and the restart of each statement, and at its commit.
+//! The invariants of a transaction's state. They hold at the start and the restart of each statement, and at its
+//! commit.
 //!
 //! ```text
 //!   suspended snapshot ─┐

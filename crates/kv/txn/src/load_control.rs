@@ -26,12 +26,12 @@ const LIMIT_MIN: usize = 2;
 
 const UNLIMITED: usize = usize::MAX;
 
-/// Without a limit, a transaction only counts itself in and out.
+/// Without a limit, admitting a transaction only updates counters.
 pub(crate) struct LoadControl {
     env: Env,
     limit: AtomicUsize,
     running: AtomicUsize,
-    /// The figures of the current [`Window`].
+    /// The peak count of running transactions in the current [`Window`].
     most_running: AtomicUsize,
     ended: AtomicUsize,
     aborted: AtomicUsize,
@@ -45,7 +45,7 @@ pub(crate) struct LoadControl {
     delayed: Counter,
 }
 
-/// What has happened between two adjustments of the limit.
+/// The statistics of the interval between two adjustments of the limit.
 struct Window {
     most_running: usize,
     ended: usize,
@@ -138,7 +138,8 @@ impl Window {
     /// Seeks the lowest limit that keeps the processors busy. `utilization` is between 0 and 1.
     fn next_limit(&self, limit: usize, utilization: f64) -> usize {
         let abort_rate = self.aborted as f64 / self.ended.max(1) as f64;
-        // A higher limit gains only what the idle processors could do, and loses what aborts.
+        // A higher limit can gain at most the idle processor time, so the tolerable abort rate falls as utilization
+        // rises.
         let bearable = 0.7 * (1.0 - utilization);
         if utilization > 0.4 && abort_rate > bearable.max(0.15) && self.aborted >= 4 {
             let quarters = if abort_rate > 0.4 { 2 } else { 3 };

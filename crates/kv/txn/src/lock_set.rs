@@ -69,11 +69,12 @@ pub(crate) struct LockSet {
     /// The keys for which [`crate::Transaction::hold`] waits, or has stopped waiting. Their leaders may still have
     /// the requests queued.
     pub awaited: BTreeSet<Key>,
-    /// Those of them with a table lock that a rollback to a savepoint releases. It may have been granted.
+    /// The subset of `awaited` with table locks that a rollback to a savepoint must release, since they may have been
+    /// granted.
     pub awaited_tables: BTreeSet<Key>,
     /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
     pub reads_latest: bool,
-    /// Where keys can be inserted without a lock and without a request.
+    /// The spans into which keys can be inserted without a lock and without a request.
     pub vacancies: Vacancies,
 }
 
@@ -82,7 +83,7 @@ const ASKED_MAX: usize = 64;
 /// The size of a page of [`LockSet::next_known`]. It is so small that the router sends each range a single request.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// What a key adds to a page beside its bytes.
+/// The bytes that a key adds to a page besides its own.
 const LISTED_KEY_BYTES: usize = 16;
 
 /// The locks that a rollback to a savepoint changes, each with the mode that is left.
@@ -111,14 +112,14 @@ impl Undone {
         self.0.get(key).is_some()
     }
 
-    /// Adds `mode` to what is left of the lock on `key`.
+    /// Makes the lock that remains on `key` include `mode`.
     pub fn keep_at_least(&mut self, key: &[u8], mode: LockMode) {
         if let Some(left) = self.0.get(key).copied() {
             self.0.insert(key, &Some(left.unwrap_or(mode).with(mode)));
         }
     }
 
-    /// Notes what becomes of a lock without the grants made at or after `from`.
+    /// Records the mode that remains of a lock without its grants from the command `from` on.
     fn add(&mut self, key: &[u8], grants: &[Grant], from: CommandId) {
         let left = grants.iter().filter(|grant| grant.since < from).map(|grant| grant.mode).reduce(LockMode::with);
         if left != strongest(grants) {
@@ -310,7 +311,8 @@ impl LockSet {
         table_of(self.grants(key.as_ref())?)
     }
 
-    /// True if `key` was locked in another lock table than `current`, and a version at `at` would be news to the transaction.
+    /// True if `key` was locked in a lock table other than `current`, and the transaction has not seen its version at
+    /// `at`.
     pub fn was_lost_before(&self, key: &Key, current: LockTableId, at: Timestamp) -> bool {
         self.table_of(key).is_some_and(|(table, seen)| table != current && seen < at)
     }
@@ -374,7 +376,8 @@ impl LockSet {
         undone
     }
 
-    /// Adds the table locks whose waits were abandoned to `undone`. Of each, the known grants and `unvalidated` are left.
+    /// Adds the table locks whose waits were abandoned to `undone`. Each keeps the modes of its known grants and of
+    /// `unvalidated`.
     pub fn undo_awaited(&mut self, undone: &mut Undone, unvalidated: &BTreeMap<Key, LockMode>) {
         for key in std::mem::take(&mut self.awaited_tables) {
             if !undone.changes(&key) {

@@ -16,7 +16,7 @@ use crate::read_set::SPANS_MAX;
 use crate::state::{Core, State};
 use crate::{CatalogTimestamp, Conflict, GuardedTxn, Isolation, TxnError, TxnResult};
 
-/// The most reads whose refresh is left to their locks.
+/// The most reads whose refresh may be skipped because their rows are locked.
 const UNREFRESHED_MAX: usize = 32;
 
 fn have_same_catalog(a: CatalogTimestamp, b: CatalogTimestamp) -> bool {
@@ -109,7 +109,7 @@ impl Core {
         Ok(())
     }
 
-    /// Makes up for the refreshes that were left to locks, before any of them may be released.
+    /// Runs the refreshes that were skipped for locked rows. Call it before any of those locks may be released.
     pub async fn refresh_locked_reads(&self) -> TxnResult<()> {
         let (reads, to) = {
             let state = self.state.lock();

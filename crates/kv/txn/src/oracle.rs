@@ -25,11 +25,11 @@ impl From<TimestampReply> for CatalogTimestamp {
 pub trait Oracle: Send + Sync + 'static {
     /// A timestamp that is issued after this call began.
     fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>>;
-    /// The same, if it needs no message and no wait.
+    /// Like [`Oracle::fresh`], but returns `None` if that needs a message or a wait.
     fn try_fresh(&self) -> Option<CatalogTimestamp> {
         None
     }
-    /// Passes over at least `count` timestamps.
+    /// Makes the oracle skip at least `count` timestamps.
     fn skip(&self, count: usize) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             for _ in 0..count {
@@ -48,7 +48,7 @@ pub trait Oracle: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug)]
 pub struct GuardedTxn {
     pub id: TxnId,
-    /// If so, reads on its behalf may return its uncommitted catalog rows.
+    /// True if it changes the catalog. Reads on its behalf may then return its uncommitted catalog rows.
     pub changes_catalog: bool,
 }
 

@@ -24,7 +24,8 @@ use crate::lock_set::hull;
 use crate::resolve::record;
 use crate::{Isolation, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
-/// The attempts at changing a row. Each failure takes another writer of the same name, or the loss of a leader.
+/// The most attempts to change a row. An attempt fails only if another transaction writes the same name, or a leader is
+/// lost.
 const ATTEMPTS_MAX: u32 = 100;
 
 /// The arguments of [`Transaction::prepare`].
@@ -235,7 +236,8 @@ impl TxnClient {
     }
 }
 
-/// Whatever has become of the row, the transaction itself will not be prepared.
+/// Turns an unknown outcome into `Unavailable`. Whether or not the row was written, the transaction will not be
+/// prepared.
 fn not_in_doubt(error: TxnError) -> TxnError {
     match error {
         TxnError::OutcomeUnknown { why } => TxnError::Unavailable { why, range: None },

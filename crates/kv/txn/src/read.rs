@@ -69,7 +69,8 @@ impl Core {
                     }
                     _ => self.read_positions(keys, ask.clone(), at, lock).await?,
                 };
-                // A check would go on to the newer version, which its caller may take for the one that it has locked.
+                // A check would continue with the newer version, which its caller may mistake for the one that it has
+                // locked.
                 if is_check && found.unguarded.is_some() {
                     return Err(TxnError::serialization(Conflict::LockLost, found.unguarded, None));
                 }

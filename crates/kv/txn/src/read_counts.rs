@@ -1,18 +1,18 @@
-//! What the reads of a transaction have cost, for EXPLAIN ANALYZE.
+//! The cost of a transaction's reads, for EXPLAIN ANALYZE.
 
 use rpc::range::ReadReply;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadCounts {
     pub requests: u64,
-    /// Of the keys and values in the responses.
+    /// The size of the keys and values in the responses.
     pub bytes: u64,
     /// The entries that the ranges have read, whether or not they returned them.
     pub entries: u64,
 }
 
 impl ReadCounts {
-    /// What has been added to the `earlier` counts.
+    /// The increase since the `earlier` counts.
     #[must_use]
     pub fn since(self, earlier: ReadCounts) -> ReadCounts {
         ReadCounts {

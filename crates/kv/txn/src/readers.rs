@@ -43,7 +43,7 @@ struct Slots {
 #[derive(Default)]
 struct Reports {
     previous: Timestamp,
-    /// No report of this process has exceeded it. `None` until there is a horizon.
+    /// An upper bound of all reports of this process. `None` until there is a horizon.
     highest: Option<Timestamp>,
 }
 

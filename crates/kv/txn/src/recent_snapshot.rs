@@ -30,11 +30,12 @@ impl Fetched {
 pub(crate) struct RecentSnapshot {
     /// It exists only while there is demand, because it holds back garbage collection.
     current: Option<Fetched>,
-    /// The readers' bounds in whole seconds, each with its last use. A task renews the snapshot until this is empty.
+    /// The readers' staleness bounds in whole seconds, each with its last use. A task renews the snapshot until this is
+    /// empty.
     demand: BTreeMap<u64, Mono>,
     /// The first keys of the ranges that were read at local followers, each with the time of the last read.
     ranges: BTreeMap<Key, Mono>,
-    /// Counts the transactions.
+    /// The count of transactions that have used a snapshot.
     pub readers: u64,
 }
 

@@ -97,7 +97,7 @@ pub(crate) async fn abandoned_waits(core: &Core) -> TxnResult<()> {
         (Vec::from_iter(state.locks.awaited.iter().cloned()), state.next_command().0)
     };
     let within = keys.iter().cloned().map(Span::point).collect();
-    // Another session may be locking these keys on the transaction's behalf, so whatever is held stays as it is.
+    // Another session may be locking these keys on the transaction's behalf, so the granted locks are kept.
     let kept = keys.into_iter().map(|key| (key, LockMode::AccessExclusive)).collect();
     others(&core.client, core.id, round, within, kept).await?;
     core.state.lock().locks.awaited.clear();

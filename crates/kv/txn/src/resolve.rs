@@ -41,7 +41,7 @@ pub(crate) async fn finish_abandoned(client: &Client, txn: TxnId, anchor: &Key, 
         && record(client, txn, anchor, RecordOp::Forget).await.is_ok()
 }
 
-/// `true` when every range has applied it.
+/// Resolves one batch. Returns true if every range has applied it.
 async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<Timestamp>) -> bool {
     let request = |keys| RangeBody::Resolve(ResolveRequest { txn, commit_at, keys });
     let errors: Vec<_> = match batch {
@@ -83,7 +83,7 @@ impl Written {
     }
 }
 
-/// One operation on a transaction's record.
+/// Sends one operation to a transaction's record.
 pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnState> {
     let mut backoff = Backoff::new();
     loop {

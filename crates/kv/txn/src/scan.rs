@@ -92,7 +92,8 @@ pub struct Scan {
 
 const FIRST_PAGE_ROWS: u64 = 512;
 
-/// Of the candidates of SKIP LOCKED few are needed, and each one that is read delays its writer.
+/// The size of the first page for SKIP LOCKED. It needs few candidates, and each row that it reads delays that row's
+/// writer.
 const FIRST_PAGE_CANDIDATES: u64 = 16;
 
 /// A scan without a limit never reads this many rows.
@@ -176,7 +177,7 @@ impl Scan {
                 return Ok(page);
             }
             if self.left.is_some() {
-                // A range on this node answers without suspending the task, which must notice a cancellation.
+                // A range on this node responds without suspending the task, so yield to notice a cancellation.
                 yield_now().await;
             }
         }
@@ -217,7 +218,7 @@ impl Scan {
             && !self.core.read_only
     }
 
-    // ---- asking ranges ----
+    // ---- requests to ranges ----
 
     fn fetch(&mut self, left: Span) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
@@ -275,8 +276,8 @@ impl Scan {
         page_request.ask(&self.core, ReadGroup::of(&self.core), backoff).await
     }
 
-    /// The rows to look at next. That grows with the own deletions, so that a scan for one row does not pass them with a
-    /// request each. A locking scan must not read rows that it does not return.
+    /// How many rows to request next. The count grows with the own deletions, so that a scan for one row does not need
+    /// a request for each of them. A locking scan must not read rows that it does not return.
     fn rows_wanted(&self) -> u64 {
         self.rows_left.saturating_add(if self.spec.lock.is_none() { self.deletions / 2 } else { 0 })
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::sync::RwLock;
 
-/// Makes temporary files. Nothing in them outlives the process.
+/// Creates temporary files, which do not outlive the process.
 pub trait Scratch: Send + Sync + 'static {
     fn create(&self) -> io::Result<Box<dyn ScratchFile>>;
 }
@@ -28,7 +28,7 @@ pub struct MemoryScratch {
 }
 
 impl MemoryScratch {
-    /// Bytes appended so far, to all files.
+    /// The bytes appended to all files so far.
     pub fn bytes_written(&self) -> u64 {
         *self.bytes.read()
     }

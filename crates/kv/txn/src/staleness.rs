@@ -71,7 +71,8 @@ impl TxnClient {
     }
 }
 
-/// A published timestamp gets two periods of aging old, which leaves half of the bound for round trips.
+/// Keeps the recent snapshot current. A timestamp ages for a quarter of the bound before it is published, and for
+/// another quarter until it is replaced. That leaves half of the bound for round trips.
 async fn keep_recent(env: Env, client: Weak<Client>) -> Option<()> {
     loop {
         let shared = client.upgrade()?;
@@ -83,7 +84,7 @@ async fn keep_recent(env: Env, client: Weak<Client>) -> Option<()> {
         let (shared, Ok(fetched)) = (client.upgrade()?, fetched) else { continue };
         let (ranges, at) = (shared.recent.lock().ranges_in_use(env.now()), fetched.timestamp.at);
         let closing: Vec<_> = ranges.into_iter().map(|start| close(&shared, start, at)).collect();
-        // Otherwise the older timestamp serves better, for as long as the bounds permit it.
+        // If a range has not closed it, the older timestamp is kept, because it can still be read locally.
         let is_closed = join_all(closing).await.into_iter().all(|is_closed| is_closed);
         if is_closed {
             shared.recent.lock().advance(fetched);
@@ -97,7 +98,7 @@ async fn fetch(client: &Client) -> TxnResult<Fetched> {
     Ok(Fetched::new(timestamp, requested, client.router.readers.protect(timestamp.at)))
 }
 
-/// A follower read of nothing makes the replica close its timestamp. Returns false if that fails.
+/// Makes the local replica close `at`, with an empty follower read. Returns false if that fails.
 async fn close(client: &Client, start: Key, at: Timestamp) -> bool {
     let router = &client.router;
     let Some(route) = router.cached(&start).filter(|route| router.follows(route)) else { return true };

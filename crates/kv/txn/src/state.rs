@@ -68,7 +68,7 @@ pub(crate) struct State {
     pub buffer: Buffer,
     pub reads: ReadSet,
     pub copies: Copies,
-    /// The former storage of the existing tables that were truncated or rewritten.
+    /// The previous storage of the existing tables that were truncated or rewritten.
     pub replaced_tables: Vec<Span>,
     /// See [`Transaction::mark_derived`].
     pub derived: Vec<Span>,
@@ -78,7 +78,7 @@ pub(crate) struct State {
     pub owned: Owned,
     pub locks: LockSet,
     pub inserts: Inserts,
-    /// The size of `locks` before the last request for more.
+    /// The memory charged for `locks`, as of the last lock request.
     lock_memory: PinnedCharge,
     /// The result of the last lock request at a later timestamp, for the restart that it has caused.
     pub reread: Option<Box<Reread>>,

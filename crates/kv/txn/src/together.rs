@@ -154,7 +154,7 @@ impl Rounds<'_> {
             if !is_idle || group.is_yielding() {
                 return Poll::Pending;
             }
-            // Futures that hold a part of their rows go first, which bounds the memory of all.
+            // Futures that already hold some of their rows go first, which bounds the total memory.
             let mut queue = group.take_queue();
             queue.reads.append(&mut self.postponed);
             if queue.reads.is_empty() && queue.checks.is_empty() {

@@ -268,8 +268,8 @@ impl Transaction {
         self.core.state.lock().buffer.first_author_since(key, CommandId::FIRST)
     }
 
-    /// Keeps the commit timestamp `count` further above those of the transactions that have committed by then, so that logical
-    /// replication can number the changes in between. That is free below a total of [`Timestamp::SPACING`].
+    /// Puts the commit timestamp a further `count` above those of all earlier commits, so that logical replication can
+    /// number the changes in between. It costs nothing while the total is below [`Timestamp::SPACING`].
     pub fn reserve_positions(&self, count: usize) {
         self.core.state.lock().positions += count;
     }
@@ -321,7 +321,8 @@ impl Transaction {
         self.core.state.lock().buffer.page_since(span, since, keys_max)
     }
 
-    /// Like [`Transaction::writes_since`] for one key. Calls in key order read each spilled block once. `Some(None)` is a delete.
+    /// Like [`Transaction::writes_since`] for one key. Calls in key order read each spilled block once. `Some(None)` is
+    /// a deletion.
     pub fn write_since(&self, since: CommandId, key: &[u8]) -> TxnResult<Option<Option<Bytes>>> {
         let state = self.core.state.lock();
         if state.buffer.first_author_since(key, since)?.is_none() {

@@ -1,4 +1,5 @@
-//! What statements need that lock a row weakly or not at all: a later upgrade, or a check for concurrent changes.
+//! Support for statements that lock a row weakly or not at all: upgrading the lock later, and checking for concurrent
+//! changes.
 
 use bytes::Bytes;
 use env::BoxFuture;

@@ -83,7 +83,7 @@ async fn transfers_keep_the_sum() {
     }
 }
 
-/// Moves 10 from one account to another; tries again as sql does.
+/// Moves 10 from one account to another, and retries as `sql` does.
 async fn transfer(client: &TxnClient, isolation: Isolation, from: &str, to: &str) {
     for _ in 0..100 {
         match try_transfer(client, isolation, from, to).await {
@@ -146,7 +146,7 @@ async fn a_refresh_covers_the_tracked_rest_of_a_scan() {
     }
 }
 
-/// What is long past is read on the reader's own node, also while its range has no leader.
+/// An old timestamp is read on the reader's own node, even while its range has no leader.
 #[tokio::test(start_paused = true)]
 async fn historical_reads_use_the_local_follower() {
     let fake = Fake::new(fake::env(), 3, []);
@@ -164,7 +164,7 @@ async fn historical_reads_use_the_local_follower() {
         let rows = txn.scan(everything(&txn, false)).next_page().await.unwrap();
         assert_eq!(rows.len(), usize::from(expected.is_some()));
     }
-    // Among those who write only the leader knows.
+    // A recent timestamp, at which writers may still commit, needs the leader.
     let txn = client.begin(TxnOptions { as_of: Some(at(109)), ..TxnOptions::default() }).await.unwrap();
     assert!(matches!(get(&txn, "k", None).await, Err(TxnError::Unavailable { .. })));
 }
@@ -219,7 +219,7 @@ async fn reader_at(client: &TxnClient, isolation: Isolation, snapshot: CatalogTi
     txn
 }
 
-/// In whatever order they are asked for, and wherever they are.
+/// The writers are returned for keys in any order and in any range.
 #[tokio::test(start_paused = true)]
 async fn rows_have_writers() {
     let fake = Fake::new(fake::env(), 2, [key("m")]);
@@ -262,8 +262,7 @@ async fn a_lost_lock_fails_the_commit_if_the_row_changed() {
     assert!(matches!(outcome, Err(TxnError::Serialization { .. })), "{outcome:?}");
 }
 
-/// A scan over many ranges gives every row once, in order, also while ranges are split under it, and has several
-/// requests under way.
+/// A scan over many ranges returns every row once and in order, even during splits, and has several requests in flight.
 #[tokio::test(start_paused = true)]
 async fn long_scans_read_ahead() {
     let name = |n: u32| Key::from(format!("{n:05}").into_bytes());
@@ -293,8 +292,8 @@ async fn long_scans_read_ahead() {
                 fake.split(name(4250));
             }
         }
-        // Fourteen ranges in the end, two of them asked in vain at first: one after the other, at about 20 ms there
-        // and back, they would take 320 ms.
+        // There are fourteen ranges in the end, and two requests are rerouted. Sent one after the other at about 20 ms
+        // each, they would take 320 ms.
         assert!(began.elapsed() < Duration::from_millis(250), "{:?}", began.elapsed());
         if reverse {
             keys.reverse();

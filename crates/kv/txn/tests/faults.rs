@@ -1,7 +1,7 @@
 //! Transfers while messages are lost, repeated and delayed, leaders move and ranges split.
 //!
-//! Each transfer also writes a receipt under a key of its own. What was told must be true: a receipt for each transfer
-//! that succeeded, none for one that failed, and the sum of all accounts holds.
+//! Each transfer also writes a receipt under a key of its own. Each transfer that succeeded must have a receipt, none
+//! that failed may have one, and the sum of all accounts must not change.
 #![expect(clippy::disallowed_methods, reason = "a test has a clock and tasks of its own")]
 
 use std::collections::BTreeMap;
@@ -80,7 +80,7 @@ fn account(number: u64) -> Key {
     Key::from(format!("account/{number:02}").into_bytes())
 }
 
-// ---- what goes wrong ----
+// ---- faults ----
 
 async fn trouble(env: Env, fake: Arc<Fake>) {
     let steps = [
@@ -120,7 +120,7 @@ async fn trouble(env: Env, fake: Arc<Fake>) {
     }
 }
 
-// ---- what clients do ----
+// ---- clients ----
 
 async fn transfers(env: Env, client: TxnClient, number: u64, ledger: Ledger) {
     for round in 0..TRANSFERS {
@@ -152,7 +152,7 @@ async fn transfers(env: Env, client: TxnClient, number: u64, ledger: Ledger) {
     }
 }
 
-/// `true`: committed.
+/// Returns true if the transfer has committed.
 async fn transfer(env: &Env, client: &TxnClient, receipt: Key) -> TxnResult<bool> {
     let isolation = match env.random_below(3) {
         0 => Isolation::ReadCommitted,
@@ -192,7 +192,7 @@ fn amount(value: &Bytes) -> i64 {
     std::str::from_utf8(value).unwrap().parse().unwrap()
 }
 
-// ---- what must hold ----
+// ---- invariants ----
 
 async fn check(fake: &Fake, client: &TxnClient, ledger: &Ledger, seed: u64) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();

@@ -39,7 +39,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// A range that knows one row and commits everything, at once.
+/// A range that has one row, and accepts every commit at once.
 #[derive(Default)]
 struct Instant {
     messages: AtomicU64,
@@ -124,8 +124,8 @@ async fn a_point_read() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (1, 1));
-    // The world's: two futures, the answer's list, the row's, the row's key and its clone. Ours: the transaction, the
-    // list of reads, the list of values.
+    // The stub range allocates two futures, the list of results, the list of rows, the row's key and its clone. The
+    // coordinator allocates the transaction, the list of reads and the list of values.
     assert!(cost.allocations <= 6 + 3, "{}", cost.allocations);
 }
 
@@ -144,7 +144,7 @@ async fn a_point_write() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (2, 1));
-    // As above, one more future of the world's, and of ours: two for the buffered write, the list of mutations and the
-    // copy that is sent.
+    // As above, plus one more future in the stub. The coordinator adds two allocations for the buffered write, the list
+    // of mutations and the copy that is sent.
     assert!(cost.allocations <= 9 + 1 + 4, "{}", cost.allocations);
 }

@@ -1,14 +1,14 @@
-//! Runs the stories of `tests/stories/` against the fake cluster.
+//! Runs the scripts in `tests/stories/` against the fake cluster.
 //!
 //! Time is paused while any task can make progress. A command runs until it finishes or all tasks wait. A waiting
 //! command prints `…`, and prints its result under a later command.
 //!
 //! ```text
-//! cluster [nodes=N] [splits=KEY/KEY] [txn knobs: buffer=BYTES]   begins anew; ranges are r1, r2, … and led in turn by n1, n2, …
-//! split KEY · lead KEY NODE [crash] · down NODE · up NODE       what happens to the cluster
-//! fault STEP lose-request|lose-answer|repeat|repeat-after=MS|delay=MS [key=KEY]   what happens to the next such message
+//! cluster [nodes=N] [splits=KEY/KEY] [txn knobs: buffer=BYTES]   starts a new cluster; ranges are r1, r2, … and led in turn by n1, n2, …
+//! split KEY · lead KEY NODE [crash] · down NODE · up NODE       cluster events
+//! fault STEP lose-request|lose-answer|repeat|repeat-after=MS|delay=MS [key=KEY]   a fault for the next such message
 //! sleep MS                                                     lets time pass
-//! show · traffic · metrics NAME…                               what is stored; which messages came; what was counted
+//! show · traffic · metrics NAME…                               the stored state; the messages so far; counters
 //!
 //! t1: begin [rc|rr|ser] [read-only] [as-of=N] [node=N]         t1 is the transaction's name from here on
 //! t1: statement · restart · command                            begin_statement, restart_statement, next_command
@@ -16,7 +16,7 @@
 //! t1: scan FROM TO [limit=N] [reverse] [LOCK…] [everything] [check]
 //! t1: put KEY=VALUE… [key] · delete KEY… · new KEY=VALUE…
 //! t1: savepoint NAME · back-to NAME · locks · timestamp · bytes
-//! t1: catalog KEY · guard refuses|accepts                       this transaction changes the catalog; the answer of its schema guard
+//! t1: catalog KEY · guard refuses|accepts                       this transaction changes the catalog; the result of its schema guard
 //! t1: commit · rollback · drop · abandon                       abandon drops the commit's future when it first waits
 //! ```
 #![expect(clippy::disallowed_methods, reason = "a test has a clock and tasks of its own")]
@@ -373,7 +373,7 @@ impl Drop for Runner {
     }
 }
 
-/// Polls once; `true` if it waits. Then it is dropped.
+/// Polls the future once. Returns true if it is pending.
 async fn waits_at_first<F: Future + Unpin>(future: &mut F) -> bool {
     std::future::poll_fn(|context| std::task::Poll::Ready(std::pin::Pin::new(&mut *future).poll(context).is_pending()))
         .await

@@ -23,13 +23,13 @@ const SPILLED_DIVISOR: usize = 4;
 /// The memory of a write besides its bytes: its extent, and its entry in the sort or in the hash table.
 const WRITE_BYTES: usize = size_of::<Extent>() + size_of::<SortEntry>();
 
-/// The first bytes of a key, and the number of its write.
+/// The first bytes of a key, and the position of its write in the backlog.
 type SortEntry = ([u64; 2], usize);
 
 pub(super) struct Backlog {
     pub command: CommandId,
     pub author: CommandId,
-    /// The key and the packed write of each, oldest first.
+    /// The key and the packed value of each write, oldest first.
     data: Vec<u8>,
     extents: Vec<Extent>,
     /// The prefixes of the indexes that were written.
@@ -108,7 +108,7 @@ impl Backlog {
         newest.find(hashed, |other| other.0 == hashed && self.key(other.1) == key).map(|found| self.write(found.1))
     }
 
-    /// In key order, and the writes of one key from the oldest on.
+    /// Sorts the writes by key, and those of one key from the oldest to the newest.
     fn sorted(&self) -> Vec<SortEntry> {
         self.lookup.take();
         let mut entries: Vec<_> =
@@ -143,7 +143,7 @@ fn abbreviation(key: &[u8]) -> [u64; 2] {
 }
 
 impl Buffer {
-    /// Returns false unless the write, which no tail has taken, was added to the backlog.
+    /// Tries to add a write that no tail has taken to the backlog. Returns true if it has.
     ///
     /// A tail cannot take that key later either, since its last key only grows and the map does not shrink meanwhile.
     #[inline]

@@ -133,7 +133,7 @@ impl<'a> Merge<'a> {
             let order = compare_keys(sources[*other].key(), sources[source].key());
             (if reverse { order.reverse() } else { order }).then(other.cmp(&source)).is_gt()
         };
-        // In a sorted load one source keeps the lead.
+        // In a sorted load, the source that has just advanced usually has the next key too.
         if self.queue.last().is_none_or(comes_later) {
             self.queue.push(source);
         } else {
@@ -155,8 +155,8 @@ impl<'a> Merge<'a> {
         Ok(count)
     }
 
-    /// A shortcut for a run that has the next key by itself. If it keeps the lead to the end of its block, this visits all those
-    /// keys but the last, without comparisons.
+    /// The fast path for a run that is the only source of the next key. If no other source has a key before the end of
+    /// its block, this visits the rest of the block except its last key, without comparisons.
     fn visit_block(
         &mut self,
         end: &[u8],

@@ -35,7 +35,7 @@ use crate::{CommandId, TxnError, TxnResult};
 /// A buffered write to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Write {
-    /// `None` deletes.
+    /// `None` for a deletion.
     pub value: Option<Bytes>,
     pub changes_key: bool,
     pub must_be_absent: bool,
@@ -109,9 +109,9 @@ pub(crate) struct Buffer {
     tails: Vec<Tail>,
     /// Memory that `tails` take.
     tail_bytes: usize,
-    /// The size of `keys` from which tails begin.
+    /// The size of `keys` from which ascending writes go to tails.
     tail_keys_min: usize,
-    /// Never empty.
+    /// `None` instead of an empty backlog.
     backlog: Option<Box<Backlog>>,
     /// The last command with writes that no tail took, their count, and the count from which a backlog begins.
     unordered: (CommandId, usize),
@@ -411,7 +411,7 @@ impl Buffer {
             || self.in_runs(key, CommandId::MAX, |_| ())?.is_some())
     }
 
-    /// The newest own write of `key` below `below`: `Some(None)` is a delete.
+    /// The newest own write of `key` by a command below `below`. `Some(None)` is a deletion.
     pub fn get(&self, key: &[u8], below: CommandId) -> TxnResult<Option<Option<Bytes>>> {
         if let Some(write) = self.in_backlog(key, below) {
             return Ok(Some(Write::copy_of(write).value));

@@ -152,7 +152,7 @@ impl Run {
         self.block_bytes + self.open.bytes() + self.filter.as_ref().map_or(0, Filter::bytes)
     }
 
-    /// What `read` makes of the versions of `key`, if the run has it.
+    /// Calls `read` with the versions of `key`, if the run has that key.
     pub fn get<T>(&self, key: &[u8], read: impl FnOnce(Versions<'_>) -> Option<T>) -> TxnResult<Option<T>> {
         let is_outside = key > self.last_key() || key < self.first_key(0);
         if is_outside || self.filter.as_ref().is_some_and(|filter| !filter.may_hold(key)) {
@@ -254,7 +254,7 @@ impl<'a> RunCursor<'a> {
         }
     }
 
-    /// Must precede [`RunCursor::versions`] and a move.
+    /// Reads the current block. Call it before [`RunCursor::versions`], and before moving the cursor.
     #[inline]
     pub fn load(&mut self) -> TxnResult<()> {
         if self.loaded.is_none() && self.block < self.run.blocks.len() {

@@ -26,7 +26,8 @@ impl Tail {
 }
 
 impl Buffer {
-    /// Returns false unless the key is above all of its index in memory, and was appended to a tail.
+    /// Tries to append the write to a tail, which requires that its key is above all keys of its index in memory.
+    /// Returns true if it has.
     #[inline]
     pub(super) fn append(&mut self, key: &[u8], write: PackedWrite<'_>, command: CommandId, author: CommandId) -> bool {
         let tail = match self.tails.iter().position(|tail| tail.covers(key)) {

@@ -14,7 +14,7 @@ enum Act {
     /// Writes of a batch, which may go to the backlog.
     PutPacked(Vec<(u8, Option<u8>)>),
     NextStatement,
-    /// Back to the command so many before the running one.
+    /// Rolls back this many commands from the running one.
     Undo {
         back: u64,
     },
@@ -209,7 +209,7 @@ fn a_full_buffer_without_scratch_space_fails() {
     let mut commit_separately = Buffer::new(1 << 30, None, Some(&budget));
     assert!(matches!(fill(&mut commit_separately), Err(TxnError::OutOfMemory { .. })));
     assert!(budget.used_bytes() <= budget.limit_bytes());
-    // With a place to write to, a buffer goes on while another one holds the whole budget.
+    // A buffer that can spill accepts writes even while another one holds the whole budget.
     let mut spills = Buffer::new(1 << 30, Some(Arc::new(MemoryScratch::default())), Some(&budget));
     assert_eq!(fill(&mut spills), Ok(20_000));
     assert!((1..8).contains(&spills.runs()) && spills.bytes() < 2 << 20);

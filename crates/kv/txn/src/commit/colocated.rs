@@ -11,7 +11,7 @@ use crate::TxnResult;
 use crate::error::unexpected;
 
 impl Commit<'_> {
-    /// True if the range of the first written key qualifies, so that the others are worth a look.
+    /// True if the range of the first written key qualifies, so that the other ranges are worth checking.
     pub(super) fn may_be_colocated(&self, first: &Key) -> bool {
         let client = &self.core.client;
         client.router.cached(first).is_some_and(|route| client.router.is_only_here(&route))
@@ -55,7 +55,7 @@ impl Commit<'_> {
                         }
                         self.move_on(Some(refused)).await?;
                     }
-                    // All ranges have the entries or none has, so one key tells.
+                    // The entries are written to all ranges or to none, so one key shows the outcome.
                     Err(error) => return self.after_failure(first, error).await.map(Some),
                 }
             }

@@ -39,7 +39,7 @@ impl Transaction {
             let core = self.core();
             let mut commit = Commit::begin(core, true)?;
             let outcome = commit.prepare(preparation).await;
-            // The prewrites have taken locks too, which the intents replace.
+            // The prewrites have taken row locks too. The intents now protect those keys, so the locks are released.
             core.state.lock().phase = Phase::Over;
             release::all(core).await;
             outcome.map_err(|why| match why {
@@ -53,7 +53,7 @@ impl Transaction {
 impl Commit<'_> {
     async fn prepare(&mut self, preparation: Preparation) -> Result<Timestamp, NotPrepared> {
         let (core, client, Preparation { row, mut locks, count_max }) = (self.core, self.client(), preparation);
-        // The transaction that commits this one announces its catalog change.
+        // The version key is written by the transaction that commits this one, not here.
         self.skipped_spans.push(table_span(CATALOG_VERSION_TABLE));
         self.write_ahead().await?;
         locks.extend(self.read_spans().into_iter().map(|span| (span, LockMode::Share)));
@@ -113,7 +113,7 @@ impl Commit<'_> {
         let mut spans = state.reads.spans();
         spans.extend(state.pins.iter().map(|(.., span)| span.clone()));
         spans.extend(state.copies.list().iter().flat_map(|copy| copy.sources().cloned()));
-        // A large read set has merged its spans. They must not lock the rows that the decision writes.
+        // Merged spans of a large read set may cover the rows that the decision writes, which must not be locked.
         let (version, own) = (table_span(CATALOG_VERSION_TABLE), table_span(TABLE));
         let lockable = [Span::new(version.end, own.start), Span::new(own.end, Key::MAX)];
         let parts = spans.iter().flat_map(|span| lockable.iter().map(move |part| span.intersection(part)));

@@ -79,7 +79,8 @@ impl Client {
 }
 
 impl Commit<'_> {
-    /// The writes from `from` on as a run within one index, and the key to resume at. `None` if that does not pay.
+    /// The writes from `from` on as a run within one index, and the key to resume at. `None` if a run is not
+    /// worthwhile.
     pub(super) fn next_run(&self, from: &Key, anchor: &Key) -> TxnResult<Option<(RunShare, Option<Key>)>> {
         let Some(threshold) = self.core.fast_paths.threshold(FastPath::SortedRun) else { return Ok(None) };
         let has_runs = self.core.client.router.cluster_version() >= V6;

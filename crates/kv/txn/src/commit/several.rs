@@ -111,7 +111,7 @@ enum Round {
 impl Commit<'_> {
     pub(super) fn over_several_ranges(&mut self, anchor: Key) -> BoxFuture<'_, TxnResult<Timestamp>> {
         Box::pin(async move {
-            // The waiters for its intents ask all nodes whether it is still open.
+            // Transactions that wait for our intents ask all nodes whether we are still open (rule 47).
             self.core.may_lock(&mut self.core.state.lock());
             // A one-range commit may have lost its response before the range was split (rule 7).
             let may_be_committed = self.attempt > 0;

@@ -11,7 +11,7 @@ use crate::resolve;
 use crate::resolve::{Written, record};
 use crate::state::Core;
 
-/// What must be cleaned up, or finished, if a commit is left undecided.
+/// The state that is needed to finish or clean up a commit that was left undecided.
 #[derive(Clone, Debug)]
 pub(super) struct Undecided {
     pub anchor: Key,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use keyspace::{Key, Span, Timestamp, TxnId};
 
-/// Spans remembered exactly.
+/// The most spans that are kept exactly.
 const SPANS_MAX: usize = 256;
 
 #[derive(Default)]
@@ -14,7 +14,7 @@ pub(super) struct TimestampCache {
     low_water: Timestamp,
 }
 
-/// The latest read, whose it was, and the latest read of anybody else.
+/// The latest read with its transaction, and the latest read by any other transaction.
 #[derive(Clone, Copy, Default)]
 struct Reads {
     latest: Timestamp,

@@ -1,4 +1,4 @@
-//! Row locks: holders and a queue per key, first come first served, with a look for deadlocks at each wait.
+//! The fake's row locks: the holders and a FIFO queue for each key. Each new wait checks for a deadlock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,7 +8,7 @@ use rpc::range::LockMode;
 #[derive(Default)]
 pub(super) struct LockTable {
     keys: BTreeMap<Key, Entry>,
-    /// Transactions that are over. A request of one that comes late must not leave a lock behind.
+    /// The transactions that have ended. A late request from one of them must not leave a lock behind.
     ended: BTreeSet<TxnId>,
 }
 
@@ -71,7 +71,7 @@ impl LockTable {
         }
     }
 
-    /// The transactions that wait for each other in a circle through `txn`, if there is one.
+    /// The cycle of waiting transactions that includes `txn`, if there is one.
     pub fn cycle(&self, txn: TxnId) -> Option<Vec<TxnId>> {
         let mut seen = BTreeSet::new();
         let mut path = vec![txn];
@@ -121,7 +121,7 @@ impl LockTable {
         kept.iter().for_each(|(key, mode)| self.weaken(txn, key, *mode));
     }
 
-    /// The transaction is over.
+    /// Releases the locks of an ended transaction in `span`.
     pub fn end(&mut self, txn: TxnId, span: &Span) {
         self.ended.insert(txn);
         self.release_where(txn, |held| span.contains(held));
@@ -135,12 +135,12 @@ impl LockTable {
         self.keys.retain(|key, entry| if is_meant(key) { entry.remove(txn) } else { entry.is_used() });
     }
 
-    /// All locks and queues of the keys in `span` are lost, as with a leader that dies.
+    /// Drops all locks and queues in `span`, as the crash of a leader does.
     pub fn lose(&mut self, span: &Span) {
         self.keys.retain(|key, _| !span.contains(key));
     }
 
-    /// One line per key: holders, then who waits.
+    /// One line per key, with its holders and then its waiters.
     pub fn describe(&self) -> Vec<String> {
         let list = |txns: &mut dyn Iterator<Item = &(TxnId, LockMode)>| {
             txns.map(|(txn, mode)| format!("{txn}:{mode:?}")).collect::<Vec<_>>().join(" ")

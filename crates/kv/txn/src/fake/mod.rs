@@ -1,7 +1,8 @@
 //! # A cluster in one process, for tests
 //!
-//! Ranges, locks, intents, records and the oracle over plain maps under one mutex: no Raft, no disk, and the same
-//! answers to the same requests. Tests of this crate and of those above it run whole transactions against it:
+//! Ranges, locks, intents, records and the oracle are plain maps under one mutex. There is no Raft and no disk, but
+//! requests get the same responses as in a real cluster. Tests of this crate and of those above it run whole
+//! transactions against it:
 //!
 //! ```
 //! # use txn::{TxnOptions, fake};
@@ -15,10 +16,9 @@
 //! # Ok::<_, txn::TxnError>(()) }).unwrap();
 //! ```
 //!
-//! It is simple where the real thing is fast (one request at a time, everything in memory, old versions stay) and
-//! honest where the real thing is careful: the conflict rules, the read-timestamp cache, fences, wait-die, first come
-//! first served. [`Fake`] can also be mistreated: messages lost or repeated, leaders moved, ranges split, nodes
-//! gone.
+//! It omits the optimizations: it serves one request at a time, and keeps all versions in memory. It implements the
+//! rules that transactions rely on: conflict checks, the timestamp cache, fences, wait-die and FIFO lock queues.
+//! [`Fake`] also injects faults: lost or duplicated messages, leader changes, splits and node failures.
 
 mod cache;
 mod locks;
@@ -47,9 +47,9 @@ pub fn cluster(env: Env, split_keys: impl IntoIterator<Item = Key>) -> TxnClient
     Fake::new(env, 1, split_keys).client(NodeId(1))
 }
 
-/// Runs push-down programs: what `columnar` is to the real ranges.
+/// Runs push-down programs, as `columnar` does for the real ranges.
 pub trait Evaluator: Send + Sync + 'static {
-    /// What the program makes of rows of one range in scan order; `Err` is an encoded evaluation error.
+    /// Runs the program over the rows of one range, which are in scan order. `Err` is an encoded evaluation error.
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes>;
 
     /// Merges the writes that the program of `scan` carries into its stored `rows`.
@@ -57,7 +57,7 @@ pub trait Evaluator: Send + Sync + 'static {
 }
 
 impl Fake {
-    /// What sessions on `node` use.
+    /// The client for the sessions on `node`.
     pub fn client(self: &Arc<Self>, node: NodeId) -> TxnClient {
         let client = TxnClient::new(self.env(), node, self.network(node), self.oracle(), self.directory());
         client.with_scratch(Arc::new(MemoryScratch::default()))

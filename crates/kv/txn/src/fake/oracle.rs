@@ -1,4 +1,4 @@
-//! Consecutive timestamps, with the catalog version at each.
+//! The fake's oracle, which issues consecutive timestamps and knows the catalog version at each.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use rpc::cluster::IdKind;
 
 use crate::{CatalogTimestamp, IDS_PER_REQUEST_MAX, Oracle, TxnError, TxnResult};
 
-/// An announced change that is not staged for this long is no longer waited for.
+/// How long an announced catalog change may take to stage, before timestamps are settled again.
 const ANNOUNCEMENT: Duration = Duration::from_millis(500);
 
 pub struct FakeOracle {
@@ -38,7 +38,7 @@ impl FakeOracle {
         FakeOracle { env, state: Mutex::new(numbers) }
     }
 
-    /// While down, asking fails.
+    /// Sets whether requests to the oracle fail.
     pub fn set_down(&self, is_down: bool) {
         self.state.lock().is_down = is_down;
     }
@@ -61,7 +61,7 @@ impl FakeOracle {
         *last = at.0.max(*last);
     }
 
-    /// A transaction has been decided: if it was an announced change of the catalog, that is settled now.
+    /// Records a transaction's decision. If it was an announced catalog change, that is settled now.
     pub(super) fn decided(&self, txn: TxnId, commit_at: Option<Timestamp>) {
         let mut state = self.state.lock();
         if state.announced.remove(&txn).is_some() {
@@ -69,7 +69,7 @@ impl FakeOracle {
         }
     }
 
-    /// An announced change has laid down intents: it stays unsettled until it is decided.
+    /// Records that an announced change has written intents. Timestamps stay unsettled until it is decided.
     pub(super) fn staged(&self, txn: TxnId) {
         if let Some(until) = self.state.lock().announced.get_mut(&txn) {
             *until = Mono(u64::MAX);
@@ -113,7 +113,7 @@ impl Oracle for FakeOracle {
             let first = match kind {
                 IdKind::Storage => keyspace::FIRST_USER_TABLE.0,
                 IdKind::Oid => 16_384,
-                // Those of the ranges and replicas that a cluster begins with are below.
+                // Lower ids are reserved for the initial ranges and replicas.
                 IdKind::Node | IdKind::Range | IdKind::Replica => 1000,
             };
             let next = state.ids.entry(kind as u8).or_insert(first);

@@ -1,4 +1,4 @@
-//! The nodes and ranges of the fake, what travels between them, and what can go wrong on the way.
+//! The nodes and ranges of the fake, its network, and fault injection.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use tokio::sync::Notify;
 
 use super::store::{Stop, Store};
 use super::{Evaluator, FakeOracle, Shared};
-use crate::{Directory, Oracle, TxnError, TxnResult};
+use crate::{Directory, TxnError, TxnResult};
 
-/// The kinds of messages that a fault can be for.
+/// The kinds of messages into which a fault can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Read,
@@ -40,17 +40,17 @@ pub enum Step {
 /// What happens to the next message of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It does not arrive.
+    /// The request is lost.
     LoseRequest,
     /// The request is executed, and its response is lost.
     LoseAnswer,
-    /// It arrives twice; the first answer counts.
+    /// The request is executed twice, and the first response is returned.
     Repeat,
     /// The request is executed twice, the second time much later.
     RepeatAfter(Duration),
-    /// It is held up before it arrives.
+    /// The request is delayed.
     Delay(Duration),
-    /// It arrives after garbage collection has passed its timestamp.
+    /// The request arrives after the GC threshold has passed its timestamp.
     TooOld,
 }
 
@@ -62,7 +62,7 @@ pub struct Fake {
     map: Mutex<Map>,
     changed: Notify,
     faults: Mutex<VecDeque<(Step, Option<Key>, Fault)>>,
-    /// Requests up to the one that cannot be carried out.
+    /// The countdown to the request that fails; see [`Fake::fail_at`].
     until_failure: Mutex<Option<u64>>,
     traffic: Mutex<Vec<String>>,
     latency_us_max: AtomicU64,
@@ -81,7 +81,8 @@ struct Range {
 }
 
 impl Fake {
-    /// Ranges begin at `split_keys`; every node holds all of them, and they are led in turn.
+    /// Creates a cluster whose ranges begin at `split_keys`. Every node has a replica of each, and the leaders are
+    /// assigned round-robin.
     pub fn new(env: Env, nodes: u64, split_keys: impl IntoIterator<Item = Key>) -> Arc<Fake> {
         let starts: BTreeSet<Key> = std::iter::once(Key::MIN).chain(split_keys).collect();
         let ends = starts.iter().skip(1).cloned().chain([Key::MAX]);
@@ -134,7 +135,7 @@ impl Fake {
         Arc::new(FakeDirectory(self.clone()))
     }
 
-    /// Runs the push-down programs of scans.
+    /// Sets the evaluator for the push-down programs of scans.
     pub fn set_evaluator(&self, evaluator: Arc<dyn Evaluator>) {
         self.store.lock().evaluator = Some(evaluator);
     }
@@ -146,19 +147,19 @@ impl Fake {
 
     // ---- faults ----
 
-    /// Every message, and every answer, is on its way for up to this long. At first they take no time at all, and
-    /// tasks that do not have to wait run without a break.
+    /// Delays each request and each response by up to `latency_max`. The default is no delay, so a task runs without
+    /// yielding unless it has to wait.
     pub fn set_latency(&self, latency_max: Duration) {
         self.latency_us_max.store(latency_max.as_micros() as u64, Ordering::Relaxed);
     }
 
-    /// The next message of this kind, to the range of `key` if given, suffers this.
+    /// Injects `fault` into the next message of this kind. With `key`, only a message to that key's range counts.
     pub fn inject(&self, step: Step, key: Option<Key>, fault: Fault) {
         self.faults.lock().push_back((step, key, fault));
     }
 
-    /// The n-th request from now on (1 is the next) that has to do with what is stored meets a bad block: it is not
-    /// carried out, and asking again would not help. `None`: none does. Gives back what is left of an earlier order.
+    /// Makes the n-th request from now (1 is the next) fail permanently, as on a corrupt block. Lock releases do not
+    /// count. `None` disables the fault. Returns the rest of the previous countdown.
     pub fn fail_at(&self, request: Option<u64>) -> Option<u64> {
         std::mem::replace(&mut *self.until_failure.lock(), request)
     }
@@ -175,7 +176,8 @@ impl Fake {
         self.changed.notify_waiters();
     }
 
-    /// Another node leads the range of `key`. `planned`: locks move with it; else they are lost.
+    /// Makes `to` the leader of the range of `key`. The locks move along if the transfer is `planned`, and are lost
+    /// otherwise.
     pub fn move_leader(&self, key: &Key, to: NodeId, planned: bool) {
         let span = {
             let mut map = self.map.lock();
@@ -189,7 +191,7 @@ impl Fake {
         self.changed.notify_waiters();
     }
 
-    /// Cuts the range of `at` there.
+    /// Splits the range that contains `at` at that key.
     pub fn split(&self, at: Key) {
         let mut map = self.map.lock();
         let right = RangeId(map.ranges.values().map(|range| range.descriptor.id.0).max().unwrap_or(0) + 1);
@@ -198,7 +200,7 @@ impl Fake {
         self.changed.notify_waiters();
     }
 
-    // ---- looking inside ----
+    // ---- inspection ----
 
     /// Versions, intents, records and locks, one per line.
     pub fn describe(&self) -> Vec<String> {
@@ -272,7 +274,7 @@ impl Fake {
     }
 
     fn meets_a_bad_block(&self, request: &RangeRequest) -> bool {
-        // Locks are in memory.
+        // Releasing locks reads no stored data.
         let is_of_locks = matches!(request.body, RangeBody::ReleaseLocks(_) | RangeBody::KeepLocks(_));
         let mut until_failure = self.until_failure.lock();
         match until_failure.as_mut() {
@@ -282,7 +284,7 @@ impl Fake {
         until_failure.take_if(|left| *left == 0).is_some()
     }
 
-    /// Nothing is heard until the one who asked has waited long enough.
+    /// Waits for the RPC timeout, as the sender of a lost message does.
     async fn silence(&self, from: NodeId) -> NetworkError {
         self.env.sleep(self.env.knobs().rpc_timeout).await;
         NetworkError::Timeout(from)
@@ -402,7 +404,7 @@ impl Fake {
         }
     }
 
-    /// Is this the right node, under the right descriptor? Answers with the range's span.
+    /// Checks that `node` leads the range and that the request has the current epoch. Returns the range's span.
     fn authorize(&self, node: NodeId, request: &RangeRequest) -> KvResult<Span> {
         let map = self.map.lock();
         let range = map.ranges.values().find(|range| range.descriptor.id == request.range);
@@ -465,7 +467,7 @@ impl Map {
     }
 }
 
-/// Leaves the queue when the request ends, however it ends.
+/// A position in a lock queue. Dropping it leaves the queue.
 struct Place<'a> {
     fake: &'a Fake,
     txn: Option<TxnId>,

@@ -1,4 +1,4 @@
-//! Time, tasks and randomness for tests: tokio's clock, which can be paused, and dice that always fall the same way.
+//! The environment for tests: tokio's clock, which can be paused, its tasks, and random numbers from a fixed seed.
 #![expect(clippy::disallowed_methods, reason = "this is where the clock and the tasks of tests enter")]
 
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use env::{BoxFuture, Env, Host, Knobs, Mono};
 
-/// An environment inside the current tokio runtime. With `start_paused` time passes only while all wait for it.
+/// An environment in the current tokio runtime. With `start_paused`, time advances only while all tasks are waiting.
 pub fn env() -> Env {
     env_with(Knobs::default())
 }

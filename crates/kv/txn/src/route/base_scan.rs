@@ -28,7 +28,8 @@ impl Router {
         self.may_inherit(&scan.span.start) && !self.begins_in_overwritten_span(scan)
     }
 
-    /// A short scan that begins at the end of such a span is probably that of a queue, and will extend it.
+    /// True if the scan begins in a span without inherited rows. A short scan also counts if it begins at the end of
+    /// one: it probably reads a queue, and will extend the span.
     fn begins_in_overwritten_span(&self, scan: &ScanOp) -> bool {
         match (1..=UPPER_ROWS_MAX).contains(&scan.rows_max) {
             true => self.overwritten.touch(scan),
@@ -83,7 +84,7 @@ impl Router {
 
         let mut scan = ScanOp { span: writes.span, ..wanted.clone() };
         let Some(mut result) = self.scan_base(&links, oldest, &mut scan, Some(&above)).await? else { return Ok(None) };
-        // The general path remembers the spans that inherit nothing, and then leaves their bases out.
+        // The general path caches the spans that inherit nothing, and then skips their bases.
         let visited = result.rows.len() as u64 + result.filtered;
         if own.resume.is_some() && visited == 0 {
             return Ok(None);

@@ -27,13 +27,13 @@ pub(super) struct Inherited {
 /// The request to one range of a base.
 struct BaseShare {
     route: Arc<Route>,
-    /// Of its reads, among those of the branch.
+    /// The positions of its reads among those of the branch's request.
     positions: Vec<usize>,
     request: ReadRequest,
     backoff: Backoff,
 }
 
-/// The response to a read. `None` if that must be routed again.
+/// Unwraps the response to a read. `None` if the read must be routed again.
 pub(super) fn read_reply(reply: Option<RangeReply>) -> KvResult<Option<ReadReply>> {
     match reply {
         None => Ok(None),
@@ -43,7 +43,8 @@ pub(super) fn read_reply(reply: Option<RangeReply>) -> KvResult<Option<ReadReply
 }
 
 impl Router {
-    /// Returns a prefix of `ops` that is not empty. Its scans end where their inherited rows cease to be known.
+    /// Fetches the inherited rows for a non-empty prefix of `ops`. Each scan is shortened to the part whose inherited
+    /// rows were fetched.
     pub(super) fn inherit<'a>(
         &'a self,
         links: &'a LinkSet,

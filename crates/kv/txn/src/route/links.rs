@@ -81,7 +81,7 @@ impl KnownLink {
         KnownLink { span: table_span(TableId(link.storage)), base_spans, link, linked_at, expires: now + LIFETIME }
     }
 
-    /// From the branch to the base at this position.
+    /// The translation from the branch's keys to those of the base at `depth`.
     pub fn rebase(&self, depth: usize) -> Rebase<'_> {
         Rebase { from: &self.span, to: &self.base_spans[depth] }
     }
@@ -106,7 +106,7 @@ impl LinkSet {
         self.0.iter().map(|known| known.linked_at).min().unwrap_or(Timestamp::MAX)
     }
 
-    /// For a read of a base, or else of the linked storage.
+    /// The layer for a read of `base`, or of the linked storage if that is `None`.
     pub fn layer(&self, base: Option<&Base>) -> Box<Layer> {
         let types = base.map(|base| base.types.clone()).unwrap_or_default();
         Box::new(Layer { linked_at: self.linked_at().0, is_base: base.is_some(), types, ..Layer::default() })
@@ -118,7 +118,7 @@ impl Rebase<'_> {
         Rebase { from: self.to, to: self.from }
     }
 
-    /// `key` is in the storage, or is its end.
+    /// Translates `key`, which must be in the storage or be its end.
     pub fn key(self, key: &[u8]) -> Key {
         let Some(rest) = key.strip_prefix(&self.from.start[..]) else {
             assert!(*key == self.from.end[..], "only the keys of the storage are translated");
@@ -141,7 +141,7 @@ pub(super) fn first_key(op: &ReadOp) -> &Key {
     }
 }
 
-/// Leaves out what the scan would visit after `boundary`.
+/// Shortens the scan so that it stops at `boundary`.
 pub(super) fn end_at(scan: &mut ScanOp, boundary: Key) {
     if scan.reverse { scan.span.start = boundary } else { scan.span.end = boundary }
 }
@@ -156,7 +156,7 @@ pub(super) fn reached<'a>(scan: &'a ScanOp, result: &'a ReadResult) -> &'a Key {
     }
 }
 
-/// What the scan visits after `boundary`.
+/// The part of the span that the scan visits after `boundary`.
 pub(super) fn rest_after(scan: &ScanOp, boundary: Key) -> Option<Span> {
     let Span { start, end } = scan.span.clone();
     Some(if scan.reverse { Span::new(start, boundary) } else { Span::new(boundary, end) })

@@ -59,7 +59,7 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         },
         RangeBody::Export(export) => export.after.is_none() && !export.span.is_empty() && test(&export.span.start),
         RangeBody::Changes(changes) => changes.spans.iter().any(|span| test(&span.start)),
-        // It has its inherited row already.
+        // This request already carries its inherited row.
         RangeBody::FreshGetInBranch { .. } => false,
         // An insert has read its key before, if that may be inherited.
         RangeBody::CommitOneRange(_)
@@ -244,7 +244,7 @@ impl<'m> Merge<'m> {
         }
     }
 
-    /// Corrects a response that has taken inherited rows for absent.
+    /// Corrects a response in which the range has treated inherited rows as absent.
     async fn complete(self, mut reply: RangeReply) -> Outcome {
         match &mut reply {
             RangeReply::FreshLock { read, .. } => {
@@ -287,7 +287,7 @@ impl<'m> Merge<'m> {
         let (Some(RangeReply::Read(reply)), [ReadOp::Scan(scan)]) = (reply, sent) else { return };
         let (env, start) = (&self.router.env, &scan.span.start);
         let (since, rows) = match reply.results.first() {
-            // The branch has added all these rows.
+            // No row is inherited here, so all these rows are the branch's own.
             Some(own) if inherited_rows == 0 => {
                 let has_base = self.links.of(start).is_some_and(|known| !known.link.bases_of(start).is_empty());
                 let is_news = has_base && self.router.overwritten.end_of_first_part(scan, at).is_none();

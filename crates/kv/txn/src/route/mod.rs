@@ -10,7 +10,7 @@
 //!
 //! A request to a replica on this node goes through the same [`Network`], as a plain function call.
 //!
-//! A request that concerns the inherited rows of a branch takes a detour through `merge.rs`.
+//! A request that concerns the inherited rows of a branch goes through `merge.rs`.
 
 mod base_scan;
 mod forward;
@@ -56,7 +56,8 @@ pub trait Directory: Send + Sync + 'static {
         None
     }
 
-    /// True if this node is applying its logs after a crash. Requests outwait that, since a replica cannot lead before its end.
+    /// True if this node is applying its logs after a crash. Requests wait for that, because a replica cannot lead
+    /// before it ends.
     fn is_replaying(&self) -> bool {
         false
     }
@@ -97,7 +98,8 @@ impl Route {
         (leader != LEADER_UNKNOWN).then_some(NodeId(leader))
     }
 
-    /// Follows this node's replica if that has changed from the cached leader to `leader`. One that merely differs may be stale.
+    /// Records the leader that this node's replica knows. The cache adopts it only if the replica has just switched to
+    /// it from the cached leader, because a replica that merely disagrees may be stale.
     fn note_local_leader(&self, leader: NodeId) {
         let before = self.local_leader.load(Ordering::Relaxed);
         if before != leader.0 {
@@ -137,7 +139,7 @@ pub(crate) struct Router {
     links: LinkCache,
     overwritten: OverwrittenSpans,
     pub readers: Readers,
-    /// Sentences about what keeps old versions on the disks, for [`KvError::DiskFull`].
+    /// The text in [`KvError::DiskFull`] that says what holds back garbage collection.
     pub space_holders: RwLock<String>,
 }
 

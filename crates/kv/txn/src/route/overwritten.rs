@@ -34,7 +34,8 @@ impl OverwrittenSpans {
 
     pub fn add(&self, mut new: Span, since: Timestamp) {
         let mut spans = self.0.write();
-        // The new span joins its neighbours only with the next one, because running readers may be too old for it.
+        // The new span is merged with adjacent ones only at the next insertion, because it may be too new for running
+        // readers.
         spans.dedup_by(|right, left| {
             let is_adjacent = left.0.end == right.0.start;
             if is_adjacent {
