@@ -4,8 +4,8 @@
 //! every other commit, and an engine that cannot flush fast enough stalls all writers. So only a few large entries are
 //! admitted at a time, and fewer while the engine is behind.
 //!
-//! A range whose followers are stalled must not stop the others. So an entry passes the node's turn on if it is not applied soon,
-//! and keeps only that of its range.
+//! A range whose followers are stalled must not stop the others. So an entry that is not applied soon is *overdue*: it
+//! returns its permits for the node, and keeps those for its range.
 //!
 //! Only the leader's engine is checked. Followers slow a load down by acknowledging late.
 
@@ -17,9 +17,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Entries from this size on are large.
 const LARGE_BYTES: usize = 64 << 10;
-/// The most bytes of large entries between proposal and apply: in one range, and on a node without the overdue ones.
+/// The most bytes of large entries between proposal and apply. The limit holds for each range, and for the node's
+/// entries that are not overdue.
 const IN_FLIGHT_BYTES: usize = 2 << 20;
-/// The same on a node, with the overdue ones.
+/// The limit for a node, including the overdue entries.
 const UNAPPLIED_BYTES: usize = 16 * IN_FLIGHT_BYTES;
 const OVERDUE_AFTER: Duration = Duration::from_millis(500);
 /// The longest wait for the engine. A request that times out is sent again, which would add to the load.
@@ -75,7 +76,8 @@ impl Admission {
         while is_behind() && env.now() < until {
             env.sleep(CHECK_INTERVAL).await;
         }
-        // If this node's own engine is the cause, further entries would only add to it.
+        // An entry does not become overdue while this node's own engine is behind, because further entries would add to
+        // that.
         loop {
             match env.timeout(OVERDUE_AFTER, &mut proposal).await {
                 Some(outcome) => return outcome,

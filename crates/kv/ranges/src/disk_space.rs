@@ -4,12 +4,12 @@
 //!
 //! | free | the node is | |
 //! | --- | --- | --- |
-//! | less than the reserve | *low* | its leaders go to nodes with room; no replicas and no snapshots come |
-//! | less than half of it | *full* | its replicas take no entries, as long as a majority gets along without them |
+//! | less than the reserve | *low* | it transfers its leaders to nodes with free space, and accepts no new replicas or snapshots |
+//! | less than half of it | *full* | its replicas reject entries, provided that the other voters are a majority |
 //!
 //! * **The reserve** is the knob `disk_reserve`, or a sixteenth of a small disk. A node stays low until 1.5 times the
 //!   reserve is free, so that compactions do not move its leaders back and forth.
-//! * **The working space** of the next flush and compaction comes on top of each limit (`store/watchdog.rs`).
+//! * **The working space** of the next flush and compaction is added to each limit (`store/watchdog.rs`).
 //! * **Writes of rows are rejected** if no majority of the range's voters has space, or if the leader's node is full.
 //!   Deletions are always accepted, because they are the way to free space.
 //! * **The system range** is exempt. It is small, and the cluster cannot work without it.

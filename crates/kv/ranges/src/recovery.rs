@@ -1,7 +1,7 @@
 //! Offline recovery after the loss of a quorum.
 //!
 //! When a majority of a range's replicas is permanently lost, one survivor continues alone with whatever data it has.
-//! That gives up Raft's guarantees, so it never happens automatically. An operator inspects the stopped stores and
+//! That forfeits Raft's guarantees, so it never happens automatically. An operator inspects the stopped stores and
 //! decides for all of them together (`node/recovery`). Each store is then changed with one batch:
 //!
 //! ```text
@@ -11,7 +11,7 @@
 //!   stand_alone    makes it the only voter of its range           ┐
 //!   remove         deletes a replica that is no longer needed     │ one batch
 //!   begin_empty    recreates a range that has no survivor         │
-//!   give_up        excludes the lost nodes                        ┘
+//!   mark_lost      excludes the lost nodes                        ┘
 //! ```
 //!
 //! `distrust` is for a single store that has lost a part of its log.

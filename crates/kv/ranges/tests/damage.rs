@@ -60,7 +60,7 @@ async fn a_replica_that_differs_is_found_and_replaced() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(cluster.store(follower).defects().len(), 1);
         client.put("k", "after").await.unwrap();
-        // It is not forgotten.
+        // The quarantine is durable.
         tokio::time::sleep(Duration::from_secs(2)).await;
         cluster.restart(follower).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
@@ -96,7 +96,7 @@ async fn a_divergent_leader_steps_down() {
     make_anew(&cluster, &client, leader, 910).await;
 }
 
-/// The leader's damage goes to a learner with the snapshot, and the learner takes the place of a sound voter while they are compared.
+/// A snapshot copies the leader's damage to a learner, which replaces a healthy voter during the consistency check.
 #[tokio::test(start_paused = true)]
 async fn removing_two_divergent_replicas_keeps_the_quorum() {
     let cluster = Cluster::new(311, 4, |_| {});
@@ -169,7 +169,7 @@ async fn a_new_leader_that_cannot_read_steps_down() {
     assert_eq!(cluster.store(next).defects().len(), 1);
 }
 
-/// It is made again elsewhere: what is left of it goes, although it hears nothing of its range.
+/// A damaged replica that was replaced elsewhere is destroyed, although it hears nothing from its range.
 #[tokio::test(start_paused = true)]
 async fn a_damaged_replica_that_was_removed_is_destroyed() {
     let (cluster, client) = three_nodes(330).await;

@@ -1,4 +1,4 @@
-//! Reads of the past by replicas that do not lead: what they answer is final.
+//! Follower reads, whose results must never change afterwards.
 
 use std::time::Duration;
 
@@ -36,7 +36,8 @@ async fn read_at(cluster: &Cluster, node: u64, key: &str, read: ReadRequest) -> 
     }
 }
 
-/// The same, as soon as it can answer: after a question that came to nothing it does not ask again for a while.
+/// Like [`read_at`], but retries until the follower serves the read. After a failed request to close a timestamp, it
+/// pauses before the next.
 async fn ask_until_answered(cluster: &Cluster, node: u64, key: &str, at: Timestamp) -> Option<String> {
     for _ in 0..100 {
         match ask(cluster, node, key, at).await {
@@ -188,7 +189,7 @@ async fn a_follower_that_lags_behind_waits() {
     assert_eq!(ask(&cluster, follower, "a", client.0.now()).await, Ok(Some("2".to_owned())));
 }
 
-/// A replica that is removed while a read waits at it has no rows left. That is not an answer.
+/// A replica that is removed while a read waits at it has no rows left, which it must not return as a result.
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_is_removed_during_a_read_serves_nothing() {
     let (cluster, client) = three_nodes(70).await;

@@ -151,7 +151,7 @@ async fn a_failed_transfer_leaves_no_lease_until_a_new_term() {
     client.get("a").await.unwrap();
     let term = cluster.leased(leader, RANGE).unwrap();
     let to = others(leader)[0];
-    // The word to stand for election is lost; had it only been late it could still come true.
+    // The TimeoutNow is lost. The leader cannot tell that from a delay, after which it would still take effect.
     cluster.cut(leader, to, true);
     client.admin("a", AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
     sleep(Duration::from_millis(50)).await;
@@ -170,7 +170,7 @@ async fn a_restarted_voter_does_not_vote_at_first() {
         let (mut cluster, client, leader) = three_nodes(seed).await;
         let term = cluster.elected(leader, RANGE);
         let [voter, candidate] = others(leader);
-        // One of them hears nothing of the leader and stands for election, again and again.
+        // One follower hears nothing from the leader, and campaigns repeatedly.
         cluster.cut(leader, candidate, true);
         sleep(Duration::from_millis(900)).await;
         for round in 0..40 {
@@ -212,7 +212,7 @@ async fn other_voters_mean_another_lease() {
     assert!(promoted);
     client.get("a").await.unwrap();
     assert!(cluster.leased(leader, RANGE).is_some());
-    // Replaced through a joint configuration, under the eyes of a reader.
+    // A voter is replaced through a joint configuration while a reader is active.
     let gone = others(leader)[0];
     for remove in [ReplicaId(200 + gone), ReplicaId(204)] {
         let change = AdminRequest::ChangeReplicas { add: vec![], remove: vec![remove] };

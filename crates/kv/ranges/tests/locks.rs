@@ -28,7 +28,7 @@ async fn update_lock(client: &Client, txn: TxnId) -> LockTableId {
     client.lock(txn, "parent", LockMode::Update, BLOCK).await.unwrap().lock_table
 }
 
-/// Asks until it has moved.
+/// Repeats the request until the leadership has moved.
 async fn move_leader(cluster: &Cluster, to: u64) {
     for _ in 0..1000 {
         if cluster.leader("parent").await == to {
@@ -114,7 +114,7 @@ async fn locks_are_transferred_to_a_lagging_follower() {
     let (deleter, to) = (client.0.txn(), other(leader));
     let table = update_lock(&client, deleter).await;
     sleep(Duration::from_secs(2)).await;
-    // Too short to be missed, and long enough to be far behind.
+    // The partition is too short for the follower to count as unresponsive, and long enough for it to fall far behind.
     cluster.cut(leader, to, true);
     let keys: Vec<String> = (0..300).map(|row| format!("row {row}")).collect();
     futures::future::try_join_all(keys.iter().map(|key| client.put(key, "1"))).await.unwrap();
@@ -129,7 +129,7 @@ async fn a_failed_transfer_keeps_the_locks() {
     let deleter = client.0.txn();
     let table = update_lock(&client, deleter).await;
     let to = other(leader);
-    // It has the table in its log, and is never told to stand for election.
+    // The target has the lock table in its log, but never gets TimeoutNow.
     cluster.cut(leader, to, true);
     client.admin("parent", AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
     sleep(Duration::from_secs(3)).await;
@@ -155,7 +155,7 @@ async fn a_bulk_write_waits_for_a_concurrent_lock() {
         let client = client.clone();
         tokio::spawn(async move { client.commit(writer, writer.start(), &[("a", Some("1")), ("b", Some("1"))]).await })
     };
-    // It has found no locks, and hesitates.
+    // The write has found no locks, and is now in an injected delay.
     for _ in 0..20 {
         tokio::task::yield_now().await;
     }

@@ -49,7 +49,7 @@ async fn a_split_range_survives_the_removal_of_its_left_side() {
             let here = cluster.store(from).local_descriptors();
             assert!(here.iter().all(|(range, _)| range.id == RangeId(5)), "it has gone: {here:?}");
         }
-        // The disks have heard of all that.
+        // By now all of that is synced.
         client.put("z", "3").await.unwrap();
         for node in 1..=5 {
             cluster.crash(node);
@@ -63,7 +63,7 @@ async fn a_split_range_survives_the_removal_of_its_left_side() {
     }
 }
 
-/// Three of five replicas are no majority if two of them only learn: neither for a write nor in an election.
+/// Three of five replicas are no majority if two of them are learners, neither for a write nor in an election.
 #[tokio::test(start_paused = true)]
 async fn learners_have_the_log_and_no_vote() {
     let cluster = Cluster::new(1, 5, |_| {});
@@ -107,8 +107,7 @@ async fn a_voter_is_not_demoted() {
     assert!(refusal.to_string().contains("a voter does not become a learner"), "{refusal}");
 }
 
-/// Each of two admins takes one replica of three away. Together they would leave a single one, which neither of them
-/// wants.
+/// Two operators each remove one of three replicas. Together they would leave a single one, which neither intends.
 #[tokio::test(start_paused = true)]
 async fn one_of_two_concurrent_membership_changes_is_refused() {
     let cluster = Cluster::new(2, 3, |_| {});
@@ -130,8 +129,7 @@ async fn one_of_two_concurrent_membership_changes_is_refused() {
     assert_eq!(now.replicas.len(), 2);
 }
 
-/// Puts a voter on node `to` in the place of that on `from`, as the placement does it: again and again until it can be
-/// done.
+/// Replaces the voter on `from` with one on `to`. It retries until that succeeds, as placement does.
 async fn move_replica(cluster: &Cluster, client: &Client, from: u64, to: u64) {
     let learner = || change(vec![replica(to, 200 + to, ReplicaRole::Learner)], vec![]);
     let replace = || change(vec![replica(to, 200 + to, ReplicaRole::Voter)], vec![ReplicaId(200 + from)]);
@@ -155,7 +153,7 @@ async fn move_replica(cluster: &Cluster, client: &Client, from: u64, to: u64) {
 #[tokio::test(start_paused = true)]
 async fn writes_during_a_move_reach_the_new_replica() {
     let mut cluster = Cluster::new(3, 6, |knobs| {
-        // Some get it by snapshot and log, and logs are cut meanwhile.
+        // Logs are truncated meanwhile, so some replicas need a snapshot.
         knobs.flush_bytes = 5_000;
         knobs.log_keep_bytes = 1_000;
     });
@@ -249,7 +247,7 @@ async fn a_replaced_voter_stays_until_its_removal_is_durable() {
         while client.admin("a", replace()).await.is_err() {
             sleep(Duration::from_millis(20)).await;
         }
-        // The power fails at the moment at which the replaced replica goes, if not earlier.
+        // The power fails at the latest when the replaced replica is destroyed.
         let gone = async {
             while !cluster.store(replaced).is_empty() {
                 sleep(Duration::from_millis(1)).await;

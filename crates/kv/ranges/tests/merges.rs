@@ -142,7 +142,7 @@ async fn two_ranges_become_one_and_survive_crashes_of_all_nodes() {
         }
         until_one_range(&cluster, &[1, 2, 3]).await;
         cluster.check_replicas_agree("k").await;
-        // It can be cut there again.
+        // The range can be split at the same key again.
         let right_replicas = (1..=3).map(|node| ReplicaId(600 + node)).collect();
         let split = AdminRequest::Split { at: "k10".into(), right: RangeId(6), right_replicas };
         client.admin("k", split).await.unwrap();
@@ -182,7 +182,7 @@ async fn a_range_with_locked_rows_is_not_frozen() {
     client.put("k14", "it goes on").await.unwrap();
     client.release(holder, "k13").await.unwrap();
     assert!(merge.end().await);
-    // A freeze that was on its way comes too late.
+    // A freeze that was in flight arrives too late.
     assert!(matches!(merge.freeze().await, Err(KvError::Refused { .. })));
     client.put("k14", "still").await.unwrap();
     // The left range is free for another try.
@@ -213,7 +213,7 @@ async fn ending_an_attempt_reports_whether_it_succeeded() {
     }
 }
 
-/// The network delivers once more what belonged to an attempt that was ended long ago.
+/// The network replays the requests of an attempt that ended long ago.
 #[tokio::test(start_paused = true)]
 async fn delayed_requests_do_not_restart_an_attempt() {
     let (cluster, client) = two_ranges(40, 3).await;
@@ -273,7 +273,7 @@ async fn a_manual_split_is_sticky() {
     assert!(is_quiet(consider().await), "what it was cut off for is gone");
 }
 
-/// A node loses power when its replica of the right range is frozen, and the left one takes it in without that node.
+/// A node loses power while its replica of the right range is frozen, and the merge completes without it.
 async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
     let mut cluster = Cluster::new(keep, 3, |knobs| {
         knobs.flush_bytes = 2_000;

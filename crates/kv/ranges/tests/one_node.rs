@@ -57,7 +57,7 @@ async fn reads_and_newer_versions_reject_a_commit_timestamp() {
     let early = client.0.txn();
     let first = client.put("a", "1").await.unwrap();
 
-    // Overtaken by a version, and told which.
+    // A newer version rejects the commit, and the error names it.
     let refused = client.commit_at(early, early.start(), &[("a", Some("x"))]).await;
     assert_eq!(refused, Err(KvError::Pushed { key: "a".into(), above: first }));
 
@@ -67,17 +67,17 @@ async fn reads_and_newer_versions_reject_a_commit_timestamp() {
     client.read(Some(reader), reader.start(), vec![op], None).await.unwrap();
     let refused = client.commit_at(early, early.start(), &[("b", Some("x"))]).await;
     assert_eq!(refused, Err(KvError::Pushed { key: "b".into(), above: reader.start() }));
-    // The locks that the rejected commit took implicitly are released, since it may have given up.
+    // The locks that the rejected commit took implicitly are released, since it may never retry.
     assert_eq!(client.commit_at(reader, reader.start(), &[("b", Some("mine"))]).await, Ok(reader.start()));
 
-    // First committer wins, where the writer says what it knows.
+    // The first committer wins, if the writer states its snapshot.
     let mut stale = writes(client.0.txn(), client.0.now(), &[("a", Some("y"))]);
     stale.snapshot = Timestamp(first.0 - 1);
     let outcome = client.0.ask(&"a".into(), RangeBody::CommitOneRange(CommitRequest { writes: stale })).await;
     let refused = outcome.unwrap_err();
     assert!(matches!(&refused, KvError::WriteTooOld { newest, .. } if *newest == first), "{refused:?}");
 
-    // A conditional insert; its refusal is a read.
+    // The rejection of a conditional insert counts as a read.
     let inserter = client.0.txn();
     let mut insert = writes(inserter, client.0.now(), &[("a", Some("z"))]);
     insert.mutations[0].must_be_absent = true;
@@ -229,7 +229,7 @@ async fn locks_queue_and_report_newer_versions() {
     let newer = rpc::range::Newer { at: committed, key: "a".into(), by: first };
     assert_eq!(queued.newer, Some(newer), "its statement must run again above it");
 
-    // SKIP LOCKED passes over what is held, and the limit counts what is left.
+    // SKIP LOCKED skips the locked rows, and the limit counts only the others.
     client.put("b", "1").await.unwrap();
     let third = client.0.txn();
     let skip = LockSpec { mode: LockMode::Update, wait: LockWait::SkipLocked, absent_too: false };
@@ -252,7 +252,7 @@ async fn a_lost_lock_fails_the_commit() {
             vec![LockedKey { key: "parent".into(), mode: LockMode::KeyShare, seen, lock_table: LockTableId::NONE }];
         RangeBody::CommitOneRange(CommitRequest { writes: commit })
     };
-    // An update that leaves the key alone does not hurt; a deletion does.
+    // An update that keeps the key does not conflict, but a deletion does.
     client.put("parent", "2").await.unwrap();
     let deleter = client.0.txn();
     client.commit(deleter, client.0.now(), &[("parent", None)]).await.unwrap();

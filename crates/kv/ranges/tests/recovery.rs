@@ -61,7 +61,7 @@ async fn one_of_three_replicas_recovers_with_all_its_data() {
         assert_eq!(client.scan("k", "l").await.unwrap().len(), 50);
         client.put("k50", "after").await.unwrap();
 
-        // The others come back, and together they have a quorum of what the range was.
+        // The other nodes return, and together they are a quorum of the old configuration.
         others.iter().for_each(|other| cluster.start(*other));
         let before = cluster.store(left).leader_view(RANGE).unwrap();
         tokio::time::sleep(Duration::from_secs(20)).await;

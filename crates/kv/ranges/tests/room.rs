@@ -16,7 +16,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
     let mut cluster = Cluster::new(seed, 3, |_| {});
     for node in 1..=3 {
         cluster.set_free_mib(node, PLENTY_MIB);
-        // A store looks at once whether its disk has anything to say.
+        // A store checks at its start whether its disk reports free space.
         cluster.restart(node).await;
     }
     cluster.bootstrap(3).await;
@@ -69,7 +69,7 @@ async fn a_full_follower_catches_up_when_it_has_space() {
     assert_eq!(applied(follower), before);
     assert!(applied(other) >= before + 50);
 
-    // Now only deletions come, and all have to take them.
+    // Only deletions follow, which all replicas must accept.
     fill(&cluster, &[other], FULL_MIB).await;
     let txn = cluster.world.txn();
     client.commit(txn, txn.start(), &[("k0", None)]).await.unwrap();

@@ -1,5 +1,5 @@
-//! A node that is given a range while the range is split: snapshots of the whole and of its parts arrive there in any
-//! order, and each key belongs to one of them at a time.
+//! A node receives a range while the range is split. Snapshots of the whole range and of its parts arrive in any order,
+//! and each key must belong to one replica at a time.
 
 use std::time::Duration;
 
@@ -8,12 +8,11 @@ use keyspace::{Key, RangeId, ReplicaId};
 use rpc::range::*;
 use tokio::time::sleep;
 
-/// The range as it is at first, and what is cut off it at `k5`.
+/// The original range. `RIGHT` is split off it at `k5`.
 const LEFT: u64 = 2;
 const RIGHT: u64 = 3;
 
-/// Node 1 has everything. Node 2 has been told that it is to learn it, and the snapshot that was taken for it is on its
-/// way.
+/// Node 1 has all the data. Node 2 has been added as a learner, and its snapshot is in transit.
 async fn begin(seed: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, 2, |_| {});
     cluster.bootstrap(1).await;
@@ -49,8 +48,8 @@ async fn until_both_are_there(cluster: &Cluster) {
     assert_eq!(cluster.store(2).defects(), []);
 }
 
-/// Power fails while the left side is put in place. It is done again at the next start, and must leave alone what the
-/// replica was once told to be its range's and is another's now.
+/// The power fails while the left side's snapshot is installed. The next start repeats that, and must not clear the
+/// keys of the replica's original descriptor that now belong to another range.
 #[tokio::test(start_paused = true)]
 async fn a_reinstalled_snapshot_leaves_other_ranges_alone() {
     let done_again = || {
@@ -64,7 +63,7 @@ async fn a_reinstalled_snapshot_leaves_other_ranges_alone() {
     cluster.slow_down(2, Duration::from_millis(300));
     cluster.lose_snapshots(LEFT, false);
     until("the left side", || cluster.is_installing(2, LEFT)).await;
-    // The note is synced, and nothing has been done yet.
+    // The marker is synced, and the installation has not begun.
     sleep(Duration::from_millis(450)).await;
     let before = done_again();
     cluster.restart(2).await;
@@ -72,8 +71,8 @@ async fn a_reinstalled_snapshot_leaves_other_ranges_alone() {
     until_both_are_there(&cluster).await;
 }
 
-/// The disk is slow, so that the two would be put in place side by side, each clearing what the other one writes.
-/// The chunks for the right side must not keep the left one from applying its split either.
+/// The disk is slow, so the two snapshots would be installed concurrently, each clearing what the other writes. The
+/// chunks for the right side must not keep the left one from applying its split either.
 #[tokio::test(start_paused = true)]
 async fn snapshots_that_hold_the_same_keys_take_turns() {
     for seed in 0..20 {
@@ -97,7 +96,8 @@ async fn a_late_snapshot_does_not_overwrite_another_range() {
     until_both_are_there(&cluster).await;
 }
 
-/// The replica that the split names was removed before it ever came to be, and another one waits in its place.
+/// The replica that the split names was removed before it was created, and a later replica of that range is waiting
+/// here.
 #[tokio::test(start_paused = true)]
 async fn a_later_replica_of_the_right_side_waits_for_the_split() {
     let (cluster, client) = begin(3).await;
@@ -108,7 +108,7 @@ async fn a_later_replica_of_the_right_side_waits_for_the_split() {
     add_learner(&client, "k5", 377).await;
     cluster.cut(1, 2, false);
     until("creating the later one", || cluster.replica(2, RIGHT) == Some((ReplicaId(377), 0))).await;
-    // The left side comes as it was before the split, and applies that here.
+    // The left side's snapshot precedes the split, so the split is applied here.
     cluster.lose_snapshots(LEFT, false);
     let is_split = || cluster.store(2).lookup(&"k".into()).is_some_and(|(range, _)| range.span.end == Key::from("k5"));
     until("splitting", is_split).await;
@@ -117,7 +117,7 @@ async fn a_later_replica_of_the_right_side_waits_for_the_split() {
     assert_eq!(cluster.replica(2, RIGHT).map(|(replica, _)| replica), Some(ReplicaId(377)));
 }
 
-/// The sender of a snapshot is cut off in the middle of it, and later the receiver begins another life.
+/// The sender is partitioned in the middle of a snapshot, and later the receiver restarts.
 #[tokio::test(start_paused = true)]
 async fn the_chunks_of_an_abandoned_snapshot_are_deleted() {
     let mut cluster = Cluster::new(4, 2, |_| {});

@@ -1,4 +1,4 @@
-//! Ranges that are cut in two under load and under crashes.
+//! Range splits under load and across crashes.
 
 use crate::cluster::{self, Client, Cluster, settle};
 use keyspace::{Key, RangeId, ReplicaId};
@@ -39,7 +39,7 @@ async fn both_sides_serve_and_survive_crashes_of_all_nodes() {
         }
         client.admin("k", split_at("k10", 5, 3)).await.unwrap();
         client.admin("k15", split_at("k20", 6, 3)).await.unwrap();
-        // Repeated, as after a lost answer.
+        // The request is repeated, as after a lost response.
         client.admin("k20", split_at("k20", 6, 3)).await.unwrap();
         let spans = [("k", "k10"), ("k10", "k20"), ("k20", "l")];
         for round in 1..4 {
@@ -184,7 +184,7 @@ async fn a_right_hand_side_without_its_state_asks_for_one() {
         assert_eq!(client.get("k7").await.unwrap().as_deref(), Some("4"));
         check_tiling(&cluster, away, 2).await;
         assert_eq!(cluster.store(away).defects(), []);
-        // It counts again where it is needed.
+        // The replica counts for a quorum again.
         let other = (1..=3).find(|node| *node != away && *node != 1).unwrap_or(1);
         cluster.crash(other);
         client.put("k7", "after").await.unwrap();
@@ -250,7 +250,7 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
     assert_eq!((left.1, right.1), (60, 20));
     assert!(right.0 > 3 * left.0, "{left:?} {right:?}");
 
-    // Garbage goes, and its bytes with it; so it is known after a crash, too.
+    // Garbage collection reduces the size, and that survives a crash.
     let threshold = client.0.now();
     let leader = cluster.store(cluster.leader("k30").await);
     assert_eq!(leader.collect_garbage(range, threshold, &Default::default()).await.unwrap().versions, 10);

@@ -90,7 +90,7 @@ async fn an_isolated_leader_serves_nothing_stale() {
     client.put("a", "old").await.unwrap();
     let old = cluster.leader("a").await;
     cluster.isolate(old, true);
-    // The old leader does not know yet. Asked directly it must not answer from what it has.
+    // The old leader does not know yet that it is deposed. It must not serve a read from its own state.
     let (descriptor, _) = cluster.store(old).lookup(&"a".into()).unwrap();
     let at = client.0.now();
     let read = ReadRequest {
@@ -321,7 +321,7 @@ async fn a_stopping_node_transfers_leadership_first() {
     assert!(started.elapsed() < Duration::from_millis(500), "no election was waited for");
 }
 
-/// After a restart a replica gives no vote for a while, and does not hear that it is to lead.
+/// After a restart a replica refuses to vote for a while, and ignores TimeoutNow.
 #[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_a_node_that_just_restarted() {
     let (mut cluster, client) = three_nodes(41).await;
@@ -378,7 +378,7 @@ async fn an_idle_range_sleeps() {
         client.put("k", "3").await.unwrap();
         cluster.check_replicas_agree("k").await;
 
-        // The node of a sleeping leader lives another life before anybody has missed it.
+        // The node of a sleeping leader restarts before its peers have noticed its silence.
         tokio::time::sleep(Duration::from_secs(8)).await;
         let leader = cluster.leader("k").await;
         cluster.restart(leader).await;
@@ -388,7 +388,7 @@ async fn an_idle_range_sleeps() {
     }
 }
 
-/// Seen by the order in which they are answered, which is that of the log.
+/// The order of the responses is that of the log.
 #[tokio::test(start_paused = true)]
 async fn a_small_write_overtakes_a_bulk_load() {
     let cluster = Cluster::new(70, 3, |_| {});

@@ -28,7 +28,7 @@ async fn two_rounds_commit() {
     client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", None).await.unwrap();
     client.prewrite(writes(txn, at, &[("z", Some("1"))]), "a", None).await.unwrap();
     assert_eq!(client.record(txn, "a", RecordOp::Commit { at, attempt: 1 }).await.unwrap(), TxnState::Committed { at });
-    // Nothing is resolved yet: readers do it as they come.
+    // Nothing is resolved yet. Readers resolve the intents that they meet.
     assert_eq!(client.get("z").await.unwrap().as_deref(), Some("1"));
     assert_eq!(client.get_at("a", at).await.unwrap().as_deref(), Some("1"));
     assert_eq!(client.get_at("a", keyspace::Timestamp(at.0 - 1)).await.unwrap().as_deref(), Some("0"));
@@ -368,7 +368,7 @@ async fn a_pushed_writer_that_aborts_blocks_no_reader() {
     assert!(begin.elapsed() < Duration::from_millis(50));
 }
 
-/// Its client has been told, and may have told others.
+/// The holder's client has been told of the commit, and may have told other clients.
 #[tokio::test(start_paused = true)]
 async fn a_committed_holder_fails_no_younger_writer() {
     let (_cluster, client) = two_ranges(61, 1).await;

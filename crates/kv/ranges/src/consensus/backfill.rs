@@ -1,5 +1,5 @@
-//! Lets the caller read old entries from disk for a follower, when and where it likes. By itself, raft reads a whole window of
-//! messages in one step.
+//! Lets the caller pace the reads of old entries from disk for a lagging follower. Left alone, raft would read a whole
+//! window of messages in one step.
 
 use std::ops::Range;
 

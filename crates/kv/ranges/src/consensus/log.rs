@@ -32,14 +32,14 @@ pub struct LogStorage {
     members: Members,
     /// The applied index in the engine, which a snapshot taken now would have.
     applied: u64,
-    /// False while the node is sending as many snapshots as it may.
+    /// False while the node is at its limit of outgoing snapshots.
     snapshots_allowed: bool,
     /// True while the engine may be ahead of `applied`, so that no snapshot can be taken.
     pub is_applying: bool,
     outgoing: Mutex<Vec<Outgoing>>,
     /// True if raft must not read entries from disk in order to send them.
     is_backfill_paced: bool,
-    /// The result of its next attempt.
+    /// The entries that the caller has read from disk, for raft's next request.
     fetched: Mutex<Option<storage::Result<Vec<LogEntry>>>>,
     backfill_wanted: AtomicBool,
 }

@@ -57,7 +57,7 @@ pub fn is_encoded_append(bytes: &[u8]) -> bool {
     bytes.starts_with(&[VERSION, TYPE, MessageType::MsgAppend as u8])
 }
 
-/// Removes the news of the commit index from a message, which is safe because a later message repeats it.
+/// Clears the commit index in a message, which is safe because a later message repeats it.
 pub fn withhold_commit(message: &mut Message) {
     if matches!(message.msg_type(), MessageType::MsgAppend | MessageType::MsgHeartbeat) {
         message.commit = 0;

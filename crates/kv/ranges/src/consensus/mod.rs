@@ -86,7 +86,7 @@ pub enum Role {
     Leader,
 }
 
-/// The replica's role in its current term.
+/// The replica's role, its term and the leader that it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     pub role: Role,
@@ -144,7 +144,7 @@ pub struct Output {
     pub must_sync: bool,
     /// The count of log entries in the batch.
     pub entries_to_sync: usize,
-    /// Set when it changed.
+    /// The new role, term and leader, if any of them has changed.
     pub standing: Option<Standing>,
     pub messages: Vec<Message>,
     pub after_sync: Vec<Message>,
@@ -153,7 +153,7 @@ pub struct Output {
     pub reads: Vec<u64>,
     pub snapshot: Option<SnapshotAt>,
     pub outgoing: Vec<Outgoing>,
-    /// Set to the term if `messages` contains a TimeoutNow. The leader must give up its lease for the rest of that term
+    /// Set to the term if `messages` contains a TimeoutNow. The leader must forfeit its lease for the rest of that term
     /// before it sends them (protocol.md, rule 25).
     pub transfers_in: Option<u64>,
 }
@@ -340,7 +340,8 @@ impl Consensus {
         // An error means that the message is irrelevant (an unknown peer, a local message type), so it is ignored.
         let may_vote_early = vote_is_requested(&message) && self.has_missed_leader();
         let raft = &mut self.raft;
-        // With check-quorum, raft ignores candidates for a whole election timeout. Only the promise must be kept.
+        // With check-quorum, raft ignores candidates for a whole election timeout. The lease needs only the shorter
+        // promise.
         raft.raft.check_quorum = !may_vote_early;
         let stepped = guarded(|| drop(raft.step(message)));
         self.raft.raft.check_quorum = true;
@@ -353,8 +354,8 @@ impl Consensus {
         self.refusal.set_silence(timing.silence);
     }
 
-    /// True if this follower has not heard its leader for the ticks of a short promise. Ticks, unlike the clock, stand
-    /// still while this replica sleeps or its process is stalled.
+    /// True if this follower has not heard its leader for the ticks of a short promise. Ticks, unlike the clock, do not
+    /// advance while this replica sleeps or its process is stalled.
     fn has_missed_leader(&self) -> bool {
         let elapsed = self.raft.raft.election_elapsed as u64;
         self.raft.raft.state == StateRole::Follower && self.timing.promise_ticks.is_some_and(|ticks| elapsed >= ticks)
@@ -714,7 +715,7 @@ impl Consensus {
         let members = from_conf_state(&state);
         self.raft.mut_store().set_members(members.clone());
         self.known.members_since = self.committed_index();
-        // The mutation relies on a removal that is not durable yet.
+        // The mutation `leave_at_once` needs a removal that is not durable yet.
         self.known.is_due |= !env::sabotage("leave_at_once");
         Ok(Some(members))
     }
@@ -730,7 +731,7 @@ impl Consensus {
         self.raft.raft.r.raft_log.store.into_log()
     }
 
-    // ---- questions ----
+    // ---- queries ----
 
     pub fn standing(&self) -> Standing {
         self.current_standing()

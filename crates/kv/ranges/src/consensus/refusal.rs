@@ -8,9 +8,9 @@
 //!                 └───── lease ─────┘                    ends earlier, whatever the clocks' rates within the bound
 //! ```
 //!
-//! * **After a message from a leader**, a replica does not vote for the time that it promises. Raft has a similar rule, but
-//!   counts ticks and forgets the leader when its term changes; this one uses the clock. Forced votes of a leader
-//!   transfer are granted, because the sender of TimeoutNow has given up its lease.
+//! * **After a message from a leader**, a replica does not vote for the time that it promises. Raft has a similar rule,
+//!   but counts ticks and forgets the leader when its term changes; this one uses the clock. Forced votes of a leader
+//!   transfer are granted, because the sender of TimeoutNow has forfeited its lease.
 //! * **After a restart**, it assumes that it has just heard from a leader. It also refuses forced votes and TimeoutNow,
 //!   and tells the leader ([`PeerMessage::Unready`](crate::peer_message::PeerMessage)) so that no transfer stalls. A
 //!   replica that has never been in the term of an elected leader has promised nothing.

@@ -26,7 +26,7 @@ struct Member {
     disk: MemoryDisk,
     engine: Arc<MemoryEngine>,
     consensus: Consensus,
-    /// Polled and not yet synced: number and messages that wait.
+    /// The outputs that are polled and not synced yet: each one's number, and the messages that wait for its sync.
     unsynced: Vec<(u64, Vec<Message>)>,
     applied: Vec<String>,
     applied_index: u64,

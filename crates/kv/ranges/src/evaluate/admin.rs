@@ -155,7 +155,7 @@ fn addition(
         if known.role == replica.role {
             return Ok(None);
         }
-        // Raft leaves a demoted leader in office, where it could confirm reads without a quorum.
+        // Raft lets a demoted leader keep leading, and it could then confirm reads without a quorum.
         if replica.role == ReplicaRole::Learner {
             return Err(refused(request, "a voter does not become a learner"));
         }

@@ -50,7 +50,8 @@ impl CommittedRuns {
                         return Ok(loaded);
                     }
                     let Some(rows) = stored_rows(request, run.clone()).await? else { return Ok(loaded) };
-                    // The span was narrowed to the first stored rows, so the scan would pass these deletions a few at a time.
+                    // The scan was narrowed to its first stored rows, so it would need many requests to pass these
+                    // deletions.
                     if is_narrowed && only_deletes(&rows, span) {
                         return Ok(loaded);
                     }

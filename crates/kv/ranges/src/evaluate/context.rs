@@ -35,7 +35,8 @@ pub struct Evaluation<'a> {
 pub enum Obstacle {
     /// An in-flight write that may commit at or below the read timestamp.
     InFlightWrite(Waiting),
-    /// Another transaction's intent. The request will read the keys up to `until`.
+    /// Another transaction's intent. The request will read the keys up to `until`, so intents there are resolved with
+    /// it.
     Intent { key: Key, intent: IntentHead, until: Key },
 }
 
@@ -244,7 +245,8 @@ impl<'a> Evaluation<'a> {
         admission.admit(env, &self.replica.admission, bytes, || engine.is_behind(), proposal).await
     }
 
-    /// The command for `writes`. From now on, and while `held` lives, scans do not take their keys for absent.
+    /// Encodes the command for `writes`. It also keeps their keys out of the cache of empty spans for as long as `held`
+    /// lives.
     pub fn encode_writes(&self, ticket: &Ticket, writes: Batch, held: &mut Held) -> KvResult<Vec<u8>> {
         let rows = mvcc::written_rows(&writes);
         held.pending = (!rows.is_empty()).then(|| self.replica.empty_spans.begin_write(rows));

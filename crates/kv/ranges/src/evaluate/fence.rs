@@ -36,7 +36,8 @@ pub struct Fenced<'f> {
 }
 
 impl Evaluation<'_> {
-    /// Fences the `covered` keys for `read`. `look` fails with a writer that is in the way. Its last success is passed on.
+    /// Fences the `covered` keys for `read`. `look` checks for conflicting writers, and fails with the first one. Its
+    /// result after the cache was raised is returned.
     #[inline]
     pub fn fence<'k, T, W>(
         &self,
@@ -66,7 +67,7 @@ impl Evaluation<'_> {
     }
 }
 
-/// The outcome of a look for writers.
+/// Converts the result of a search for writers into the form that [`Evaluation::fence`] expects.
 pub fn unless(obstacle: Option<Obstacle>) -> Result<(), Box<Obstacle>> {
     obstacle.map_or(Ok(()), |obstacle| Err(Box::new(obstacle)))
 }

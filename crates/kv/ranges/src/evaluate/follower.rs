@@ -1,4 +1,4 @@
-//! Reads by a replica that does not lead, in a past that is closed ([`closed`](crate::replica::closed)).
+//! Follower reads, which any replica serves at a closed timestamp ([`closed`](crate::replica::closed)).
 //!
 //! Data that is closed and applied changes only by garbage collection, so the read neither waits nor raises the
 //! timestamp cache. It must only check that the engine still has that state, since replicas can be removed, split or

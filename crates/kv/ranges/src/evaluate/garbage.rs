@@ -199,7 +199,7 @@ pub async fn exceeds(
         let (snapshot, pins) = (request.shared.engine.snapshot(), pins.clone());
         let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, &pins, versions, VISITED_PER_COMMAND);
         let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
-        // The keys alone have megabytes. The next chunk would begin at the same key, and count its versions again.
+        // The batch is full of long keys. The next chunk would begin at the same key, and count its versions again.
         if found.is_full() {
             break;
         }
@@ -257,7 +257,7 @@ pub async fn remove(
     let mut found = request.shared.env.blocking_at(priority, move || search(&*snapshot)).await.map_err(engine_error)?;
     if found.versions > 0 {
         let batch = std::mem::take(&mut found.batch);
-        // Replicas count the versions that a command names.
+        // Replicas subtract the versions that a command deletes one by one. The correction covers the others.
         let named = batch.operations().iter().filter(|operation| matches!(operation, Operation::Delete { .. })).count();
         let correction = size::note_removed(request, ticket, found.value_bytes, found.versions - named as u64);
         // Both entries share one round of replication.

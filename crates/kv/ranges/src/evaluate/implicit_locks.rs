@@ -36,7 +36,8 @@ pub async fn intend(request: &Evaluation<'_>, txn: TxnId, keys: Vec<Key>) -> KvR
     Ok(Intention { span, are_keys_free: is_span_free || replica.locks.are_free_for(txn, &keys), is_span_free })
 }
 
-/// What the gateways must be asked before `body` is evaluated. It is empty unless a large transaction inserts here.
+/// The inquiries to send to gateways before `body` is evaluated. There are none unless a large transaction inserts
+/// here.
 pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<Inquiry> {
     let replica = &request.replica;
     match body {
@@ -64,7 +65,8 @@ fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Rep
     let blind = writes.mutations.iter().filter(|it| it.must_be_absent && it.lock_table == LockTableId::NONE);
     let Some(replica) = blind.clone().next().and_then(|_| replica()) else { return Vec::new() };
     let intentions = replica.locks.intentions();
-    // Such a transaction has asked before it wrote. If two have the same key nevertheless, the first commit must win.
+    // A transaction with an intention has inquired before it wrote. If two still have the same key, the first commit
+    // must win.
     if intentions.iter().any(|intention| intention.txn == writes.txn) {
         return Vec::new();
     }

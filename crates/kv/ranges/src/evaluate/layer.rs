@@ -52,7 +52,7 @@ pub fn is_overwritten(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> KvR
 pub fn overwritten_at(request: &Evaluation<'_>, layer: Option<&Layer>, at: Timestamp) -> KvResult<Option<Timestamp>> {
     let Some(layer) = layer.filter(|layer| !layer.is_base) else { return Ok(None) };
     let (latest, mut newest) = (request.latest(), None);
-    // A queue reaches the last row last.
+    // A queue consumes its last row last, so that one is the most likely to be still inherited.
     for row in layer.below.iter().rev() {
         match mvcc::head_at(&latest, &row.key, at).map_err(engine_error)? {
             Some(head) if head.at > INHERITED => newest = Some(head.at).max(newest),
@@ -62,7 +62,7 @@ pub fn overwritten_at(request: &Evaluation<'_>, layer: Option<&Layer>, at: Times
     Ok(newest)
 }
 
-/// True if [`get`] does all that the layer asks for.
+/// True if [`get`] is enough to serve a read with this layer.
 pub fn is_simple(layer: &Layer) -> bool {
     layer.below.len() <= SEARCHED_ROWS_MAX && layer.above.is_empty() && layer.types.is_empty()
 }

@@ -22,9 +22,9 @@ use crate::replica::locks::Taken;
 
 /// The interval between two checks of the holder.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// The wait after which a holder is first noted. Most waits are shorter.
+/// The wait before the holders are first looked at. Most lock waits are shorter.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// How long a holder's node may be silent, as long as a leader before it is replaced.
+/// How long a holder's node may be silent. It is the time after which a silent leader is replaced too.
 pub(super) const SILENCE_MAX: Duration = Duration::from_millis(600);
 /// The pause before a node that could not be reached is asked again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -90,7 +90,7 @@ impl Evaluation<'_> {
         let _cleared_or_not = self.shared.env.timeout(BRIEF_WAIT, is_cleared).await;
     }
 
-    /// Locks `key` for SKIP LOCKED, if no live transaction is in the way.
+    /// Locks `key` for SKIP LOCKED, unless a live transaction blocks it.
     pub fn lock_unless_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> KvResult<Taken> {
         let acquire = || self.replica.locks.acquire_now(txn, self.from, key, mode);
         match acquire()? {

@@ -5,7 +5,7 @@
 //!   admit ──► a ticket: this replica serves the range under the sender's epoch
 //!     │
 //!   evaluate against memory (timestamp cache, in-flight writes, intents, locks) and a snapshot of the engine
-//!     │            └── on a conflict: wait for it, and start over
+//!     │            └── on a conflict: wait for it, and evaluate again
 //!   reads: confirm ──► the ticket is still valid, and a lease or a quorum confirms the leadership
 //!   writes: propose ─► through the log; the response is the result of the apply
 //! ```
@@ -72,7 +72,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     if !inquiries.is_empty() {
         Box::pin(implicit_locks::make_explicit(&request, inquiries)).await;
     }
-    // A failed consistency check is about the range. This replica may be the only correct one.
+    // A failed consistency check does not show that this replica is damaged. It may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let at_once = match &body {
         RangeBody::Read(read) | RangeBody::LockRow(read) => point::at_once(&request, read).transpose(),
@@ -114,7 +114,7 @@ fn check_lock_memory(request: &Evaluation<'_>, body: &RangeBody) -> KvResult<()>
     if locker.is_none_or(|txn| !request.replica.locks.is_large(txn)) {
         return Ok(());
     }
-    // In this form a gateway of any release reports it.
+    // Gateways of all releases can report an error in this form.
     let error = SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(exceeded.to_string());
     Err(page::evaluation_error(error))
 }

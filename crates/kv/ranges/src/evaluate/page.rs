@@ -1,4 +1,4 @@
-//! Filling the response to a read from a snapshot of the engine, once no writer is in the way.
+//! Fills the response to a read from a snapshot of the engine, once no conflicting writer is left.
 
 mod blocks;
 mod decode;
@@ -73,7 +73,7 @@ pub struct Page<'p> {
     ticket: Option<Ticket>,
     empty: View<'p>,
     intents: KnownIntents,
-    /// Of the rows in the response, and of all that its scans have read.
+    /// The size of the rows in the response. The next field counts all rows that its scans have read.
     bytes: usize,
     visited_bytes: usize,
 }

@@ -63,7 +63,7 @@ fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
     Some((plain_key(op)?, read.txn?, read.lock.filter(|lock| matches!(lock.wait, LockWait::Block { .. }))?))
 }
 
-/// True if the request has only gets within the range, and neither the disk nor a lock is in their way.
+/// True if the request has only gets within the range, and none has to wait for the disk or for a lock.
 fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
     let (replica, reader) = (&request.replica, &request.shared.reader);
     let is_lockable = |(key, txn, lock): (&Key, TxnId, LockSpec)| {
@@ -111,7 +111,7 @@ async fn serve(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadRepl
 /// Fetches a timestamp for the sender, which costs no message if this node is also the oracle.
 async fn senders_timestamp(request: &Evaluation<'_>) -> KvResult<TimestampReply> {
     request.admit().await?;
-    // The sender's deadline starts at its first failure.
+    // Fail early, because the sender's retry deadline starts only at its first failure.
     let env = &request.shared.env;
     env.timeout(env.knobs().rpc_timeout / 2, request.fresh_timestamp()).await.unwrap_or_else(|| {
         Err(KvError::Unavailable { range: request.replica.range, why: KvError::OracleUnavailable.to_string() })

@@ -168,7 +168,7 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
             probe!("aborted_an_expired_transaction");
             return abort_expired(request, &ticket, txn, anchor).await;
         }
-        // A commit that has a pending record has run for long, and has too much to lose from a short stall of its node.
+        // A transaction with a Pending record has run for long, so a short stall of its node must not abort it.
         if !matches!(record, Some(Record::Pending)) {
             check_coordinator(request, txn);
         }

@@ -2,8 +2,8 @@
 //! intent. A dead coordinator never blocks a request permanently.
 //!
 //! ```text
-//!   Query at the anchor ──► committed / aborted ──► resolve here, go on
-//!                       ├─► pending, alive       ──► ask again (the anchor answers when it is decided)
+//!   Query at the anchor ──► committed / aborted ──► resolve here, and continue
+//!                       ├─► pending, alive       ──► query again (the anchor responds once it is decided)
 //!                       ├─► pending, expired     ──► the anchor has aborted it: resolve
 //!                       ├─► prepared             ──► read the decision at the anchor; if there is none, pass or wait
 //!                       └─► staging, expired     ──► check every listed key; verdict by compare-and-set
@@ -29,7 +29,7 @@ use crate::replica::locks::Wait;
 const QUERY_WAIT: Duration = Duration::from_secs(1);
 /// The most intents that are resolved together when a request meets one of them.
 const TOGETHER_MAX: usize = 4000;
-/// The first and the longest pause between two looks at a prepared transaction.
+/// The first and the longest pause between two polls of a prepared transaction.
 const PREPARED_PAUSE_MIN: Duration = Duration::from_millis(1);
 const PREPARED_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// After this many RPC timeouts, the sender of a request has repeated or abandoned it. The leader is told of neither.
@@ -38,16 +38,16 @@ const ABANDONED_AFTER: u32 = 5;
 /// What a request does if the other transaction is prepared, and so may stay undecided for days.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum IfPrepared {
-    /// A read goes on, since the transaction will commit above it.
+    /// A read ignores the intent, since the transaction will commit above it.
     Pass,
     /// A statement waits as for any lock.
     Wait,
-    /// A commit cannot be cancelled, so it gives way after about half a second.
+    /// A commit cannot be cancelled, so it fails after about half a second.
     WaitBriefly,
 }
 
 impl Evaluation<'_> {
-    /// Waits until the obstacle is out of the way of a read at a timestamp that has been issued.
+    /// Waits until the obstacle no longer blocks a read at a timestamp that has been issued.
     pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
         match obstacle {
             Obstacle::InFlightWrite(waiting) => {
@@ -187,7 +187,7 @@ pub async fn has_committed(request: &Evaluation<'_>, intent: &IntentHead) -> KvR
 /// Recovers a transaction, unless its coordinator still sends heartbeats.
 pub async fn recover_if_expired(request: &Evaluation<'_>, txn: TxnId, anchor: &Key) -> KvResult<()> {
     let env = &request.shared.env;
-    // The leader of the record may count the silence only from the first query.
+    // The record's leader may start the expiry clock only at the first query.
     let deadline = env.now() + env.knobs().txn_expiry + QUERY_WAIT;
     while env.now() < deadline && matches!(fate(request, txn, anchor, QUERY_WAIT).await?, Fate::Undecided) {}
     Ok(())

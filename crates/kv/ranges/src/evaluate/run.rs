@@ -29,7 +29,8 @@ const WAITS_MAX: u32 = 3;
 pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run, is_inherited }: IngestRequest) -> KvResult<()> {
     let (rows, writer) = (decode(run)?, TxnId::from(at));
     let (first, last) = (rows.first_key(), rows.last_key());
-    // No garbage is chosen while inherited rows are on their way. Writers do not wait for this lock, because it is taken first.
+    // Garbage collection must not run while inherited rows are in flight. The lock is taken first, so writers do not
+    // wait for it.
     let _no_removal = if is_inherited { Some(request.replica.counting.lock().await) } else { None };
     loop {
         let ticket = request.admit().await?;
@@ -141,7 +142,7 @@ async fn is_uncontended(request: &Evaluation<'_>, prewrite: &PrewriteRunRequest,
     {
         return Ok(false);
     }
-    // A version at `at` itself is the transaction's own, and this a delayed copy of the request.
+    // A version at `at` itself is the transaction's own, which means that this request is a delayed copy.
     let since = prewrite.unchanged_since.min(prewrite.at.before());
     let is_unchanged = matches!(replica.recent_writes.changed_in(&[span], since, Timestamp::MAX), Some(None));
     let is_admitted = is_unchanged && !writes(rows).any(|write| write.must_be_absent) || {

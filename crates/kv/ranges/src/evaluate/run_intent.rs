@@ -1,5 +1,5 @@
-//! The end of an intent that holds a whole run (rule 49). It is resolved at once, or else expanded into an ordinary intent
-//! for each key, when a request needs to know which keys it has.
+//! Resolving or expanding an intent that holds a whole run (rule 49). It is expanded into an ordinary intent for each
+//! key when a request needs to know which keys it has.
 
 use env::probe;
 use keyspace::{Block, Key, Timestamp, TxnId};
@@ -16,7 +16,7 @@ use crate::replica::in_flight::InFlightWrite;
 use crate::replica::intents::RunIntent;
 use crate::replica::leadership::Ticket;
 
-/// A run's intent, which nothing else can change.
+/// A run's intent, with the exclusive right to change it.
 struct Seized {
     ticket: Ticket,
     in_flight_write: InFlightWrite,
@@ -61,7 +61,8 @@ pub async fn keep_clear(request: &Evaluation<'_>, key: &Key) -> KvResult<Held> {
     }
 }
 
-/// `None` if another request was first. The write has the highest timestamp, and so blocks no reader.
+/// Claims the run by registering its span as in flight. `None` if another request was first, and the caller must look
+/// again. The registration has the highest timestamp, and so blocks no reader.
 async fn seize(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<Option<Seized>> {
     let ticket = request.admit().await?;
     request.check_keys_inside([&run.first, &run.last])?;

@@ -111,7 +111,7 @@ async fn expire(shared: Weak<Shared>, replica: Arc<Replica>, key: Key, counter: 
     }
 }
 
-/// Gives up the reserved values and resets the counter. A failure only leaves a gap.
+/// Releases the reserved values and resets the counter. A failure only leaves a gap.
 async fn write_back(shared: &Arc<Shared>, replica: &Arc<Replica>, key: &Key, counter: &mut Counter) {
     let Some(reservation) = std::mem::take(counter).reservation.filter(|reservation| reservation.left > 0) else {
         return;

@@ -65,7 +65,7 @@ pub fn counted_under(engine: &dyn storage::Engine, range: RangeId) -> KvResult<u
     Ok(counted.map_or(0, |counted| counted.span))
 }
 
-/// Subtracts from the range's size what the command that removed it did not show.
+/// Subtracts the removed data that replicas cannot count from the command itself.
 pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, bytes: u64, versions: u64) -> KvResult<()> {
     let span = counted_under(&*request.shared.engine, request.replica.range)?;
     put(request, ticket, Counted { span, bytes: -bytes.cast_signed(), versions: -versions.cast_signed() }).await

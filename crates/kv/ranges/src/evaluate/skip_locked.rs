@@ -26,7 +26,7 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
     let oldest = wanted.layer.as_ref().map_or(wanted.at, |layer| wanted.at.min(Timestamp(layer.linked_at)));
     loop {
         let ticket = request.admit().await?;
-        // Before the first lock is taken: if the table is lost meanwhile, the commit finds out.
+        // Read before the first lock is taken, so that the commit notices if the table is lost meanwhile.
         let lock_table = request.replica.locks.table();
         let inherited: BTreeSet<&[u8]> = below.iter().map(|row| &row.key[..]).collect();
         let locker = Locker { request, wanted: &wanted, inherited };

@@ -48,9 +48,9 @@ pub struct Cleared {
 /// The result of registering a write.
 pub enum Registration {
     Done(InFlightWrite),
-    /// Another write is in flight. The caller must wait for it, and start over.
+    /// Another write is in flight. The caller must wait for it, and retry.
     Blocked(Waiting),
-    /// Locks or intents have changed since the keys were locked. The caller must start over.
+    /// Locks or intents have changed since the keys were locked. The caller must retry.
     Outdated,
 }
 
@@ -72,7 +72,7 @@ impl Evaluation<'_> {
         hull(writes).is_none_or(|(first, last)| self.replica.locks.are_none_within(first, last))
     }
 
-    /// The count of keys from which one check of their whole span pays off, as in a bulk load into an empty span.
+    /// The count of keys from which one check of their whole span is cheaper, as in a bulk load into an empty span.
     fn many(&self) -> usize {
         if buggify!(&self.shared.env, "few_keys_are_many", 0.3) { 1 } else { MANY_KEYS }
     }
@@ -219,8 +219,7 @@ impl Evaluation<'_> {
         intent.or_else(|| self.replica.intents.foreign_lock(key, txn, mode))
     }
 
-    /// Registers the keys as an in-flight write. `None` means that another writer got there first, and the caller must
-    /// start over.
+    /// Registers the keys as an in-flight write. `None` means that another writer was first, and the caller must retry.
     ///
     /// # Errors
     /// `TxnAborted` if the transaction's session ended while it was taking its locks.
@@ -353,8 +352,9 @@ impl Evaluation<'_> {
         }
     }
 
-    /// What the leader's recent writes say of each written key, without a seek. They omit only versions that are older than
-    /// everything that the transaction has seen. `None` if they do not reach back that far.
+    /// The newest version of each written key according to the leader's recent writes, without a seek. They omit only
+    /// versions that are older than everything that the transaction has seen. `None` if they do not reach back that
+    /// far.
     fn known_from_recent_writes(&self, writes: &Writes) -> Option<SmallVec<[Known; 8]>> {
         let mutations = &writes.mutations;
         if !mutations.is_sorted_by(|a, b| a.key < b.key) {

@@ -93,7 +93,7 @@ const MERGE: u8 = 7;
 const RUN: u8 = 8;
 const COMPRESSED_RUN: u8 = 9;
 
-/// Where a compressed run has the length of its block.
+/// The offset of the block's length in a compressed run.
 const BLOCK_LEN_AT: usize = HEADER_LEN + 8 + 8 + 1;
 /// LZ4 shrinks nothing by more than this factor.
 const COMPRESSION_MAX: usize = 256;

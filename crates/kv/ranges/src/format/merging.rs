@@ -1,4 +1,4 @@
-//! Range merges: a range subsumes its right-hand neighbour.
+//! Range merges: a range subsumes the adjacent range on its right.
 //!
 //! ```text
 //!   coordinator (node/maintenance/merges) the left range                 the right range

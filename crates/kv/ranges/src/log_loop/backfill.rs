@@ -12,7 +12,7 @@ use super::job::Job;
 use super::replicas::Replicas;
 use crate::consensus::{SentEntries, WantedEntries};
 
-/// The size of a window, in parts of a snapshot: 8 MiB by default. The last append may exceed it.
+/// The size of a window, as a multiple of a snapshot's chunk: 8 MiB by default. The last append may exceed it.
 const WINDOW_PARTS: usize = 16;
 /// The most appends in a window, each of which is checked in every turn.
 const WINDOW_APPENDS: usize = 256;
@@ -23,7 +23,7 @@ pub struct Backfill {
     job: Job<Vec<Fetched>>,
 }
 
-/// The appends that may fill one window, in the order of their turns.
+/// The appends that may fill one node's window, in round-robin order.
 struct Fetch {
     node: NodeId,
     wanted: Vec<(RangeId, WantedEntries)>,
@@ -47,7 +47,7 @@ struct Window {
 struct Append {
     range: RangeId,
     entries: SentEntries,
-    /// From this tick on it counts as lost.
+    /// The tick from which the append counts as lost.
     expires_at_tick: u64,
 }
 
@@ -82,7 +82,7 @@ impl Backfill {
         self.job.finished().await
     }
 
-    /// The appends leave with the next turn.
+    /// Queues the appends, which are sent in the next turn.
     pub fn send(&mut self, replicas: &mut Replicas, fetched: Vec<Fetched>) {
         let expires_at_tick = replicas.ticks + replicas.shared.env.knobs().election_ticks;
         for Fetched { node, range, wanted, entries } in fetched {

@@ -1,8 +1,8 @@
 //! Decides when the engine is flushed, and tracks what waits for a flush.
 //!
 //! The raft log is the write-ahead log of the applied state. So a log is truncated, and the log of a removed replica is
-//! erased, only after a flush that began later. A flush writes a file for each column family, so snapshots and removals share
-//! at most two in a second.
+//! erased, only after a flush that began later. A flush writes a file for each column family, so snapshots and removals
+//! share flushes, and cause at most two per second.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,14 @@ use env::{Env, buggify};
 use keyspace::RangeId;
 use tokio::sync::oneshot;
 
-/// The least ticks from the start of a flush to that of a requested one.
+/// The minimum count of ticks between the start of a flush and that of a requested one.
 const INTERVAL_TICKS: u64 = 5;
 /// On a disk that fills up, the unflushed writes stay below this fraction of the free space, down to [`BYTES_MIN`]. So their
 /// flush fits, and their log does not take the rest.
 const FREE_SPACE_DIVISOR: u64 = 4;
 const BYTES_MIN: u64 = 1 << 20;
 
-/// What is to be done after one flush.
+/// The work that waits for one flush.
 #[derive(Default)]
 pub struct AfterFlush {
     /// Removed replicas, whose logs are erased.
@@ -32,14 +32,14 @@ pub struct AfterFlush {
 pub struct Flushes {
     /// Bytes applied since the last flush began.
     applied_bytes: u64,
-    /// A lower limit for them than the knob's.
+    /// A limit on `applied_bytes` below the knob's, while disk space is short.
     bytes_max: Option<u64>,
     was_low: bool,
     not_before_tick: u64,
     requested: Option<AfterFlush>,
     running: Option<AfterFlush>,
     finished: Option<AfterFlush>,
-    /// The erasable logs of these three.
+    /// The logs that `requested`, `running` and `finished` will erase.
     obsolete_logs: BTreeSet<RangeId>,
 }
 
@@ -57,7 +57,7 @@ impl Flushes {
         self.applied_bytes
     }
 
-    /// The further applied bytes at which a flush must begin.
+    /// How many more bytes may be applied before a flush must begin.
     pub fn bytes_until_due(&self, env: &Env) -> u64 {
         if self.running.is_some() { u64::MAX } else { self.limit(env).saturating_sub(self.applied_bytes) }
     }

@@ -2,7 +2,7 @@
 //! cost a transaction its locks (protocol.md, rule 22).
 //!
 //! ```text
-//!   wait       keep serving until the target has caught up; give up after an election timeout
+//!   wait       keep serving until the target has caught up; abort after an election timeout
 //!   pause      revoke all tickets, so that no further lock is granted to a client
 //!   drain      apply the earlier proposals, which releases their locks
 //!   log        write the lock table as this leader's last entries
@@ -43,7 +43,7 @@ pub enum LeaderTransfer {
         to: ReplicaId,
         since_tick: u64,
     },
-    /// The drain stalled at this applied index. No hand-over pauses the range again before the log moves.
+    /// The drain stalled at this applied index. No transfer pauses the range again until the log advances.
     Blocked {
         applied: u64,
     },
@@ -115,7 +115,7 @@ impl Peer {
             {
                 probe!("leader_transfer_failed");
                 if is_drained && self.should_renew_term() {
-                    // The range stays paused until the change of the term ends this hand-over.
+                    // The range stays paused until the term changes, which ends this transfer.
                     return self.consensus.renew_term();
                 }
                 match logged.then(|| self.log_table(vec![Bytes::new()])) {
@@ -149,7 +149,7 @@ impl Peer {
             }
             _ => return None,
         };
-        // Until it serves as the leader, it has not adopted the locks that may have been left to it.
+        // A leader that has not applied an entry of its term has not adopted its predecessor's locks yet.
         self.replica.leadership.view().leads.then_some(to)
     }
 

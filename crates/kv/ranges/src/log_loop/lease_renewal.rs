@@ -2,9 +2,9 @@
 //! docs/internals/decisions/0008-leases.md). All requests of one turn share one read-index round.
 //!
 //! ```text
-//!            asked, at this moment ──────┬──────── lease ────────┬──►  this node's clock
+//!            the request is sent ────────┬──────── lease ────────┬──►  this node's clock
 //!     leader ────────────────────────────┴───────────────────────┴──
-//!                                         \   ▲ answers of a quorum
+//!                                         \   ▲ responses of a quorum
 //!     voters ─────────────────────────────heard────────── silence: no vote ─────────┬──
 //! ```
 //!
@@ -110,13 +110,13 @@ impl LeaseRenewal {
         self.forgotten = self.context;
     }
 
-    /// Gives up leases for the rest of `term`.
+    /// Forfeits leases for the rest of `term`.
     pub fn forfeit(&mut self, term: u64) {
         self.forfeited_in = Some(term);
         self.renews = false;
     }
 
-    /// Whether a lease could be had in another term, but not in `term`.
+    /// True if leases are forfeited in `term`, so that only a new term can have one.
     pub fn needs_new_term(&self, term: u64) -> bool {
         self.lease.is_some() && self.forfeited_in == Some(term)
     }

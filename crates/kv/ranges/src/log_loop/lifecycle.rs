@@ -174,7 +174,7 @@ pub fn load(replicas: &mut Replicas) -> storage::Result<()> {
         let identity = match installing.filter(|_| !env::sabotage("forget_an_interrupted_snapshot")) {
             None => {
                 if state::has_chunks(&*before, range)? {
-                    // The sender will start the snapshot over.
+                    // The sender will restart the snapshot.
                     let mut batch = Batch::new();
                     state::clear_chunks(&mut batch, range);
                     replicas.shared.engine.write(&batch, Durability::Unlogged)?;

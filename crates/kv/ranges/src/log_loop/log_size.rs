@@ -1,4 +1,5 @@
-//! The size of the applied part of one replica's log, from occasional marks. It is exact after a truncation at a mark.
+//! Tracks the size of the applied part of one replica's log, with occasional marks. It is exact after a truncation at a
+//! mark.
 
 use std::collections::VecDeque;
 
@@ -25,7 +26,7 @@ impl LogSize {
         }
     }
 
-    /// `applied` is the last entry that was added.
+    /// Adds a mark at `applied`, which must be the last entry that was counted.
     pub fn mark(&mut self, applied: u64) {
         if self.unmarked_bytes() > 0 {
             self.marks.push_back((applied, self.total));

@@ -8,10 +8,24 @@
 //!      │
 //!      ▼ turn
 //!   poll every replica that has something to do
-//!      ├─ one write with the log entries of all of them, one sync ──► then: persisted, answers to peers
+//!      ├─ one write with the log entries of all of them, one sync ──► then: persisted, responses to peers
 //!      ├─ messages that need no sync go out at once
-//!      └─ one write with what a quorum has, then the answers to the proposers
+//!      └─ one write that applies the committed entries, then the responses to the proposers
 //! ```
+//!
+//! ## An example
+//!
+//! A request has evaluated a write at the leader of a range with three voters, and sends it here as a proposal.
+//!
+//! 1. A thread claims the replica and polls raft, which returns the new entry. The thread writes it to the log, sends
+//!    the appends and starts a sync.
+//! 2. Each follower writes the entry to its own log. Its acknowledgement is held until its sync has finished.
+//! 3. When the leader's sync ends, a later turn reports the entry as persisted.
+//! 4. With the first acknowledgement, two of three voters have the entry, and raft returns it as committed. The thread
+//!    applies it to the engine, unregisters the in-flight write, and wakes the request.
+//! 5. The followers learn the commit index from the next append or heartbeat, and apply the entry too.
+//!
+//! ## Rules
 //!
 //! * **Group commit.** While a sync runs, all threads keep stepping, appending and applying. Everything appended
 //!   meanwhile shares the next sync.
@@ -169,7 +183,7 @@ impl LogLoop {
         self.replicas.shared.engine.flush()
     }
 
-    /// Turns until there is nothing to do.
+    /// Runs turns until there is nothing to do.
     fn run_until_idle(&mut self) -> storage::Result<()> {
         while !self.replicas.dirty.is_empty() || !self.replicas.writer.is_idle() {
             self.run_turn()?;
@@ -235,7 +249,7 @@ impl LogLoop {
 
     /// Lends the replicas to the Raft threads, unless the log loop needs them in every turn for now.
     fn hand_over(&mut self) -> storage::Result<()> {
-        // Most turns leave replicas to poll once more, which is not worth waking a thread.
+        // Most turns leave replicas that need one more poll, which is not worth waking a thread for.
         if self.may_lend() && (self.pool.end_bypass() || !self.replicas.dirty.is_empty()) {
             self.drain();
             self.run_turn()?;
@@ -287,7 +301,7 @@ impl LogLoop {
             replicas.dirty.extend(&replicas.to_apply);
             return Ok(());
         }
-        // Only now, so that its changes of a log follow those of this turn.
+        // Started last, so that its changes to a log follow those of this turn.
         replicas.writer.start(&replicas.shared.env, &replicas.shared.engine);
         self.backfill.take_requests(replicas);
         self.backfill.fetch(replicas);
@@ -385,7 +399,7 @@ impl LogLoop {
                 flush.frees_space = true;
                 flush.waiters.push(waiter);
             }
-            // The turn that follows applies what had to wait.
+            // The next turn applies the entries that had to wait.
             Input::Wake => {}
             Input::Failed(error) => self.lifecycle.fail(error),
             Input::Flushed { applied, outcome } => truncate::flushed(&mut self.replicas, applied, outcome),

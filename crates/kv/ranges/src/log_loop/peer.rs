@@ -120,9 +120,9 @@ pub struct Incoming {
     pub heard_at: Mono,
     /// Set once all chunks have arrived.
     pub head: Option<Installing>,
-    /// The local ranges that it would have subsumed at that time.
+    /// The stale local ranges that the snapshot would replace, as of its last chunk.
     pub outlived: Vec<RangeId>,
-    /// The span version of this replica's epoch at that time.
+    /// The span version of this replica's epoch, as of the last chunk.
     pub span_version: u64,
     /// True after the flush that must precede the installation.
     pub is_ready: bool,
@@ -272,7 +272,8 @@ impl Peer {
         !self.is_unready(replica) && self.is_heard(replica, LATELY_TICKS)
     }
 
-    /// True until the replica responds to a heartbeat without repeating it. If it falls silent instead, it has stopped.
+    /// True if the replica has reported that it cannot take over, and has not responded to a heartbeat without
+    /// repeating that. One that falls silent stays unready, because it has stopped.
     fn is_unready(&self, replica: ReplicaId) -> bool {
         self.unready.get(&replica).is_some_and(|tick| self.heard.get(&replica).is_none_or(|heard| *heard <= tick + 1))
     }
@@ -447,7 +448,7 @@ impl Peer {
         Some(&mut self.in_flight[position]).filter(|proposed| proposed.term == term)?.completion.held.prepared.take()
     }
 
-    // ---- standing ----
+    // ---- leadership ----
 
     fn pause_until(&mut self, index: u64) {
         self.paused_until = Some(index);
@@ -461,7 +462,7 @@ impl Peer {
         }
     }
 
-    /// Starts to issue tickets if all conditions hold. Called after every change of the standing.
+    /// Starts to issue tickets if all conditions hold. Called after every change of the role, term or leader.
     pub fn serve_if_possible(&self) {
         let term = self.consensus.term();
         let may = self.consensus.is_leader()
@@ -563,7 +564,7 @@ impl Peer {
         self.replica.leadership.void_lease();
     }
 
-    /// Gives up leases for the term, because a TimeoutNow overrides the followers' promises.
+    /// Forfeits leases for the term, because a TimeoutNow overrides the followers' promises.
     pub fn forfeit_lease(&mut self, term: u64) {
         self.lease_renewal.forfeit(term);
         if !env::sabotage("lease_after_a_transfer") {
@@ -580,7 +581,7 @@ impl Peer {
             && self.consensus.can_be_elected(|voter| self.may_take_over(voter))
     }
 
-    // ---- the others ----
+    // ---- peers ----
 
     /// For a leader: the follower on `node`, if it has not acknowledged the whole log.
     pub fn lagging_follower_on(&self, node: NodeId) -> Option<ReplicaId> {

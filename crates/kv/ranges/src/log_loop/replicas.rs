@@ -238,7 +238,7 @@ impl Replicas {
             peers.chain(broken).filter(|(other, _)| other.id != descriptor.id && other.span.overlaps(&descriptor.span));
         let is_outlived = |other: &RangeDescriptor| {
             let heir = self.heir(other.id, descriptor.epoch.span);
-            // An heir that is also replaced no longer needs it.
+            // The heir does not need the frozen range if the snapshot replaces the heir too.
             let is_needed =
                 heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.span.contains(&heir.span.start));
             descriptor.span.contains(&other.span.start) && other.epoch.span < descriptor.epoch.span && !is_needed

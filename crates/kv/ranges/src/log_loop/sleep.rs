@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!   leader                                      followers
-//!   nothing has happened for a while
-//!     ── Sleep { round, term, index } ───────►  all up to that index, and nothing else? no more ticks
+//!   the range has been idle for a while
+//!     ── Sleep { round, term, index } ───────►  stop ticking if the log ends at that index
 //!     ◄────────────────────── Slept { round } ──
-//!   all of them sleep: no more ticks
+//!   stop ticking once all followers sleep
 //!
 //!   node ── NodeHeartbeat ──► node              as long as they share a range that sleeps
 //! ```
@@ -154,7 +154,7 @@ impl Sleeper {
     }
 }
 
-/// Offers the followers to sleep if the range is idle. Called about once a second.
+/// Asks the followers to sleep if the range is idle. Called about once a second.
 pub fn offer_sleep(replicas: &mut Replicas, range: RangeId) {
     let knobs = replicas.shared.env.knobs();
     let Some(peer) = replicas.peers.get_mut(&range) else { return };

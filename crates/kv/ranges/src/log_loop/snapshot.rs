@@ -2,18 +2,18 @@
 //!
 //! ```text
 //!   leader                                     replica
-//!   raft wants one: the engine's state now
-//!     ── Chunk 0 ─────────────────────────►  kept aside, in the local family
+//!   raft asks for one: snapshot the engine
+//!     ── Chunk 0 ─────────────────────────►  stored separately, in the local family
 //!     ◄─────────────────────── Received 1 ──
 //!     ── Chunk 1 … n-1 ───────────────────►  several at a time
-//!     ── Finish (head, raft's message) ───►  flush; does raft want it? then, in one synced batch:
+//!     ── Finish (head, raft's message) ───►  flush; if raft accepts it, in one synced batch:
 //!                                             log reset + marker "installing"
 //!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks   (not on the loop)
 //! ```
 //!
 //! * The old state stays valid until all chunks have arrived. An interrupted transfer resumes at the missing chunk. It
-//!   starts over after ten seconds without a response, a restart or an election. A receiver that waits for its disk responds
-//!   with `Received 0`, and then has two minutes.
+//!   is sent again from the first chunk after ten seconds without a response, a restart or an election. A receiver that
+//!   waits for its disk responds with `Received 0`, and then has two minutes.
 //! * Received chunks are deleted when the snapshot is declined or abandoned, or at the next start.
 //! * Installation takes several steps. A durable marker makes a restart redo them, until a flush covers the last (rule 28).
 //! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data. Concurrent
@@ -42,7 +42,7 @@ use crate::input::Input;
 use crate::peer_message::PeerMessage;
 use crate::shared::Shared;
 
-/// After this many RPC timeouts without a message, the sender has certainly given up.
+/// After this many RPC timeouts without a message, the sender has certainly abandoned the transfer.
 const ABANDONED_AFTER: u32 = 2 * TRIES_MAX;
 
 /// The size of the runs in which a snapshot's versions are ingested.
@@ -59,7 +59,7 @@ impl Receiver<'_> {
     pub fn chunk(&mut self, range: RangeId, from: ReplicaId, id: u64, number: u64, data: Bytes) {
         let heard_at = self.replicas.shared.env.now();
         self.replicas.mark_active(range);
-        // A split or merge waits until no write of its right range is queued, which a series of transfers would prevent.
+        // A split or merge waits until no write of its right range is queued. A series of transfers would starve it.
         if number == 0 && self.replicas.peers.values().any(|peer| peer.next_right_range() == Some(range)) {
             return self.decline(range, from, id);
         }
@@ -195,7 +195,7 @@ impl Receiver<'_> {
     }
 }
 
-/// Deletes the chunks of transfers whose sender has died or given up.
+/// Deletes the chunks of transfers whose sender has died or abandoned them.
 pub fn drop_abandoned_parts(replicas: &mut Replicas, now: Mono) {
     let timeout = replicas.shared.env.knobs().rpc_timeout * ABANDONED_AFTER;
     let is_abandoned =
@@ -306,7 +306,8 @@ fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<
     engine.write(&batch, Durability::Unlogged)
 }
 
-/// Clears the old and the new span, and copies the chunks into place. It starts over if it is interrupted.
+/// Clears the old and the new span, and copies the chunks into place. After an interruption it is repeated from the
+/// start.
 pub fn install_chunks(
     shared: &Shared,
     installing: &Installing,

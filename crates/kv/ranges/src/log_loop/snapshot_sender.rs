@@ -22,7 +22,8 @@ use crate::shared::Shared;
 const TRANSFERS_MAX: usize = 256;
 /// The most of them that are large.
 const LARGE_TRANSFERS_MAX: usize = 2;
-/// A snapshot is small if the rate limit allows this many in a second. So all small ones together make no receiver time out.
+/// A snapshot is small if the rate limit allows this many of its size per second. Then no receiver times out, even with
+/// the most small snapshots at once.
 const SMALL_PER_SECOND: u64 = 32;
 /// The most transfers that send chunks to one node at a time.
 const STREAMS_MAX: usize = 16;
@@ -51,7 +52,7 @@ pub struct Transfers {
     large: BTreeSet<u64>,
     /// For each receiver. A transfer that gets no response closes it, which ends those that wait.
     streams: BTreeMap<NodeId, Arc<Semaphore>>,
-    /// What the replicas were last told.
+    /// True if the replicas were last told that no further snapshot may be sent.
     is_full: bool,
     /// The transfer to each replica for which raft waits. One from an earlier term may still be active beside it.
     awaited: BTreeMap<(RangeId, ReplicaId), u64>,
@@ -187,7 +188,7 @@ struct Transfer {
     acknowledged: mpsc::UnboundedReceiver<Option<u64>>,
     next_turn: Arc<Mutex<Mono>>,
     streams: Arc<Semaphore>,
-    /// The unacknowledged messages in order, each after the acknowledgement that covers it.
+    /// The unacknowledged messages in order, each paired with the acknowledgement that covers it.
     in_flight: VecDeque<(u64, RaftEnvelope)>,
 }
 

@@ -7,7 +7,7 @@
 //! * While a write to the log or the data of a replica is queued, that replica is halted or unloaded, or waits for this write.
 //! * A split, a merge or a creation reads the stored state of a range only if the queue [holds](StateWriter::holds) nothing of it.
 //!
-//! A crash loses the end of the queue. So whatever relies on a write, such as a response, belongs into its callback.
+//! A crash loses the end of the queue. So anything that relies on a write, such as a response, belongs in its callback.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

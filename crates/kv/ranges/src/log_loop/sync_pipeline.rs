@@ -33,7 +33,7 @@ pub struct Unsynced {
 /// The writes that one sync covers.
 type SyncGroup = BTreeMap<RangeId, Unsynced>;
 
-/// One thread's access to the syncs of the node.
+/// One thread's handle to the node's log syncs.
 #[derive(Default)]
 pub struct SyncPipeline {
     /// Each output with its count of entries.
@@ -57,7 +57,7 @@ struct Stages {
 }
 
 impl SyncPipeline {
-    /// The access of another thread.
+    /// A handle for another thread.
     pub fn sibling(&self) -> SyncPipeline {
         SyncPipeline { stages: self.stages.clone(), ..SyncPipeline::default() }
     }

@@ -76,7 +76,7 @@ type BlockId = (Partition, Key);
 
 #[derive(Default)]
 struct Blocks {
-    /// Each with a use after those of all its columns, so that it is evicted after them.
+    /// Each block with its last use. That is later than those of its columns, so it is evicted after them.
     by_start: BTreeMap<BlockId, (Use, SpanBlock)>,
     uses: Uses,
     bytes: usize,
@@ -86,7 +86,7 @@ struct Blocks {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Use {
     is_wanted: bool,
-    /// 0 until the column is cached.
+    /// The sequence number of the last use, or 0 until the column is cached.
     number: u64,
 }
 
@@ -123,12 +123,12 @@ impl SpanBlock {
 }
 
 impl CachedColumn {
-    /// `is_wanted` is false for a column that was only decoded beside those of a scan.
+    /// `is_wanted` is false for a column that no scan has requested, and that was only decoded along with others.
     pub fn new(source: ColumnSource, values: Arc<Column>, is_wanted: bool) -> CachedColumn {
         CachedColumn { source, values, last_use: Use { is_wanted, number: 0 } }
     }
 
-    /// The column of a patched block, which is as near to its eviction as this one.
+    /// The column for a patched block, at the same position in the eviction order as this one.
     pub fn with_values(&self, values: Arc<Column>) -> CachedColumn {
         CachedColumn { source: self.source.clone(), values, last_use: self.last_use }
     }

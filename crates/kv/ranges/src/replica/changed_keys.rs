@@ -33,7 +33,7 @@ struct Sorted {
 #[derive(Debug)]
 struct Appended {
     keys: Vec<(Key, Timestamp)>,
-    /// Of these keys and the sorted ones.
+    /// The size of these keys and of the sorted ones.
     bytes: usize,
     memory: Reservation,
     is_lost: bool,
@@ -66,7 +66,7 @@ impl ChangedKeys {
         !appended.is_lost
     }
 
-    /// Stops answering, because versions may no longer be noted.
+    /// Marks the list as lost, because versions may no longer be recorded in it.
     pub fn lose(&self) {
         self.appended.lock().is_lost = true;
     }
@@ -93,7 +93,7 @@ impl ChangedKeys {
             let mut appended = Some(self.appended.lock()).filter(|appended| !appended.is_lost)?;
             (std::mem::take(&mut appended.keys), appended.bytes)
         };
-        // Earlier scans have mostly applied the keys that they have sorted, unlike the new ones.
+        // Old keys are evicted first, because earlier scans have mostly patched them in already.
         let new_bytes: usize = keys.iter().map(|(key, _)| key.len() + ENTRY_BYTES).sum();
         let is_due = bytes - new_bytes > self.bytes_max / 2;
         let mut freed = if is_due { sorted.forget_older_half() } else { 0 };

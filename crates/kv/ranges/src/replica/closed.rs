@@ -6,7 +6,7 @@
 //!   a read at x, and x is not known to be closed
 //!     ── Close { x } ────────────────────────────► raise the timestamp cache's low-water mark to x
 //!                                                  wait for writers and intents at or below x
-//!                                                  take the index that is applied; still the leader?
+//!                                                  read the applied index; confirm the leadership
 //!     ◄───────────────────── Closed { x, index } ──
 //!   applied up to index: from now on x is closed here
 //! ```

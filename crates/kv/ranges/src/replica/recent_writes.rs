@@ -208,7 +208,7 @@ impl RecentWrites {
         Some(list)
     }
 
-    /// Starts to answer. All versions that were not recorded must be at or below `horizon`.
+    /// Starts to serve lookups. All versions that were not recorded must be at or below `horizon`.
     pub fn begin(&self, horizon: Timestamp) {
         self.raise_horizon(horizon);
         self.0.write().is_complete = true;
@@ -229,7 +229,7 @@ impl RecentWrites {
         }
     }
 
-    /// Stops answering, because this replica no longer leads.
+    /// Stops serving lookups, because this replica no longer leads.
     pub fn clear(&self) {
         *self.0.write() = State::default();
     }

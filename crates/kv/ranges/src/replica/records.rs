@@ -22,11 +22,11 @@ pub struct Records {
     signs: Mutex<HashMap<TxnId, Signs, FixedState>>,
 }
 
-/// What is known of a transaction's coordinator.
+/// The liveness of a transaction's coordinator.
 #[derive(Debug)]
 struct Signs {
     heard_at: Mono,
-    /// When it was last heard or looked for.
+    /// When the coordinator was last heard or checked.
     checked_at: Mono,
     is_gone: bool,
 }
@@ -89,8 +89,8 @@ impl Records {
         self.signs.lock().insert(txn, Signs::at(now));
     }
 
-    /// The time since the last heartbeat. For an unknown transaction the first call starts the clock. It is endless for
-    /// a coordinator that is gone.
+    /// The time since the last heartbeat. For an unknown transaction the first call starts the clock. It is infinite
+    /// for a coordinator that is gone.
     pub fn silence(&self, txn: TxnId, now: Mono) -> Duration {
         let mut signs = self.signs.lock();
         let signs = signs.entry(txn).or_insert(Signs::at(now));

@@ -12,10 +12,10 @@ use rpc::range::{Allocation, SequenceOptions, SequenceState};
 /// the rate cannot exceed one request per commit, however high the demand is.
 const UNRESERVED_REQUESTS: u64 = 8;
 
-/// Values reserved ahead at least, as in PostgreSQL.
+/// The fewest values that are reserved ahead, as in PostgreSQL.
 const RESERVED_MIN: u64 = 32;
 
-/// Values reserved ahead at most: the largest gap that a crash leaves.
+/// The most values that are reserved ahead, which is the largest gap that a crash leaves.
 const RESERVED_MAX: u64 = 256;
 
 #[derive(Debug, Default)]

@@ -140,7 +140,7 @@ impl TimestampCache {
         fence(Ordering::SeqCst);
     }
 
-    /// Frees all entries that are not pinned. Their timestamps move into the low-water marks, so no answer gets lower.
+    /// Frees all entries that are not pinned. Their timestamps move into the low-water marks, so no result gets lower.
     pub fn collapse(&self) {
         for shard in &self.points {
             shard.lock().evictable.collapse();
@@ -292,7 +292,7 @@ impl Segments {
         self.join(span);
     }
 
-    /// Makes `key` a boundary if it lies inside a segment.
+    /// Splits the segment that contains `key` at that key.
     fn cut(&mut self, key: &Key) {
         let Some((_, segment)) = self.0.range_mut::<[u8], _>((Bound::Unbounded, Bound::Excluded(&**key))).next_back()
         else {

@@ -388,7 +388,7 @@ impl Store {
         }
     }
 
-    // ---- the end ----
+    // ---- shutdown ----
 
     /// Transfers the leadership of all ranges to other voters that have caught up, so that stopping this node causes no
     /// election. It returns when that is done or `limit` has passed, with the count of replicated ranges that are still

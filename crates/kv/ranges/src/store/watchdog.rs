@@ -39,7 +39,7 @@ pub async fn track_free_space(shared: Weak<Shared>) {
         let (engine, reserve) = (shared.engine.clone(), env.knobs().disk_reserve.get());
         let measure = move || Some((engine.free_space()?, memtable_and_file_bytes(&*engine)));
         let Some((disk_space, (memtables, files))) = env.blocking(measure).await else { return };
-        // The filters of empty memtables take megabytes too.
+        // Even empty memtables take megabytes, for their Bloom filters.
         empty_memtables = empty_memtables.min(memtables);
         // The engine writes before it deletes. A flush copies the memtables. A compaction may copy all files of a small
         // store, and is assumed to copy at most twice the configured reserve.

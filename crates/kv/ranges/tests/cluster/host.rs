@@ -24,7 +24,7 @@ pub struct TestHost {
     tasks: Mutex<Vec<AbortHandle>>,
     crashed: AtomicBool,
     blocking_time: Mutex<Duration>,
-    /// Rare choices that are made each time.
+    /// The `buggify!` points that always take their rare branch.
     choices: Mutex<Vec<&'static str>>,
 }
 

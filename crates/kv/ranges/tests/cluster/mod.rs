@@ -1,5 +1,5 @@
-//! A small cluster in one thread: stores over memory disks that lose what was not synced, and a network that
-//! delays, loses and cuts. The tests are clients of it.
+//! A small cluster in one thread, with the tests as its clients. Its disks lose unsynced writes, and its network delays
+//! messages, loses them and can be partitioned.
 #![expect(clippy::disallowed_methods, reason = "the tests stand where the operating system stands")]
 #![allow(dead_code, reason = "each test uses some of it")]
 
@@ -42,16 +42,16 @@ pub struct World {
     lost_appends: Mutex<BTreeSet<NodeId>>,
     /// The additional delay of the messages to the replicas on these nodes.
     latencies: Mutex<BTreeMap<NodeId, Duration>>,
-    /// How long answers to requests of nodes are on their way.
+    /// The delay of the responses to requests between nodes.
     answers_take: Mutex<Duration>,
     clock: AtomicU64,
-    /// Messages of replicas; what nodes say to each other for all their ranges does not count.
+    /// The count of messages between replicas, without node heartbeats.
     raft_messages: AtomicU64,
     /// The most bytes that one turn of a log loop has sent to one node.
     pub largest_burst: AtomicU64,
     /// While this is set, the oracle issues no timestamps.
     pub oracle_down: std::sync::atomic::AtomicBool,
-    /// Transactions that their clients know nothing of any more.
+    /// The transactions that their gateways have forgotten.
     pub gone: Mutex<BTreeSet<TxnId>>,
 }
 
@@ -302,7 +302,7 @@ impl Cluster {
     pub fn falsify_version(&self, node: u64, key: &str, newer_versions: usize) {
         let engine = self.nodes[&NodeId(node)].engine.as_ref().expect("it runs");
         let snapshot = engine.snapshot();
-        // Versions lie behind their key.
+        // The entries of the versions sort after their key.
         let end = [key.as_bytes(), &[0xff; 9]].concat();
         let mut iter = snapshot.iter(Family::Data, key.as_bytes(), &end);
         iter.seek(key.as_bytes()).unwrap();
@@ -351,13 +351,13 @@ impl Cluster {
         self.nodes[&NodeId(node)].host.as_ref().expect("it runs").set_blocking_time(to);
     }
 
-    /// Is a snapshot of `range` being put in place on this node?
+    /// True if a snapshot of `range` is being installed on this node.
     pub fn is_installing(&self, node: u64, range: u64) -> bool {
         let engine = self.nodes[&NodeId(node)].engine.as_ref().expect("it runs");
         state::is_installing(&*engine.snapshot(), RangeId(range)).unwrap()
     }
 
-    /// Is there anything on this node of a snapshot of `range` that is not in place?
+    /// True if this node has chunks of an uninstalled snapshot of `range`.
     pub fn has_parts(&self, node: u64, range: u64) -> bool {
         let engine = self.nodes[&NodeId(node)].engine.as_ref().expect("it runs");
         state::has_chunks(&*engine.snapshot(), RangeId(range)).unwrap()
@@ -375,7 +375,7 @@ impl Cluster {
         Some((status.replica, status.applied))
     }
 
-    /// Power off: what was not synced may be lost.
+    /// Cuts the node's power, so that unsynced writes may be lost.
     pub fn crash(&mut self, node: u64) {
         let disk = self.kill(node);
         let mut random = self.world.random.lock();
@@ -403,7 +403,7 @@ impl Cluster {
         (env, Arc::new(MemoryEngine::open(&entry.disk)))
     }
 
-    /// Makes these choices of `env::buggify!` on a node, each time.
+    /// Makes these `env::buggify!` points always take their rare branch on a node.
     pub fn always(&self, node: u64, choices: &[&'static str]) {
         self.nodes[&NodeId(node)].host.as_ref().expect("it runs").always(choices);
     }
@@ -568,7 +568,7 @@ pub fn replica(node: u64, id: u64, role: ReplicaRole) -> ReplicaDescriptor {
     ReplicaDescriptor { node: NodeId(node), replica: ReplicaId(id), role }
 }
 
-/// Waits for something that takes no longer than a minute.
+/// Waits up to a minute for a condition.
 pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     for _ in 0..12_000 {
         if is_so() {
@@ -584,7 +584,7 @@ pub async fn settle() {
     tokio::time::sleep(Duration::from_millis(20)).await;
 }
 
-/// A client that speaks the protocol by hand.
+/// A client that sends the protocol's requests directly, without `txn`.
 #[derive(Clone)]
 pub struct Client(pub Arc<World>);
 

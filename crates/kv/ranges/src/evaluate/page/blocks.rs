@@ -32,9 +32,9 @@ use crate::replica::changed_keys::ChangedKeys;
 
 /// A lookup costs as much as a scan of this many rows.
 const ROWS_PER_LOOKUP: usize = 8;
-/// The changes with which any block is patched.
+/// A block with up to this many changes is always patched, however few rows it has.
 const CHANGES_MIN: usize = 8;
-/// A block that has outgrown these is decoded again, in parts.
+/// A block that has grown beyond these limits is decoded again, in parts.
 const GROWN_ROWS_MAX: usize = 2 * BLOCK_ROWS_MAX;
 const GROWN_BYTES_MAX: usize = 4 * VISITED_BYTES_MAX;
 
@@ -46,9 +46,10 @@ pub(super) struct BlockReader<'r> {
     wanted: Vec<ColumnSource>,
     uses_cache: bool,
     partition: Partition,
-    /// A scan that neither finds nor keeps a block does not have its index tracked.
+    /// Initialized on first use, so that a scan which neither finds nor caches a block does not start tracking its
+    /// index.
     changes: OnceCell<Option<Arc<ChangedKeys>>>,
-    /// Of the rows that were not cached.
+    /// The size of the rows that were read from the engine.
     bytes_read: usize,
 }
 
@@ -100,7 +101,8 @@ impl<'r> BlockReader<'r> {
             true => request.shared.reader.columns.get(self.partition, &self.unread, &self.wanted),
             false => Lookup::default(),
         };
-        // A small block serves only at the end of the span. Elsewhere it is read again, and so joins its neighbour.
+        // A small block is used only at the end of the span. Elsewhere it is read again, which merges it with the next
+        // one.
         let cached = lookup.block.take().filter(|block| !block.is_small || block.span.end >= self.unread.end);
         let was_cached = cached.is_some();
         let block = match cached.map(|cached| self.reuse(cached)).transpose()?.flatten() {
@@ -127,7 +129,8 @@ impl<'r> BlockReader<'r> {
         Ok(Block { len: patch.as_ref().map_or(rows, Patch::rows), columns })
     }
 
-    /// Makes the rows of the last block unread from `position` on, which counts the rows of [`BlockReader::wanted_columns`].
+    /// Marks the rows of the last block as unread from `position` on, which is an index into the rows of
+    /// [`BlockReader::wanted_columns`].
     pub fn rewind(&mut self, stored: &SpanBlock, overlay: &[ChangedRow<'_>], position: usize) {
         let key = Key::from(Patch::new(&stored.keys, 0..stored.keys.rows(), overlay).keys().get(position));
         match self.is_reverse {
@@ -193,7 +196,8 @@ impl<'r> BlockReader<'r> {
         }
     }
 
-    /// The rows `kept`, which are those of `span`, with the reader's at the `changed` keys. `None` if that is too large.
+    /// Patches `kept`, the rows of `span`, with the reader's rows at the `changed` keys. `None` if the result is too
+    /// large.
     fn patch(
         &mut self,
         block: &SpanBlock,

@@ -48,7 +48,7 @@ impl ReadOptions {
             if !self.is_small(rows, bytes) {
                 return Some(next_start);
             }
-            // The cached block is replaced. Taking only half of it leaves a rest that is not small in turn.
+            // The next cached block is replaced. Taking only half of it leaves a remainder that is not small itself.
             (self.rows_max, self.bytes_max) = (self.rows_max.div_ceil(2), self.bytes_max / 2);
         }
         (rows >= self.rows_max || bytes >= self.bytes_max).then(|| Key::from(key))
@@ -60,7 +60,8 @@ pub(super) fn malformed(error: Malformed) -> KvError {
 }
 
 impl Page<'_> {
-    /// The block with which `span` begins, and the size of its rows. Of the `neighbours` it has those that compress.
+    /// Decodes the first block of `span`, and returns it with the size of its rows. It keeps those of the `neighbours`
+    /// columns that compress.
     pub(super) fn decode_block(
         &self,
         span: &Span,
@@ -99,8 +100,8 @@ impl Page<'_> {
         Ok((SpanBlock::new(&span, self.read.at, keys, columns, is_small), bytes))
     }
 
-    /// The other columns that are worth decoding with `wanted`, judged by the first row of `span`. Reaching a row in the engine
-    /// costs far more than one more column, and the next report seldom needs just the same ones.
+    /// The other columns that are worth decoding with `wanted`, judged by the first row of `span`. Reading a row from
+    /// the engine costs far more than decoding one more column, and the next query seldom needs exactly the same ones.
     pub(super) fn neighbour_columns(&self, span: &Span, wanted: &[ColumnSource]) -> KvResult<Vec<ColumnSource>> {
         let mut neighbours = Vec::new();
         let visit = |row: Row<'_>| {

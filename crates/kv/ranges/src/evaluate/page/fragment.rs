@@ -24,7 +24,7 @@ const PAGE_TIME: Duration = Duration::from_millis(1);
 const BASE_PAGE_FACTOR: usize = 4;
 
 impl Page<'_> {
-    /// The result of the fragment is the only row of the response.
+    /// Runs the fragment over the page. Its result is the only row of the response.
     pub(super) fn reduce(
         &mut self,
         scan: &ScanOp,
@@ -58,7 +58,7 @@ impl Page<'_> {
         Ok(ReadResult { rows: row.into_iter().collect(), resume: rest_of(scan, span, rest), filtered })
     }
 
-    /// In the order of the scan. A visible intent without a row in `from_intents` is a deletion.
+    /// The overlay's rows, in scan order. A visible intent without a row in `from_intents` is a deletion.
     fn overlay<'o>(
         &'o self,
         span: &Span,

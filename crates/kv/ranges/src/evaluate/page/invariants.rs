@@ -1,4 +1,4 @@
-//! Compares some of what a page takes from the leader's caches with the engine, if [`env::Knobs::checks_invariants`] is set.
+//! Spot-checks the leader's caches against the engine, if [`env::Knobs::checks_invariants`] is set.
 
 use columnar::{Block, BlockBuilder, ColumnSource};
 use keyspace::Span;
@@ -13,8 +13,8 @@ use crate::replica::leadership::Ticket;
 const USES_PER_CHECK: u64 = 16;
 
 impl Page<'_> {
-    /// The parts of `span` that a scan jumps over have no row. A visible intent replaces the stored row: its resolution
-    /// reaches the storage caches, from which empty spans are learned, before it reaches the engine.
+    /// Checks that the parts of `span` which a scan jumps over have no row. A visible intent replaces the stored row:
+    /// its resolution reaches the storage caches, from which empty spans are learned, before it reaches the engine.
     pub(super) fn check_empty_spans(&self, span: &Span) -> KvResult<()> {
         let Some(ticket) = self.sample() else { return Ok(()) };
         self.empty.check_invariants();
@@ -27,7 +27,7 @@ impl Page<'_> {
         Ok(())
     }
 
-    /// A block that comes from the column cache has the keys of its span, and their values in the `wanted` columns.
+    /// Checks that a cached block has the keys of its span, and their values in the `wanted` columns.
     pub(super) fn check_cached_block(&self, cached: &SpanBlock, wanted: &[ColumnSource]) -> KvResult<()> {
         let Some(ticket) = self.sample() else { return Ok(()) };
         let (shared, span) = (self.request.shared, &cached.span);

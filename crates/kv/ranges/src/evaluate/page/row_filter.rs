@@ -47,7 +47,7 @@ struct Values {
 }
 
 impl Values {
-    /// A value that is kept keeps this much memory alive.
+    /// A value that the caller retains pins at most this much memory.
     const BUFFER_BYTES_MAX: usize = 8 << 10;
 
     #[inline]

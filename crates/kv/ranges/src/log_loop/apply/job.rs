@@ -57,7 +57,8 @@ pub fn detach(replicas: &mut Replicas) -> Vec<ApplyJob> {
     jobs
 }
 
-/// A leader that does not serve, or is about to pause, acts on its applied index.
+/// True if the replica's entries may be applied by a job. That excludes a leader that does not serve yet or is
+/// transferring its leadership, because those act on their applied index.
 fn may_detach(peer: &Peer) -> bool {
     peer.halted.is_none()
         && !peer.unapplied.is_empty()

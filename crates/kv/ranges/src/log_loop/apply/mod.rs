@@ -154,8 +154,8 @@ impl Applier {
     }
 }
 
-/// Schedules the entries that followers have put off. Raft does not campaign while a membership change is unapplied, so
-/// they must not wait for a leader's next message.
+/// Schedules the entries that followers have postponed. Raft does not campaign while a membership change is unapplied,
+/// so they must not wait for a leader's next message.
 ///
 /// With `has_pool`, ranges with only plain writes are returned instead, for the Raft threads.
 pub fn schedule_postponed(replicas: &mut Replicas, has_pool: bool) -> Vec<RangeId> {
@@ -204,7 +204,7 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
     for range in std::mem::take(&mut replicas.to_apply) {
         let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
         if peer.consensus.is_applying() {
-            // The end of its job schedules it again.
+            // The range is scheduled again when its job ends.
             continue;
         }
         let is_ready = match lifecycle {
@@ -567,7 +567,7 @@ fn apply_metadata(
         counted.add_to(&mut peer.applied);
         changes.freed_bytes += counted.bytes.min(0).unsigned_abs();
     }
-    // While entries are applied again, the engine may already have the runs of later ones.
+    // A replayed entry computes no checksum, because the engine may already have the runs of later entries.
     if name == COMPARED
         && peer.applied.index > peer.opened_at
         && let MetadataChange::Put(value) = &change

@@ -1,4 +1,4 @@
-//! What holds for a replica whenever it is halted, or the log loop has taken all of raft's output.
+//! The invariants of a replica. They hold whenever it is halted, or the log loop has taken all of raft's output.
 //!
 //! ```text
 //!   flushed ≤ applied < unapplied entries ≤ committed ≤ last

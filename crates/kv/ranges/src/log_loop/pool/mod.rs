@@ -82,7 +82,8 @@ impl Pool {
 
     /// Lends all replicas to the Raft threads.
     pub fn resume(&mut self, replicas: &mut Replicas) {
-        // An apply job cannot be postponed, and the installation of a snapshot blocks writes while it ingests a file.
+        // No apply jobs run during the installation of a snapshot. It blocks writes while it ingests a file, and a job
+        // cannot be postponed.
         let mut awake = replicas.awake.iter().filter_map(|range| replicas.peers.get(range));
         let is_installing = awake.any(|peer| matches!(peer.halted, Some(Halt::Installing)));
         let allows_jobs = replicas.shared.env.knobs().raft_threads > 1 && !is_installing;
@@ -117,7 +118,7 @@ impl Pool {
 
     /// Reports that a sync of the log loop has ended while the pool is running.
     pub fn note_synced(&self) {
-        // A thread that has missed the sync is parked by the time that it unlocks the scheduler.
+        // Taking the lock ensures that a thread which has missed the sync is parked, so the wake-up is not lost.
         drop(self.scheduler.lock());
         self.inbox.wake_thread();
     }

@@ -44,7 +44,7 @@ struct Mailbox {
     must_apply: bool,
 }
 
-/// What a thread takes from the scheduler besides replicas, and what it gives back.
+/// The work that a thread takes from the scheduler besides replicas, and its results.
 #[derive(Default)]
 pub struct Claim {
     pub inputs: Vec<RaftInput>,
@@ -157,7 +157,7 @@ impl Scheduler {
         self.mailboxes.entry(range).or_default()
     }
 
-    /// A lone thread takes everything.
+    /// The most entries in one claim. There is no limit if there is only one thread.
     fn entries_max(&self) -> usize {
         let knobs = self.idle.shared.env.knobs();
         if knobs.raft_threads > 1 { knobs.turn_entries } else { usize::MAX }

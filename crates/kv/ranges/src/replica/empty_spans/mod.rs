@@ -16,12 +16,12 @@ use mvcc::{DeletedRun, Direction};
 
 use crate::replica::leadership::Ticket;
 
-/// Spans remembered for one range. Those with the fewest keys are evicted first.
+/// The most spans that are cached for one range. Those with the fewest keys are evicted first.
 const SEGMENTS_MAX: usize = 4096;
 
-/// A reader can use a segment only if it is newer than all of its deletions. So neighbours merge only if their deletions
-/// differ in age by at most this factor. That keeps a logarithmic number of segments, and makes an old reader step over
-/// a number of keys proportional to its own age.
+/// A reader can use a segment only if it is newer than all of its deletions. So adjacent segments merge only if their
+/// deletions differ in age by at most this factor. That keeps a logarithmic number of segments, and makes an old reader
+/// step over a number of keys proportional to its own age.
 const AGE_RATIO_MAX: u64 = 8;
 
 #[derive(Debug, Default)]

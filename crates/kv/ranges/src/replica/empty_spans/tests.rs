@@ -137,7 +137,7 @@ fn a_queue_keeps_few_segments_and_few_keys_to_step_over() {
         table.write(job..job + 1, true);
         assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 1), [key(job)]);
         table.write(job..job + 1, false);
-        // Now and then a job arrives late, in the middle of what is known to be empty.
+        // Occasionally a job arrives late, in the middle of a span that is known to be empty.
         if job % 7 == 0 && job > 50 {
             table.write(job - 50..job - 49, true);
             assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 1), [key(job - 50)]);

@@ -44,7 +44,7 @@ struct Senders {
     bypass: Option<oneshot::Sender<()>>,
 }
 
-/// What a waiter listens to.
+/// The channels on which a waiter is notified.
 pub(super) struct Signals {
     pub outcome: oneshot::Receiver<Outcome>,
     /// The waiter must bypass its queue. It does so itself, because a cycle is found under the mutex of any range.

@@ -103,7 +103,7 @@ struct State {
     id: LockTableId,
     ended: Ended,
     sessions_over: SessionsOver,
-    /// The last round of [`Locks::keep_only`] for each transaction.
+    /// The last round of [`Locks::keep_only`] for each transaction, by which delayed requests are ignored.
     rounds: HashMap<TxnId, u64, FixedState>,
     /// When each blocking holder was first seen or last checked.
     looked_at: HashMap<TxnId, Mono, FixedState>,

@@ -8,6 +8,10 @@
 //!       └─► queue    T7:NoKeyUpdate  T2:Update  T9:Share  first come, first served
 //! ```
 //!
+//! Here T7 waits for T1, but not for T4, whose mode is compatible. T2 waits for T7 and for both holders. T9 has only an
+//! edge to T2, which implies its other blockers. When T1 releases the key, T7 is granted, and T2 keeps waiting for T7
+//! and T4.
+//!
 //! * A row lock that is compatible with all other holders is granted at once, even past a waiting exclusive request, as
 //!   in PostgreSQL. Queueing it would cause deadlocks that PostgreSQL does not have. Requests that must wait are served
 //!   in order.
@@ -50,11 +54,11 @@ pub enum Acquired {
     Granted,
     /// Granted ahead of waiters, whose new blockers [`LockTable::overtaken`] returns.
     GrantedBeforeOthers,
-    /// In the queue; a later [`Changes::granted`] names it.
+    /// The request is queued. A later [`Changes::granted`] reports its grant.
     Waiting {
         blockers: Blockers,
     },
-    /// Unavailable, and the request does not wait.
+    /// The lock is unavailable, and the request does not wait.
     Busy {
         holder: TxnId,
     },

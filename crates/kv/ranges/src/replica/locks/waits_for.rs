@@ -45,7 +45,7 @@ impl Wait {
     }
 }
 
-/// What the new edges of a wait require.
+/// The actions that the new edges of a wait require.
 #[derive(Debug, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Resolution {
