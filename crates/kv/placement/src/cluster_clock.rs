@@ -34,7 +34,7 @@ impl Reading {
         if self.agrees_with(own) { own.unix_ms } else { self.ms_at(own.at) }
     }
 
-    /// The latest time that a majority of the voters has reached. A voter without a reading counts for this time.
+    /// The latest time that a majority of the voters has reached. A voter without a reading is assumed to have `self`.
     pub fn median(self, voters: impl Iterator<Item = Option<Reading>>, now: Mono) -> Reading {
         let mut readings: Vec<Reading> = voters.map(|reading| reading.unwrap_or(self)).collect();
         readings.sort_by_key(|reading| reading.ms_at(now));

@@ -7,7 +7,7 @@
 //! ```text
 //!   any node                         the system range's leader
 //!   TimestampClient ──Timestamps──►  Placement ── Oracle     timestamps from memory, below a persisted bound
-//!   LeaderClient    ──AllocateIds─►            ── ids        never given out twice
+//!   LeaderClient    ──AllocateIds─►            ── ids        never issued twice
 //!                   ──Join────────►            ── Registry   membership and liveness
 //!                   ──Heartbeat───►            ── Directory  range locations, from the nodes' reports
 //!                   ──WaitsFor────►            ── Deadlocks  cycles over several nodes

@@ -27,14 +27,16 @@ use crate::timestamps::LocalOracle;
 use crate::{LeaderClient, Peers, SystemRange, TimestampClient};
 use leading::Leading;
 
-/// After a planning pass that finds nothing to do, the next waits this many times as long as the pass took, or for a
-/// change. It does not soon after a decision, because a learner that catches up is not reported as a change.
+/// After a planning pass that finds nothing to do, the next pass waits this many times as long as that one took, or
+/// until a change. There is no such wait soon after a decision, because a learner that catches up is not reported as a
+/// change.
 const REST_FACTOR: u32 = 400;
 const REST_MAX: Duration = Duration::from_secs(4);
 
 /// Time between two attempts to begin leading in one term.
 const BEGIN_RETRY: Duration = Duration::from_millis(50);
-/// Failed attempts after which another node is asked to lead: this build may be unable to read what that one can.
+/// The failed attempts after which the leadership is transferred, since another node's build may be able to read the
+/// state.
 const BEGIN_ATTEMPTS: u32 = 40;
 
 /// The count of decisions that the placement log keeps.

@@ -9,7 +9,7 @@ use rpc::{KvError, KvResult};
 
 #[derive(Debug, Default)]
 pub struct Protections {
-    /// An owner has several only while it is unknown which one is persisted.
+    /// An owner has more than one hold only while it is unknown which of them is persisted.
     holds: Vec<Hold>,
     /// An upper bound of the GC thresholds that this leader and earlier ones have published.
     published: Timestamp,

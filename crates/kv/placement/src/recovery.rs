@@ -35,10 +35,11 @@ pub struct Survived {
 /// The ids to skip, because lost nodes may have used ids that no survivor knows.
 fn spare_ids(kind: IdKind) -> u64 {
     match kind {
-        // Node ids are known to all.
+        // Every node knows all node ids.
         IdKind::Node => 0,
         IdKind::Range | IdKind::Replica => 1_000,
-        // Surviving ranges hold these where no report looks: as the ids of indexes, in enum values, and in large objects.
+        // These ids also occur in data that no report covers: as the ids of indexes, in enum values, and in large
+        // objects.
         IdKind::Storage | IdKind::Oid => 1_000_000,
     }
 }

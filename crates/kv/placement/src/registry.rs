@@ -441,7 +441,7 @@ impl Registry {
     pub fn list(&self, now: Mono) -> Vec<NodeInfo> {
         let seen_now = |member: &Member| {
             let live = now.since(member.heard) < self.expiry;
-            // The record may be stale, so a node has that period to refute it.
+            // The persisted silence may be stale, so it counts only after the node has had one expiry period to report.
             let silence = if live { now.since(member.heard) } else { member.silence(now) };
             NodeInfo { silent_ms: millis(silence), live, ..member.info.clone() }
         };

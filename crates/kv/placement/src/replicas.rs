@@ -159,7 +159,7 @@ impl Default for Limits {
     }
 }
 
-/// A replica counts as a small one for each this many bytes.
+/// A replica weighs as much as one small replica for each this many bytes.
 const SMALL_BYTES: u64 = 2 << 20;
 
 impl Limits {
@@ -168,7 +168,7 @@ impl Limits {
         self.arrivals * self.small_per_arrival
     }
 
-    /// As how many small replicas one of this range counts.
+    /// The weight of a replica of this range, in small replicas.
     fn weight(&self, entry: &Entry) -> usize {
         entry.size_bytes.div_ceil(SMALL_BYTES).clamp(1, self.small_per_arrival as u64) as usize
     }
@@ -593,7 +593,7 @@ fn target_voters(asked: usize, eligible_nodes: usize) -> usize {
     asked.min(REPLICAS.max(eligible_nodes.saturating_sub(1) | 1))
 }
 
-/// True for the system range, whose leader serves the whole cluster and is moved last.
+/// True if `entry` is the system range and `node` leads it. That leader serves the whole cluster, and is moved last.
 fn leads_all(entry: &Entry, node: NodeId) -> bool {
     entry.descriptor.id == SYSTEM_RANGE && entry.leader.is_some_and(|(_, leader)| leader == node)
 }

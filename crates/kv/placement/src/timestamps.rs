@@ -97,7 +97,8 @@ impl LocalOracle {
 
     /// Takes timestamps without waiting. `None` if that needs the log or a quorum.
     pub fn try_take(self: &Arc<Self>, count: u32) -> Option<KvResult<TimestampReply>> {
-        // The leadership is proven after the timestamps are taken, so that any earlier rival would show.
+        // The leadership is proven after the timestamps are taken, so that a leader which was elected before then is
+        // noticed.
         match self.take(count) {
             Ok(Taken::Timestamps { term, reply, .. }) if self.range.leads_for_certain(term) => Some(Ok(reply)),
             Ok(_) => None,
@@ -259,7 +260,7 @@ impl TimestampClient {
         receive.await.unwrap_or(Err(KvError::OracleUnavailable))
     }
 
-    /// Makes the oracle pass over at least `count` timestamps.
+    /// Makes the oracle skip at least `count` timestamps.
     pub async fn skip(&self, count: usize) -> KvResult<()> {
         let mut callers = count.div_ceil(Timestamp::SPACING as usize);
         while callers > 0 {

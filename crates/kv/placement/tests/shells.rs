@@ -1,5 +1,5 @@
-//! Several nodes' shells over a system range that is a few lines of memory: leadership moves at any moment,
-//! and what was handed out must still be in order.
+//! The placement services of several nodes, over a fake system range in memory. The leadership moves at any moment, and
+//! the issued timestamps and ids must stay in order.
 #![expect(clippy::disallowed_methods, reason = "a test is its own host")]
 
 use std::collections::BTreeMap;
@@ -131,7 +131,7 @@ impl SystemRange for Replica {
     }
 }
 
-/// Calls that take a moment, between nodes that are all there.
+/// A network with short delays, in which all nodes are reachable.
 #[derive(Default)]
 struct Wires(Mutex<BTreeMap<NodeId, Placement>>);
 
@@ -210,7 +210,7 @@ impl Cluster {
         cluster
     }
 
-    /// The old leader learns of it later than everyone else.
+    /// The old leader is the last to learn of the election.
     async fn elect(&self, node: u64) {
         let term = self.term.fetch_add(1, Ordering::SeqCst) + 1;
         *self.group.leader.lock() = Some((NodeId(node), term));
@@ -418,7 +418,7 @@ async fn the_active_version_is_the_one_that_all_members_know() {
     let too_new = join(3, build(2, 3)).await.unwrap_err();
     assert!(too_new.to_string().contains("this build is too new: it knows versions 2 to 3"), "{too_new}");
 
-    // One was upgraded, and leads: the other may still be the old one, as long as it has not said otherwise.
+    // One node was upgraded, and leads. The other counts as old until it reports its build.
     cluster.elect(2).await;
     assert_eq!(version_told_to(2, build(1, 2)).await, Ok(1));
     tokio::time::sleep(Duration::from_millis(1500)).await;
@@ -551,7 +551,7 @@ async fn a_dead_node_that_fetches_a_timestamp_dies_again() {
     until_over(cluster.placements[1].timestamps().fresh().await.unwrap().first).await;
 }
 
-/// One node answers.
+/// A network in which only one node responds.
 struct Graveyard {
     leader: NodeId,
     asked: Mutex<Vec<u64>>,

@@ -20,7 +20,7 @@ const CLOSED: u64 = 0;
 /// A grant ends with its millisecond of the wall clock, and after this long if that clock stands still.
 const GRANT_TIME: Duration = Duration::from_millis(1);
 
-/// Timestamps that are settled under one catalog version, and need no new bound.
+/// A batch of timestamps that are settled under one catalog version, and need no new bound.
 #[derive(Clone, Copy, Debug)]
 pub struct Grant {
     pub term: u64,
@@ -29,7 +29,7 @@ pub struct Grant {
     pub catalog: Timestamp,
 }
 
-/// It fills one cache line.
+/// The current grant, laid out to fill one cache line.
 #[derive(Default)]
 #[repr(align(128))]
 pub struct Dispenser {

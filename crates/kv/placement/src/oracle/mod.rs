@@ -3,12 +3,21 @@
 //! Timestamps are issued from memory, below a bound that was replicated through the system range's log:
 //!
 //! ```text
-//!   ───────────────┬──────────────────┬───────────────┬──────────────────►  numbers
-//!     given out    next               covered         bound
-//!                   └ may be given out with "the catalog is c" at once
-//!                                      └ after a look at the version key
-//!                                                      └ after raising the bound in the log
+//!   ───────────────┬──────────────────┬───────────────┬──────────────────►  timestamps
+//!     issued       next               covered         bound
+//!                   └ issued at once, with the cached catalog version
+//!                                      └ issued after reading the version key
+//!                                                      └ issued after raising the bound in the log
 //! ```
+//!
+//! ## An example
+//!
+//! Leader A has persisted the bound 3000, and has issued the timestamps up to 1200 when it is cut off. B is elected and
+//! finds 3000 in the log. It persists 6000, and then issues from 3000 on. So B needs no record of what A has issued,
+//! and a leader needs only one log entry for many timestamps.
+//!
+//! A still has 1201 to 2999 in memory. A transaction that read at one of them would miss the commits at B's timestamps.
+//! So A must prove its leadership before it responds, which it no longer can.
 //!
 //! ## Guarantees
 //! * Timestamps increase strictly across the cluster and across leaders. Each is below a bound that was persisted in

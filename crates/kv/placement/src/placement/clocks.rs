@@ -17,7 +17,7 @@ use super::leading::Leading;
 use crate::cluster_clock::{Reading, TOLERANCE_MS};
 use crate::timestamps::BOUND;
 
-/// A slower response says too little about when the clock was read.
+/// With a longer round trip, the moment at which the clock was read is too uncertain.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(TOLERANCE_MS / 2);
 
 impl Shared {
@@ -87,7 +87,7 @@ impl Shared {
         let response = self.env.timeout(ROUND_TRIP_MAX, self.ask_node(node, ClusterRequest::WallClock)).await?;
         let Ok(ClusterReply::WallClock { unix_ms }) = response else { return None };
         let at = self.env.now();
-        // The timeout misses a pause of this process.
+        // The timeout does not notice a pause of this process, so the round trip is measured too.
         (at.since(sent_at) <= ROUND_TRIP_MAX).then_some((node, Reading { unix_ms, at }))
     }
 

@@ -61,7 +61,7 @@ struct State {
     loads: Loads,
     deadlocks: Deadlocks,
     protections: Protections,
-    /// How far history has expired, from the first attempt to store that.
+    /// The timestamp up to which history has expired, fixed at the first attempt to store it.
     fixed_expiry: Option<Timestamp>,
     /// The replica moves that operators have requested, each with its start time. They are not persisted.
     wishes: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
@@ -284,7 +284,7 @@ impl Leading {
             let node = registry.with_token(request.token).unwrap_or(node);
             (node, registry.join(node, &request, shared.env.now()))
         };
-        // Also without a change, because an earlier attempt may have failed before its write.
+        // Persisted even without a change, because an earlier attempt may have failed before its write.
         self.persist_registry(shared).await?;
         if is_news {
             tracing::info!(%node, address = request.rpc_address, "a node joined");
@@ -455,7 +455,7 @@ impl Leading {
         state.situation(shared, plan)
     }
 
-    // ---- what operators decide ----
+    // ---- operator requests ----
 
     pub async fn set_mode(&self, shared: &Shared, node: NodeId, mode: NodeMode) -> ClusterResponse {
         let is_news = {
@@ -469,9 +469,9 @@ impl Leading {
         if is_news {
             tracing::info!(%node, ?mode, "an operator changed the mode of a node");
         }
-        // Also without a change, because an earlier attempt may have failed before its write.
+        // Persisted even without a change, because an earlier attempt may have failed before its write.
         self.persist_modes(shared).await?;
-        // Without a write, nothing has proven that no later leader has decided otherwise.
+        // If nothing was written, the leadership is unconfirmed, and a later leader may have set another mode.
         shared.range.confirm(self.term).await?;
         shared.news.notify_one();
         Ok(ClusterReply::Done)
@@ -681,7 +681,8 @@ impl Leading {
         let put = |now: RangeDescriptor| {
             shared.range.put(self.term, Directory::metadata(now.id), codec::encode_record(&now, cluster_version))
         };
-        // All in one round, because a heartbeat that waited for thousands of sequential writes would time out.
+        // They are written concurrently, because a heartbeat that waited for thousands of sequential writes would time
+        // out.
         futures::future::join_all(newest.clone().into_iter().map(put)).await.into_iter().collect::<KvResult<()>>()?;
         let saved: BTreeMap<RangeId, RangeDescriptor> = newest.into_iter().map(|saved| (saved.id, saved)).collect();
         let State { unsaved, directory, .. } = &mut *self.state.lock();

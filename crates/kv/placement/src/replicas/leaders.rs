@@ -6,8 +6,8 @@
 //! If an election has separated the two, the oracle returns to the data.
 //!
 //! A node is *busy* if the load of its leaders exceeds the mean by a margin. It transfers the leader that best evens
-//! out its load with another node, without making that one the problem. A transfer by count takes the idlest range, and
-//! keeps the target within half the margin. So each transfer by load lowers the sum of the squared excess loads, no
+//! out its load with another node, without making that one busy instead. A transfer by count takes the idlest range,
+//! and keeps the target within half the margin. So each transfer by load lowers the sum of the squared excess loads, no
 //! transfer by count raises it, and small fluctuations move nothing.
 
 use std::cmp::Reverse;
@@ -50,7 +50,7 @@ impl<'a> NodeModel<'a> {
         let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();
         for entry in self.situation.directory.entries() {
             let id = entry.descriptor.id;
-            // During a replica move, the leadership may just have been transferred for that.
+            // During a replica move the leader stays, because it may just have been transferred for that move.
             let moves = self.situation.wishes.contains_key(&id)
                 || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
             let stays = busy.contains(&id) || moves || self.situation.pinned.contains(&id);

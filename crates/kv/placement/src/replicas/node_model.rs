@@ -151,7 +151,7 @@ impl<'a> NodeModel<'a> {
         }
     }
 
-    // ---- of a node ----
+    // ---- queries about a node ----
 
     pub fn mode(&self, node: NodeId) -> NodeMode {
         self.seats.get(&node).map_or(NodeMode::Active, |seat| seat.mode)
@@ -189,8 +189,8 @@ impl<'a> NodeModel<'a> {
             .is_some_and(|seat| seat.takes_replicas() && seat.arriving < self.situation.limits.small_arrivals())
     }
 
-    /// How much the balance improves without one replica of that size on this node: the slope of the sum that
-    /// [`NodeModel::gain`] lowers. It is an integer, so that it can be sorted.
+    /// How much the balance improves if this node loses a replica of that size. It is the slope of the sum that
+    /// [`NodeModel::gain`] lowers, scaled to an integer so that it can be sorted.
     pub fn relief(&self, node: NodeId, bytes: u64) -> u64 {
         let Some(seat) = self.seats.get(&node) else { return u64::MAX };
         let by_number = seat.replicas as f64 / self.replicas_mean / self.replicas_mean;
@@ -209,9 +209,9 @@ impl<'a> NodeModel<'a> {
         (self.replicas_mean, self.bytes_mean)
     }
 
-    // ---- of a range ----
+    // ---- queries about a range ----
 
-    /// Keys per second.
+    /// The range's load, in keys per second.
     pub fn load(&self, entry: &Entry) -> u64 {
         self.situation.loads.get(&entry.descriptor.id).copied().unwrap_or(0)
     }
@@ -227,8 +227,8 @@ impl<'a> NodeModel<'a> {
             .filter(move |(node, _)| !has_replica(entry, *node) && self.topology.may_hold(entry.descriptor.id, *node))
     }
 
-    /// The node for one more replica: the emptiest of those that give the best placement. If it accepts none now, the
-    /// plan waits.
+    /// The node for an additional replica: the emptiest of those that give the best placement. `None` if none of those
+    /// accepts a replica now.
     pub fn place_for(&self, entry: &Entry) -> Option<NodeId> {
         let range = entry.descriptor.id;
         let others = entry.descriptor.replicas.iter().map(|replica| replica.node);

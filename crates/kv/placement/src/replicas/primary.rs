@@ -1,9 +1,10 @@
 //! The primary region: all voters are in it, and each node elsewhere has a non-voting replica
 //! (docs/internals/decisions/0092-primary-region.md).
 //!
-//! It applies to the system range, and to every table without constraints or a leader preference. A *non-voter* is a learner on a
-//! node that may hold no voter. The rest of the planner takes each learner for a move in progress, so it is shown a directory
-//! without them. When another region becomes the primary one, its learners reappear there and are promoted.
+//! It applies to the system range, and to every table without constraints or a leader preference. A *non-voter* is a
+//! learner on a node that may hold no voter. The rest of the planner treats each learner as a move in progress, so it
+//! is shown a directory without them. When another region becomes the primary one, its learners reappear there and are
+//! promoted.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,7 @@ pub(crate) fn rules_in(region: &str, own: Option<&PlacementRules>) -> Option<Pla
     })
 }
 
-/// The nodes elsewhere that vote because the region has too few.
+/// The nodes outside the region that hold voters because the region has too few nodes.
 pub(super) fn substitutes(situation: &Situation<'_>, rules: &PlacementRules, region: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let staying = situation.nodes.iter().filter(|info| !situation.must_drain(info)).map(|info| info.node);
     let (inside, mut outside): (Vec<NodeId>, Vec<NodeId>) = staying.partition(|node| region.contains(node));

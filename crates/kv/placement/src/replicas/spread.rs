@@ -255,7 +255,8 @@ impl<'a> NodeModel<'a> {
             if let Some((entry, _)) = candidates.max_by(|(_, a), (_, b)| a.total_cmp(b)) {
                 return Some((entry, from, to));
             }
-            // With uniform nodes there are at most two pairs, and the next move may change the gains.
+            // The pair is skipped from now on, unless the nodes are uniform. Then there are at most two pairs, and the
+            // next move may change the gains.
             if !self.topology.is_flat() {
                 hopeless.insert((from, to));
             }

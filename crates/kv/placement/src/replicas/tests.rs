@@ -279,7 +279,7 @@ impl Cluster {
         })
     }
 
-    /// The keys per second of each node's leaders.
+    /// The load of each node's leaders, in keys per second.
     fn asked(&self) -> Vec<u64> {
         let mut asked = vec![0; self.nodes.len()];
         for (range, rate) in &self.rates {
@@ -288,7 +288,7 @@ impl Cluster {
         asked
     }
 
-    /// The first ranges that `node` leads get these loads.
+    /// Gives these loads to the first ranges that `node` leads.
     fn heat(&mut self, node: u64, rates: &[u64]) {
         let led = self.ranges[1..].iter().filter(|range| range.leader.0 == node);
         self.rates.extend(led.map(|range| range.descriptor.id).zip(rates.iter().copied()));

@@ -134,7 +134,8 @@ impl<'a> Topology<'a> {
         }
     }
 
-    /// A key that is equal for ranges with the same rules and groups, which have the same useless moves.
+    /// A key that is equal for ranges with the same rules and node groups. A move that does not help one of them helps
+    /// none.
     pub fn arrangement(
         &self,
         range: RangeId,

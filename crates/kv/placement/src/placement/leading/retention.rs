@@ -121,7 +121,7 @@ fn without_scopes(holds: Vec<Hold>) -> Vec<Protection> {
     holds.into_iter().map(Protection::from).collect()
 }
 
-/// How far timestamps advance in this time, as closely as they follow real time.
+/// The amount by which timestamps advance in `time`, assuming that they follow real time.
 fn timestamps_in(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX).saturating_mul(1 << Timestamp::COUNTER_BITS)
 }
