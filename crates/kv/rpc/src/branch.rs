@@ -21,7 +21,7 @@ impl Link {
         key.into()
     }
 
-    /// Its value is the latest time at which a link was detached that has been deleted since, as 8 big-endian bytes.
+    /// The key of the watermark: the latest detach timestamp of any deleted link, as 8 big-endian bytes.
     pub fn watermark_key() -> Key {
         Link::key(TableId(0))
     }
@@ -34,7 +34,8 @@ impl Link {
         <Link as prost::Message>::decode(row).ok().filter(|link| !link.bases.is_empty())
     }
 
-    /// The bases that may have a row for a key of the linked storage. An index that a branch has built is complete there.
+    /// The bases that may have a row for a key of the linked storage. An index that a branch has built itself inherits
+    /// nothing from older bases.
     pub fn bases_of(&self, key: &[u8]) -> &[Base] {
         let Some(index) = index_of(key) else { return &[] };
         &self.bases[..self.bases.iter().take_while(|base| base.indexes.contains(&index.0)).count()]

@@ -330,7 +330,8 @@ pub struct WaitEdge {
 pub enum NodeMode {
     #[default]
     Active,
-    /// The node gives up its leaders and accepts no new sessions or replicas. The drain ends when the process restarts.
+    /// The node transfers its leaders away and accepts no new sessions or replicas. The drain ends when the process
+    /// restarts.
     Draining { life: Timestamp },
     /// The node is decommissioned, so all its replicas move.
     Decommissioning,

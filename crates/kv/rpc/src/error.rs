@@ -85,12 +85,12 @@ pub enum KvError {
     /// The timestamp is at or below the GC threshold.
     #[error("{at} is older than the oldest version kept ({threshold})")]
     BelowGcThreshold { at: Timestamp, threshold: Timestamp },
-    /// A key exists that the request said must not (conditional write).
+    /// A conditional write required the key to be absent, but it exists.
     #[error("{key} exists")]
     KeyExists { key: Key },
 
     // --- unavailability and other failures ---
-    /// No quorum answered in time. For a commit the outcome is unknown unless the caller learns it later.
+    /// No quorum responded in time. For a commit the outcome is unknown, unless the caller learns it later.
     #[error("{range} is unavailable: {why}")]
     Unavailable { range: RangeId, why: String },
     #[error("no answer from the timestamp oracle")]

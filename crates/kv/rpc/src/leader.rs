@@ -14,7 +14,7 @@ use crate::{KvError, KvResult, Network, NetworkError, Request, Response};
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Redirects that are followed without a pause. Beyond that, two nodes probably each take the other for the leader.
+/// Redirects that are followed without a pause. Beyond that, two nodes probably redirect to each other.
 const IMMEDIATE_REDIRECTS: u32 = 2;
 
 /// The retry state of one request: exponential backoff with jitter, up to a deadline. It reads no clock before a failure.
@@ -58,7 +58,7 @@ impl Backoff {
         true
     }
 
-    /// Starts the deadline and the pauses over, because a node is known to be working towards a response.
+    /// Resets the deadline and the backoff, because a node is known to be working on a response.
     pub fn reset(&mut self) {
         (self.deadline, self.pause) = (None, PAUSE_MIN);
     }
@@ -95,7 +95,7 @@ impl fmt::Display for Failure {
 pub enum Next {
     /// Pause, then try again.
     Retry,
-    /// The request is waiting at the leader. Send it again at once, and start the deadline over.
+    /// The request is waiting at the leader. Send it again at once, and reset the deadline.
     Resend,
     /// The range has changed, so the caller must route the request again.
     Reroute,
@@ -131,7 +131,7 @@ pub trait LeaderSearch {
         std::future::ready(false)
     }
 
-    /// Called when the deadline has passed. True if a leader is still to be expected, which starts the deadline over.
+    /// Called when the deadline has passed. True if a leader is still to be expected, which resets the deadline.
     fn is_recovering(&self) -> bool {
         false
     }

@@ -27,7 +27,7 @@ pub fn decisions_span() -> Span {
     index_span(TABLE, IndexId(2))
 }
 
-/// It is also the transaction's anchor.
+/// The key of a transaction's decision, which is also its anchor.
 pub fn decision_key(txn: TxnId) -> Key {
     let mut key = decisions_span().start.to_vec();
     put_uint(&mut key, txn.0);

@@ -191,8 +191,8 @@ pub struct ScanOp {
     pub reverse: bool,
     /// Rows to return at most, after the program; 0 is no limit.
     pub rows_max: u64,
-    /// A `columnar` push-down program: filter, projection, partial aggregate. The value of a returned row is
-    /// then what the program made of it.
+    /// A `columnar` push-down program: filter, projection, partial aggregate. The value of a returned row is then the
+    /// program's output.
     pub program: Option<Bytes>,
 }
 
@@ -617,7 +617,7 @@ pub enum AdminRequest {
 pub enum MergeStep {
     /// To the right range, first: returns `Quiet` unless `Freeze` would fail, because of recent use or a sticky split.
     Consider { quiet: Duration },
-    /// To the left range, which answers with its descriptor.
+    /// To the left range: records the attempt. The response is its descriptor.
     Begin { right: Key, right_epoch: Epoch, attempt: u64 },
     /// To the right range, which then serves nothing. It fails if the epoch is not `epoch`, or, with `quiet`, if the
     /// range was used within that time or its split is sticky.

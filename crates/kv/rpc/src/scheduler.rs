@@ -49,7 +49,7 @@ impl fmt::Debug for Scheduler {
     }
 }
 
-/// Timers run `hurry` times as fast as they say.
+/// A scheduler whose timers run `hurry` times as fast as real time.
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "a test is its own host")]
 pub(crate) fn tokio_scheduler(hurry: u32) -> Scheduler {

@@ -81,7 +81,7 @@ wire::wire_enum!(Response {
 
 wire::wire_struct!(RaftEnvelope { range, from, to, message, lane });
 
-/// The lane matters to the sender only and takes no bytes.
+/// The lane matters only to the sender, and is not encoded.
 impl Wire for Lane {
     fn put(&self, _: &mut Output<'_>) {}
 

@@ -231,7 +231,7 @@ async fn send_response(outbox: &Outbox, id: u64, response: &Response, version: u
     if let Err(batch::NotSent::TooLarge { bytes }) = outbox.push_when_room(Kind::Response, id, response, version).await
     {
         let _peer_is_gone = match response {
-            // The caller would retry after a refusal, and get the same response.
+            // A refusal would make the caller retry, and get the same response.
             Response::Range(_) => {
                 let error = Response::Range(Err(KvError::TooLarge { bytes }));
                 outbox.push_when_room(Kind::Response, id, &error, version).await

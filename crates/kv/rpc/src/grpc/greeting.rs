@@ -19,7 +19,7 @@ pub struct Handshake {
     pub peer: NodeId,
     /// The highest version that both speak.
     pub version: u8,
-    /// That of the peer's requests on this connection.
+    /// The priority of the peer's requests on this connection.
     pub priority: TaskPriority,
 }
 
@@ -60,7 +60,7 @@ impl Identity {
         Ok(Handshake { peer: NodeId(greeting.node), version, priority })
     }
 
-    /// As [`Identity::accept`], and it must be a node of our cluster.
+    /// Like [`Identity::accept`], but the sender must also be a node of our cluster.
     pub fn accept_node(self, greeting: &proto::Greeting) -> Result<Handshake, String> {
         if greeting.node == 0 || greeting.cluster == 0 {
             return Err("it does not say which node of which cluster it is".into());

@@ -5,7 +5,7 @@
 //!                      └────────failed or refused───────────────────────▲
 //! ```
 //!
-//! While it backs off every call fails at once with what went wrong last, so no caller waits for a dead peer. The backoff
+//! While it backs off every call fails at once with the last error, so no caller waits for a dead peer. The backoff
 //! ends early when the peer connects to this node.
 //!
 //! Raft messages are queued while the link connects. They are dropped while it backs off and when the peer does not keep up;

@@ -191,7 +191,7 @@ impl Shared {
     fn closed(&self) -> BoxFuture<'static, ()> {
         let mut closed = self.closed.subscribe();
         Box::pin(async move {
-            // An error says that the network itself is gone.
+            // An error means that the network has been dropped.
             let _gone = closed.wait_for(|closed| *closed).await;
         })
     }
@@ -286,7 +286,7 @@ async fn ask(shared: &Shared, address: String, request: Request) -> Result<Clust
     let channel = channel.map_err(|error| no_answer(reason(&error)))?;
     let mut client = PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let greeting = Some(shared.identity().greeting(NodeId(0)));
-    // A node refuses a version that it does not speak before it carries the request out.
+    // A node rejects an unknown version before it executes the request, so retrying with an older one is safe.
     let mut outcome = None;
     for version in codec::versions_newest_first() {
         let question = proto::Question { greeting, request: codec::encode(&request, version) };

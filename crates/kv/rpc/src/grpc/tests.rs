@@ -217,7 +217,7 @@ async fn another_cluster_and_another_node_are_refused_by_name() {
     let error = Echo::ask(&one.network, NodeId(3), 1).await.unwrap_err();
     assert_eq!(error.to_string(), "node n3 was refused: it belongs to the cluster 7, this node to 8");
 
-    // Node 2's directory was wiped: node 4 answers at its address.
+    // Node 2's directory was wiped, and node 4 now responds at its address.
     two.network.identify(7, NodeId(4));
     let error = Echo::ask(&one.network, NodeId(2), 1).await.unwrap_err();
     assert_eq!(error.to_string(), "node n2 was refused: it looks for n2, this is n4");

@@ -39,6 +39,6 @@ pub enum RunOutcome {
     /// The intent exists, but a key may have been read at or above `at`. The transaction must commit at a timestamp that it
     /// fetches afterwards.
     Pushed,
-    /// There may be a conflict. The keys must be prewritten one by one, which finds out.
+    /// There may be a conflict. The coordinator must prewrite the keys one by one to find out.
     Declined,
 }
