@@ -1,4 +1,4 @@
-//! A list of writes that happen together.
+//! Atomic batches of writes.
 
 use std::collections::BTreeMap;
 
@@ -51,11 +51,11 @@ impl Operation {
     }
 }
 
-/// In order; a later operation on a key wins.
+/// Writes that are applied atomically and in order, so a later operation on a key wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     operations: Vec<Operation>,
-    /// Each with its range.
+    /// The changes to raft logs, each with its range.
     log_changes: Vec<(u64, LogChange)>,
     bytes: usize,
 }

@@ -14,7 +14,7 @@ pub fn entries_end(end: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Above all entries of `key`, below those of any other key that is above it.
+/// A bound above all entries of `key`, and below those of every higher key.
 pub fn after_entries(key: &[u8]) -> Vec<u8> {
     let mut bound = Vec::with_capacity(key.len() + SUFFIX_LEN + 1);
     bound.extend_from_slice(key);

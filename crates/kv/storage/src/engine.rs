@@ -21,10 +21,11 @@ pub trait Engine: Pressure + Stats + Send + Sync + 'static {
     /// Like [`Snapshot::seek_suffix`] on the current state, which for one lookup is cheaper than a snapshot.
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>>;
 
-    /// Frees what reads have left behind, such as iterators that pin obsolete files. Call it about once a second.
+    /// Frees the resources that reads have left behind, such as iterators that pin obsolete files. Call it about once a
+    /// second.
     fn release_stale(&self) {}
 
-    /// The state now; later writes do not show in it.
+    /// A snapshot of the current state, which does not see later writes.
     fn snapshot(&self) -> Box<dyn Snapshot>;
 
     /// The raft logs.
@@ -134,9 +135,9 @@ pub trait Snapshot: Send + Sync {
 /// An iterator within fixed bounds. After a positioning call, `key` and `value` may be used if [`Iter::valid`] is true.
 /// A failed read is reported as an error, never as the end.
 pub trait Iter: Send {
-    /// To the first key not below `key`.
+    /// Moves to the first key at or above `key`.
     fn seek(&mut self, key: &[u8]) -> Result<()>;
-    /// To the last key not above `key`.
+    /// Moves to the last key at or below `key`.
     fn seek_for_prev(&mut self, key: &[u8]) -> Result<()>;
     fn next(&mut self) -> Result<()>;
     fn prev(&mut self) -> Result<()>;

@@ -6,8 +6,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum Error {
-    /// A write, fsync or background job failed. The process must stop: what is in memory and what is on
-    /// disk may differ.
+    /// A write, an fsync or a background job has failed. The process must stop, because its memory and the disk may
+    /// disagree.
     #[error("the disk failed: {0}")]
     Disk(String),
     /// The disk is full. It is as fatal as [`Error::Disk`], and separate for the message and the exit code.
@@ -22,11 +22,11 @@ pub enum Error {
 }
 
 impl Error {
-    /// Must the process stop?
+    /// True if the process must stop.
     pub fn is_fatal(&self) -> bool {
         matches!(self, Error::Disk(_) | Error::DiskFull(_))
     }
 }
 
-/// Where an operator learns what to do about a damaged store.
+/// The pointer to the manual that is added to errors about a damaged store.
 pub(crate) const WHAT_TO_DO: &str = "See docs/operations/recovery.md, under \"Disks\"";

@@ -1,6 +1,6 @@
 //! The column families, and the form of the keys of versions.
 
-/// Bytes at the end of each key in [`Family::Data`] that tell the versions of one key apart.
+/// The length of the suffix of each key in [`Family::Data`], which distinguishes the versions of one key.
 pub const SUFFIX_LEN: usize = 8;
 
 /// A column family: a separate ordered key space in the engine.

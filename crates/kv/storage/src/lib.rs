@@ -4,7 +4,7 @@
 //! ordered map from bytes to bytes in four [`Family`]s, which is rebuilt from the logs after a crash.
 //!
 //! ```text
-//!   propose ──► write(log changes, Logged) ──► sync ──► committed ──► write(Data…, Unlogged) ──► flush, now and then
+//!   propose ──► write(log changes, Logged) ──► sync ──► committed ──► write(Data…, Unlogged) ──► periodic flush
 //!               a buffer                       segment files          RocksDB's memtables        RocksDB's files
 //! ```
 //!
@@ -12,8 +12,8 @@
 //! * A [`Batch`] is atomic, across families and logs, also over a crash.
 //! * After [`Engine::sync`] every *logged* batch written before the call survives a crash. Without it a
 //!   crash keeps some prefix of the logged batches: a suffix is lost, never a hole.
-//! * *Unlogged* batches survive a crash only up to some flush; all families are cut at the same batch.
-//!   After [`Engine::flush`] everything written before the call survives.
+//! * *Unlogged* batches survive a crash only up to some flush; all families end at the same batch. After
+//!   [`Engine::flush`] everything written before the call survives.
 //! * An unlogged batch may survive although earlier, unsynced batches that change only logs are lost.
 //! * If the disk has damaged or lost synced batches, the store does not open ([`Error::Corrupt`]), because it would
 //!   have lost acknowledged writes.

@@ -79,7 +79,7 @@ pub(crate) fn copy_log(
     Ok(())
 }
 
-/// How many bytes of entries a reader still wants. The first entry is always admitted.
+/// The bytes of entries that a reader may still take. The first entry is always admitted.
 pub(crate) struct ReadBudget {
     left: u64,
     is_first: bool,

@@ -26,8 +26,8 @@ pub struct RaftLog {
     /// Index and term of the entry before the first.
     begin: (u64, u64),
     last: u64,
-    /// The first index and the term of each stretch of entries whose term differs from that before. Raft asks for terms with every
-    /// message, which must not wait for the disk.
+    /// The index and the term of the first entry of each term. Raft looks up terms for every message, which must not
+    /// wait for the disk.
     terms: Vec<(u64, u64)>,
     /// The newest entries, contiguous, ending at `last`.
     cache: VecDeque<LogEntry>,
@@ -162,12 +162,12 @@ impl RaftLog {
         self.check_invariants();
     }
 
-    /// Removes all that is kept of the range: its replica leaves this node.
+    /// Erases the log and its hard state, because the replica is removed from this node.
     pub fn destroy(self, batch: &mut Batch) {
         RaftLog::erase(self.range, batch);
     }
 
-    /// The same for a log that cannot be opened.
+    /// Like [`RaftLog::destroy`], for a log that cannot be opened.
     pub fn erase(range: u64, batch: &mut Batch) {
         batch.change_log(range, LogChange::Erase);
     }
@@ -269,7 +269,7 @@ mod tests {
         (engine, log)
     }
 
-    /// Entries 1a 2b 3c at term 1.
+    /// A log with the entries 1a, 2b and 3c, all in term 1.
     fn filled(disk: &MemoryDisk) -> (Arc<MemoryEngine>, RaftLog) {
         let (engine, log) = open(disk);
         let mut log = log.unwrap();

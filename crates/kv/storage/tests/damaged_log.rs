@@ -192,7 +192,7 @@ fn damage_to_synced_writes_is_detected() {
     }
 }
 
-/// The store is as good as before there was such a file, and gets another one.
+/// A damaged `SYNCED` file is ignored and replaced.
 #[test]
 fn the_file_beside_the_log_may_be_damaged() {
     for format in FORMATS {

@@ -1,5 +1,5 @@
-//! The two engines under the same random operations: they give the same answers. And the memory engine's
-//! crashes stay within the contract. (RocksDB's: tests/kill.rs.)
+//! The two engines must give the same results for the same random operations, and the memory engine's crashes must stay
+//! within the contract. `kill.rs` tests RocksDB's crashes.
 
 use std::path::Path;
 
@@ -40,7 +40,7 @@ enum Step {
     Prev,
 }
 
-// ---- generators: few keys, so that operations meet ----
+// ---- generators: few keys, so that operations collide ----
 
 fn prefix() -> impl Strategy<Value = Bytes> {
     // Prefix-free, and bytes 0 and 255 are among them.
@@ -222,7 +222,7 @@ proptest! {
         prop_assert_eq!(all_entries(&memory), all_entries(&rocks));
     }
 
-    /// The memory engine's crash is one of the allowed states too; and, over many crashes, a nasty one.
+    /// Every crash of the memory engine leaves a state that the contract allows.
     #[test]
     fn the_memory_engine_after_a_crash_is_in_an_allowed_state(
         ops in prop::collection::vec(crash_op(), 1..20),

@@ -81,7 +81,7 @@ fn write_until_killed(arguments: &str) {
     }
     let Progress { written, flushed, synced } = progress;
     fs::write(path.join("progress"), format!("{written} {flushed} {synced}")).unwrap();
-    // SAFETY: kills this very process, which is the point.
+    // SAFETY: the call takes no pointers, and kills this process on purpose.
     unsafe { libc::kill(libc::getpid(), libc::SIGKILL) };
 }
 
@@ -169,8 +169,8 @@ fn read_progress(path: &Path) -> Progress {
     Progress { written: number(), flushed: number(), synced: number() }
 }
 
-/// The system refuses to let the child's files grow beyond 1 MiB. The write that meets this fails, and so does
-/// everything after it, though the small ones would succeed: they are never tried.
+/// The child's files are limited to 1 MiB. The write that exceeds the limit fails, and so do all later ones, even small
+/// ones that would fit.
 #[test]
 fn the_first_failed_write_is_the_last() {
     if let Ok(path) = std::env::var(CHILD) {

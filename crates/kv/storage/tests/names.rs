@@ -17,7 +17,7 @@ fn names(directory: &Path) -> Option<BTreeSet<String>> {
     Some(entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect())
 }
 
-/// In this program it stands in the place of the C library's function, which Rust's `sync_all` calls.
+/// Replaces the C library's function in this test binary. Rust's `sync_all` calls it.
 #[unsafe(no_mangle)]
 pub extern "C" fn fsync(file: c_int) -> c_int {
     let path = fs::read_link(format!("/proc/self/fd/{file}")).unwrap_or_default();
@@ -35,7 +35,7 @@ fn is_durable(path: &Path) -> bool {
 
 const NAMED: Identity = Identity { token: 7, member: Some(Member { cluster: 8, node: 1 }) };
 
-/// A node that has a place in its cluster has promised things: whatever leads to them must be there again.
+/// A cluster member has made promises, so all directory entries that lead to its data must survive a power failure.
 #[test]
 fn the_directory_entries_of_a_store_are_durable() {
     let folder = tempfile::tempdir().unwrap();
@@ -55,7 +55,7 @@ fn the_directory_entries_of_a_store_are_durable() {
     }
 }
 
-/// Its replicas would vote again where they have voted, and have nothing of what they acknowledged.
+/// Its replicas could vote twice in a term, and would lack the entries that they have acknowledged.
 #[test]
 fn a_node_without_its_data_does_not_start_as_itself() {
     let folder = tempfile::tempdir().unwrap();

@@ -19,7 +19,7 @@ const PROBATION_DIVISOR: usize = 4;
 
 pub(super) struct Eviction {
     queues: Mutex<Queues>,
-    /// By queue.
+    /// The size of each queue.
     bytes: [AtomicUsize; 2],
     capacity: usize,
 }
@@ -57,7 +57,7 @@ impl Eviction {
         self.bytes() < self.capacity - self.capacity / 16
     }
 
-    /// The most leaves that are sure to survive until a scan reaches them.
+    /// The most leaves to read ahead, so that none is evicted before its scan reaches it.
     pub fn ahead_max(&self) -> usize {
         self.capacity / PROBATION_DIVISOR / 4 / LEAF_BYTES
     }

@@ -16,7 +16,7 @@ use crate::{Engine, Family, Iter, Result, SUFFIX_LEN, Snapshot};
 pub struct Latest<'e> {
     engine: &'e dyn Engine,
     spans: Option<&'e SpanCache>,
-    /// With the count of writes that had ended before it was taken.
+    /// The iterators' snapshot, with the count of writes that had ended before it was taken.
     snapshot: OnceLock<(u64, Box<dyn Snapshot>)>,
 }
 

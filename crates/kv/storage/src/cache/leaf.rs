@@ -6,10 +6,10 @@ use keyspace::{Key, Span, compare_keys};
 
 use crate::SUFFIX_LEN;
 
-/// The size up to which a leaf is loaded, or joined with its neighbour. With its spare capacity it takes 8 KiB.
+/// The size up to which a leaf is loaded, or merged with an adjacent one. With its spare capacity it takes 8 KiB.
 pub(super) const LEAF_BYTES: usize = 7_680;
 
-/// A new leaf has this fraction of its size to spare, so that the first rows that grow do not make it move.
+/// The spare capacity of a new leaf, as a fraction of its size, so that the first rows that grow cause no reallocation.
 const SPARE_DIVISOR: usize = 16;
 
 /// A search first looks at this many entries on each side of the position that it expects.
@@ -29,7 +29,7 @@ impl Newest<'_> {
     }
 }
 
-/// A key of the span that is not in the leaf has no version.
+/// The newest versions of all keys in a span. A key of the span that is not in the leaf has no version.
 #[derive(Clone, Debug, Default)]
 pub struct Leaf {
     pub(super) span: Span,

@@ -171,14 +171,14 @@ impl Leaves {
             return false;
         }
         let mut queue = Queue::Probation;
-        // Lookups fill the gaps between leaves with ever smaller ones.
+        // Merge with a small successor, because lookups fill the gaps between leaves with smaller and smaller ones.
         let is_small = |next: &Cached| leaf.data_bytes() + next.leaf.data_bytes() <= LEAF_BYTES;
         if self.by_start.get(&leaf.span.end).is_some_and(is_small) {
             let next = self.remove(&leaf.span.end);
             let span = Span::new(leaf.span.start.clone(), next.leaf.span.end.clone());
             (leaf, queue) = (Arc::new(Leaf::of(span, leaf.entries().chain(next.leaf.entries()))), next.ticket.queue);
         }
-        // Scans of a moving window extend the cached span a little at a time.
+        // Merge with a small predecessor, because scans of a moving window extend the cached span a little at a time.
         let before = self.by_start.range::<Key, _>(..&leaf.span.start).next_back().filter(|(_, previous)| {
             previous.leaf.span.end == leaf.span.start && previous.leaf.data_bytes() + leaf.data_bytes() <= LEAF_BYTES
         });

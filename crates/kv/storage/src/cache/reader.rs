@@ -11,7 +11,7 @@ use super::spans::SpanCache;
 use crate::bounds::{after_entries, entries_end};
 use crate::{Error, Family, Iter, Latest, Result, SUFFIX_LEN, Snapshot};
 
-/// Steps over the versions of one key before a seek is cheaper.
+/// After this many steps over the versions of one key, a seek is cheaper.
 const STEPS_MAX: usize = 8;
 
 /// The further leaves that a lookup loads while the cache has free space.
@@ -160,7 +160,7 @@ impl<'l> LeafReader<'l> {
         let iter = open(&mut self.iter, self.latest, self.span);
         iter.seek_for_prev(&entries_end(end))?;
         if iter.valid() && *newest(iter)?.key >= **end {
-            // The bound was widened in vain.
+            // The end is not a successor, so the widened bound has overshot.
             iter.seek_for_prev(end)?;
         }
         let mut bytes = 0;

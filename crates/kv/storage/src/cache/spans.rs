@@ -115,7 +115,7 @@ impl SpanCache {
             } else if let Some(version) = version_of(operation) {
                 self.shards.change_leaf(version.key, |leaves| match operation {
                     Operation::Put { .. } => leaves.put([version].into_iter(), NewKeys::Insert),
-                    // The leaf lacks the version below the newest.
+                    // If the newest version is deleted, the leaf must go, because it lacks the one before.
                     _ => leaves.drop_if(version.key, |newest| newest.suffix == version.suffix),
                 });
             }

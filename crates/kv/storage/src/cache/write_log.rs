@@ -25,17 +25,17 @@ pub(super) struct WriteLog {
 
 #[derive(Default)]
 struct WorkerLog {
-    /// The number of the last write that has ended, or `u64::MAX` while one is open.
+    /// The sequence number of the last write that has ended, or `u64::MAX` while one is in progress.
     newest: AtomicU64,
     writes: RwLock<Writes>,
 }
 
 #[derive(Default)]
 struct Writes {
-    /// Each with an id.
+    /// The writes in progress, each with an id.
     open: Vec<(u64, WrittenKeys)>,
     last_id: u64,
-    /// Each with its number among the ended writes of all threads, ascending.
+    /// The ended writes in ascending order, each with its sequence number among those of all threads.
     ended: VecDeque<(u64, WrittenKeys)>,
     /// The number of the last write that was dropped from `ended`.
     forgotten: u64,

@@ -21,7 +21,7 @@ pub struct Index {
 
 #[derive(Default)]
 struct RangeLog {
-    /// Each with the segment of its record.
+    /// The hard state and the truncation point each have the segment of their record.
     hard_state: Option<(Bytes, u32)>,
     begin: Option<((u64, u64), u32)>,
     /// The index of the first of `entries`.

@@ -7,7 +7,7 @@
 //! ```text
 //!   0000000007.log   0000000008.log   0000000009.log                 buffer
 //!   records … End    records … End    records … │ zeros              records
-//!   ▲ purged once few of its entries are live   ▲ SYNCED says: here
+//!   ▲ purged once few of its entries are live   ▲ the position in SYNCED
 //! ```
 //!
 //! It is also the write-ahead log of the rare logged writes to the column families, which makes them atomic with changes of
@@ -75,7 +75,7 @@ struct State {
     index: Index,
     /// The end of the log, including the buffer.
     end: Position,
-    /// The end of what the files have.
+    /// The end of the part that was written to the files.
     written: Position,
     buffer: Buffer,
     segments: BTreeMap<u32, Arc<dyn File>>,

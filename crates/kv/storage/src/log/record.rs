@@ -14,7 +14,7 @@ use bytes::{Buf, BufMut, Bytes};
 use crate::encryption::Keyring;
 use crate::{Family, LogChange, LogEntry, Operation};
 
-/// A place in the log. Segments are numbered from 1.
+/// A position in the log. Segments are numbered from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     pub segment: u32,

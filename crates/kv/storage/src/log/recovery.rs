@@ -18,7 +18,7 @@ pub struct Recovered {
     pub(super) segments: BTreeMap<u32, Arc<dyn File>>,
     /// The end of the last complete batch.
     pub(super) end: Position,
-    /// The position that the mark says is synced.
+    /// The synced position, according to the [`SyncedMark`].
     synced: Option<Position>,
     /// The writes to the column families, each batch with its end.
     pub(super) state_batches: Vec<(Position, Batch)>,
@@ -68,7 +68,8 @@ impl Recovered {
         self.end > Position::start_of(1)
     }
 
-    /// Says which synced writes are missing, if any are. The state of the engine includes the log up to `applied`.
+    /// Describes the synced writes that are missing, if there are any. The state of the engine includes the log up to
+    /// `applied`.
     pub fn loss(&self, applied: Position) -> Option<String> {
         if self.end < applied.max(self.synced.unwrap_or_default()) || !self.unreachable.is_empty() {
             return Some(format!("{} is damaged or ends at byte {}", segment_name(self.end.segment), self.end.offset));

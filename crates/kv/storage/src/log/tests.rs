@@ -50,7 +50,7 @@ fn segments(directory: &MemoryDirectory) -> Vec<u32> {
     files::list_segments(directory).unwrap()
 }
 
-/// Draws a valid change, and applies it to the model. Range 1 is busy, so the others pin old segments.
+/// Chooses a random valid change, and applies it to the model. Range 1 is busy, so the others pin old segments.
 fn change(model: &mut Model, random: &mut StdRng) -> (u64, LogChange) {
     let range = if random.random_bool(0.8) { 1 } else { random.random_range(2..5) };
     let (state, entries) = model.entry(range).or_default();

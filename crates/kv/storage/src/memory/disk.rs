@@ -12,7 +12,7 @@ use crate::log::{LogOptions, Position, Recovered, SegmentedLog};
 use crate::log_store::copy_log;
 use crate::{Batch, Error, Family, FreeSpace, LogChange, Operation, Result};
 
-/// Entries of all families; index is [`family_index`].
+/// The entries of all families, indexed by [`family_index`].
 pub(super) type Entries = [BTreeMap<Bytes, Bytes>; Family::ALL.len()];
 
 pub(super) fn family_index(family: Family) -> usize {
@@ -35,7 +35,7 @@ pub struct Faults {
     pub fail_sync: Option<u64>,
     /// The n-th write from now finds no space.
     pub full_at_write: Option<u64>,
-    /// The n-th point read or cursor step from now meets a bad checksum. Not fatal by itself.
+    /// The n-th point read or cursor step from now finds a bad checksum. That alone is not fatal.
     pub corrupt_read: Option<u64>,
 }
 
@@ -45,7 +45,7 @@ struct DiskState {
     base: Flushed,
     /// The batches since the last flush.
     tail: Vec<(Batch, Origin)>,
-    /// Raised by each crash and each opening: older handles are dead.
+    /// Incremented by each crash and each open, which invalidates older handles.
     generation: u64,
     faults: Faults,
     reads: u64,
@@ -65,7 +65,7 @@ pub(super) enum Origin {
 #[derive(Clone, Default)]
 struct Flushed {
     entries: Entries,
-    /// The entries include the log up to here.
+    /// The position up to which the entries include the log.
     applied: Position,
 }
 
@@ -102,7 +102,7 @@ impl MemoryDisk {
         (state.faults, state.unseen) = (Faults::default(), None);
     }
 
-    /// The whole store is lost; the disk is as new.
+    /// Erases the whole store, as if the disk were replaced.
     pub fn wipe(&self) {
         let mut state = self.state.lock();
         *state = DiskState { generation: state.generation + 1, free_space: state.free_space, ..DiskState::default() };
@@ -115,8 +115,8 @@ impl MemoryDisk {
         MemoryDisk { state: Arc::new(Mutex::new(DiskState { files, base, tail, ..DiskState::default() })) }
     }
 
-    /// What the single observer has not seen of the raft logs: everything at first and after a crash, and otherwise the
-    /// changes since its last call.
+    /// The changes to the raft logs that the single observer has not seen. That is everything at the first call and
+    /// after a crash, and otherwise the changes since the last call.
     pub fn look(&self) -> Result<LogChanges> {
         let mut state = self.state.lock();
         if let Some(written) = state.unseen.replace(Vec::new()) {
@@ -264,7 +264,7 @@ fn open_log(files: MemoryDirectory, base: &mut Flushed) -> Result<SegmentedLog> 
     })
 }
 
-/// True if the counter has come to zero with this call.
+/// Decrements the counter. Returns true if it has reached zero with this call.
 fn count_down(counter: &mut Option<u64>) -> bool {
     match counter {
         Some(0 | 1) => {

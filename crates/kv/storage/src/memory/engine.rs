@@ -15,7 +15,7 @@ use crate::{
     SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
-/// Opening a disk again makes older handles useless: one engine at a time.
+/// An engine on a [`MemoryDisk`]. Opening the disk again invalidates it, so only one works at a time.
 pub struct MemoryEngine {
     inner: Arc<Inner>,
 }
@@ -149,7 +149,7 @@ impl Inner {
     }
 
     fn apply(&self, batch: &Batch, origin: Origin) -> Result<()> {
-        // Disk and live state must see batches in one order: the lock of the live state is held over both.
+        // The disk and the live state must see batches in the same order, so this lock is held for both.
         let mut live = self.live.write();
         self.disk.write(self.generation, batch, origin)?;
         live.apply(batch);
@@ -228,7 +228,7 @@ fn seek_suffix(
     Some((*key.last_chunk().filter(|_| key.len() == prefix.len() + SUFFIX_LEN)?, value.clone()))
 }
 
-/// Entries read in one go at most.
+/// The most entries that an iterator prefetches at a time.
 const PAGE_MAX: usize = 64;
 
 /// An iterator that prefetches from its snapshot in growing batches.

@@ -31,7 +31,8 @@ impl MemoryDirectory {
         MemoryDirectory(Arc::new(Mutex::new(files)))
     }
 
-    /// What a power failure leaves. `random_below(n)` returns an integer in `0..n`; all zeros lose the most.
+    /// The files after a power failure. `random_below(n)` returns an integer in `0..n`. If it always returns zero, the
+    /// most is lost.
     pub fn after_crash(&self, random_below: &mut dyn FnMut(u64) -> u64) -> MemoryDirectory {
         let left = self.fork();
         left.0.lock().values().for_each(|file| file.0.lock().tear(random_below));

@@ -13,7 +13,7 @@
 //!
 //! Every call on a handle from before the crash fails.
 //!
-//! Faults to order: see [`Faults`].
+//! Tests inject I/O errors through [`Faults`].
 
 mod disk;
 mod engine;
@@ -44,7 +44,8 @@ mod tests {
     #[test]
     fn a_crash_loses_only_writes_that_are_not_durable() {
         const LUCKY: u64 = u64::MAX;
-        // The choices: whether RocksDB has flushed by itself, where if it has, and how the log is torn.
+        // The random choices decide whether RocksDB has flushed by itself, up to which batch, and where the log is
+        // torn.
         for (choices, left) in [
             (&[0][..], [true, false, false]),
             (&[0, LUCKY], [true, false, true]),

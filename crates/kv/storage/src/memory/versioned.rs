@@ -14,19 +14,19 @@ use crate::{Batch, Family, Operation};
 pub(super) struct Versioned {
     families: [BTreeMap<Bytes, Versions>; Family::ALL.len()],
     sequence: u64,
-    /// Open snapshots, ascending: how many at each sequence number.
+    /// The count of open snapshots at each sequence number, in ascending order.
     snapshots: VecDeque<(u64, usize)>,
     /// Keys whose old values are kept for a snapshot, each with the sequence number of its overwrite. They are pruned
     /// once no open snapshot is older.
     garbage: VecDeque<(u64, Family, Bytes)>,
 }
 
-/// A sequence number and what was written then; `None` is a deletion.
+/// A sequence number and the value that it wrote. `None` is a deletion.
 type Version = (u64, Option<Bytes>);
 
 struct Versions {
     last: Version,
-    /// Ascending; those that some snapshot may still see.
+    /// The replaced versions that a snapshot may still see, in ascending order.
     older: Vec<Version>,
 }
 
@@ -97,7 +97,7 @@ impl Versioned {
         entries.filter_map(move |(key, versions)| Some((key, versions.visible(sequence)?)))
     }
 
-    /// The first entry that begins with `prefix` and is not below `from`, which does too.
+    /// The first entry at or above `from` that begins with `prefix`. `from` must begin with it too.
     pub(super) fn first_with_prefix(
         &self,
         family: Family,
@@ -139,7 +139,7 @@ impl Versioned {
         };
         let Versions { last, older } = versions.get_mut();
         let replaced = std::mem::replace(last, (sequence, value));
-        // Snapshots are of this moment at the latest; whichever is newer than the value sees it.
+        // No snapshot is newer than this write, so any snapshot at or above the replaced version sees that version.
         if replaced.0 != sequence && self.snapshots.back().is_some_and(|(newest, _)| replaced.0 <= *newest) {
             older.push(replaced);
         }
@@ -178,7 +178,7 @@ impl Versions {
     }
 }
 
-/// BTreeMap::range panics on bounds the wrong way round; for us they are an empty range.
+/// True if the bounds enclose no key. `BTreeMap::range` would panic on inverted bounds.
 fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
     match (from, to) {
         (Bound::Included(from), Bound::Included(to)) => from > to,

@@ -4,8 +4,8 @@ use env::sync::Mutex;
 
 use super::options::RocksOptions;
 
-/// Beside one busy thread, this leaves a quarter of the core. RocksDB offers only the lowest priority, which would leave
-/// compactions less than 2% of it.
+/// Competing with one busy thread, compactions get a quarter of the core at this niceness. RocksDB itself offers only
+/// the lowest priority, which would give them less than 2%.
 const NICENESS: i32 = 5;
 
 /// Starts or enlarges the pool that all databases of the process share. RocksDB would otherwise add threads at the normal priority.

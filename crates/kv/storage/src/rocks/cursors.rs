@@ -17,7 +17,7 @@ const KEPT_MAX: usize = 4;
 /// A prefix cursor on [`Family::Data`].
 pub(super) struct VersionCursor {
     cursor: DBRawIteratorWithThreadMode<'static, DB>,
-    /// Room to put a prefix and a suffix together.
+    /// A buffer for the seek target, which is a prefix and a suffix.
     target: Vec<u8>,
 }
 
@@ -48,7 +48,7 @@ impl VersionCursor {
             self.cursor.status()?;
             return Ok(None);
         };
-        // Beyond the last entry of the prefix a prefix cursor may stand anywhere.
+        // After the last entry of the prefix, the position of a prefix cursor is undefined.
         match key.split_last_chunk::<SUFFIX_LEN>() {
             Some((found, suffix)) if found == prefix => Ok(Some((*suffix, Bytes::copy_from_slice(value)))),
             _ => Ok(None),
@@ -63,7 +63,7 @@ pub(super) struct Cursors {
 }
 
 impl Cursors {
-    /// A cursor on the state now. It goes [back](Cursors::put_back), unless a read with it failed.
+    /// A cursor on the current state. The caller [returns](Cursors::put_back) it, unless a read with it has failed.
     pub fn take(&self, inner: &Inner) -> Result<VersionCursor> {
         let kept = self.kept.local().lock().pop();
         match kept {
@@ -71,8 +71,8 @@ impl Cursors {
                 cursor.cursor.refresh().map_err(|error| inner.poison.read_failed(&error))?;
                 Ok(cursor)
             }
-            // SAFETY: the caller puts it back here or drops it, both while it borrows `inner`; and `inner` drops what is
-            // here before its database.
+            // SAFETY: the caller returns the cursor to the pool or drops it while it borrows `inner`, and `inner` drops
+            // the pool before its database.
             None => Ok(unsafe { VersionCursor::new(inner, ReadOptions::default()) }),
         }
     }

@@ -38,12 +38,12 @@ const FORMATS: [Format; 4] = [Format::LogInRocksDb, Format::SegmentedLog, Format
 /// The owner of a directory. The cluster and the node are unknown until it has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Drawn at random by the process that found the directory empty.
+    /// A random value, chosen by the process that found the directory empty.
     pub token: u64,
     pub member: Option<Member>,
 }
 
-/// A node's place in its cluster.
+/// A node's identity within its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Member {
     pub cluster: u64,
@@ -71,7 +71,7 @@ impl Drop for DirectoryLock {
 }
 
 impl StoreDirectory {
-    /// Creates the directory where there is none and takes it for this process.
+    /// Creates the directory if it does not exist, and locks it for this process.
     pub fn open(path: &Path) -> Result<StoreDirectory> {
         let failed = |error: io::Error| unusable(path, &format!("cannot be used as a data directory: {error}"));
         make_directory(path).map_err(failed)?;
@@ -169,7 +169,7 @@ impl StoreDirectory {
         Ok(())
     }
 
-    /// It is atomic and durable.
+    /// Replaces a file atomically and durably.
     fn replace_file(&self, name: &str, contents: &[u8]) -> Result<()> {
         let failed = |error: io::Error| io_failed(&self.path, &error);
         let (temporary, target) = (self.path.join(format!("{name}.new")), self.path.join(name));
@@ -227,7 +227,7 @@ fn keep_private(path: &Path, is_new: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes a directory, and those above it that are missing. Their names are durable when it returns.
+/// Creates a directory and its missing parents. Their names are durable when it returns.
 pub(super) fn make_directory(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -242,7 +242,7 @@ pub(super) fn make_directory(path: &Path) -> io::Result<()> {
     sync_directory(above)
 }
 
-/// Names that were made or changed in it are durable when it returns.
+/// Makes the names that were created or changed in a directory durable.
 pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }

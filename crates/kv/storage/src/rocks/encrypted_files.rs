@@ -13,7 +13,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 const FILES_PER_REPORT: usize = 100;
 
 /// Replaces each unencrypted file in `data` with an encrypted copy. It can be repeated after a crash, because each
-/// replacement is atomic, and no plaintext passes for a header.
+/// replacement is atomic, and plaintext is never mistaken for a header.
 pub(super) fn encrypt_all(data: &Path, keyring: &Keyring) -> io::Result<()> {
     let (files, copy) = (files_in(data)?, data.join(COPY));
     for (done, (path, _)) in files.iter().enumerate() {

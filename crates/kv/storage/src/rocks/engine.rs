@@ -34,7 +34,7 @@ pub struct RocksEngine {
 }
 
 pub(super) struct Inner {
-    /// First, so that it is dropped first: its cursors borrow from the database.
+    /// Declared first so that it is dropped first, because its cursors borrow from the database.
     cursors: Cursors,
     pub(super) db: DB,
     pub(super) log: Log,
@@ -47,7 +47,7 @@ pub(super) struct Inner {
     /// Held while small files are joined, with `files_written` at the start of that.
     pub(super) joining: Mutex<u64>,
     pub(super) disk_reads: DiskReads,
-    // Last, so that it is dropped last: the directory is ours until the database is closed.
+    // Declared last so that it is dropped last, because the directory must stay locked until the database is closed.
     pub(super) directory: Mutex<StoreDirectory>,
 }
 
@@ -66,7 +66,7 @@ impl RocksEngine {
         &self.inner
     }
 
-    /// The directory, to ask for and write its identity.
+    /// Gives access to the directory, to read and write its identity.
     pub fn with_directory<T>(&self, work: impl FnOnce(&mut StoreDirectory) -> T) -> T {
         work(&mut self.inner.directory.lock())
     }
@@ -221,7 +221,7 @@ impl Stats for RocksEngine {
 /// The polling interval while waiting for a flush.
 const FLUSH_POLL: Duration = Duration::from_micros(300);
 
-/// With fewer free bytes, a failed write is attributed to a full disk. RocksDB needs room for a memtable's file, and
+/// With fewer free bytes, a failed write is attributed to a full disk. RocksDB needs space for a memtable's file, and
 /// deletes it again after a failure.
 const FULL_BELOW: u64 = 64 << 20;
 
@@ -417,7 +417,7 @@ fn translate(db: &DB, batch: &Batch) -> WriteBatch {
             Operation::Put { key, value, .. } => translated.put_cf(family, key, value),
             Operation::Delete { key, .. } => translated.delete_cf(family, key),
             Operation::DeleteRange { start, end, .. } if start < end => translated.delete_range_cf(family, start, end),
-            // RocksDB takes an empty range for a mistake.
+            // RocksDB treats an empty range as an error.
             Operation::DeleteRange { .. } => {}
         }
     }

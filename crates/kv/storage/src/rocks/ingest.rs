@@ -41,7 +41,8 @@ impl Inner {
         batch
     }
 
-    /// Writes to the memtable if a file does not pay, or would have to wait for a flush.
+    /// Ingests the batch. It goes to the memtable instead if a file is not worthwhile, or would have to wait for a
+    /// flush.
     pub(super) fn ingest(&self, batch: &SortedBatch) -> Result<()> {
         let is_added = match &batch.file {
             _ if !self.is_worth_a_file(batch) => false,

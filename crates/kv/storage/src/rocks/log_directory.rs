@@ -12,7 +12,7 @@ use super::poison::io_failed;
 use crate::log::{Directory, File};
 use crate::{Error, Result};
 
-/// It is created with its first file.
+/// The directory of the segments, which is created with its first file.
 pub struct LogDirectory(pub PathBuf);
 
 struct LogFile {
@@ -89,6 +89,6 @@ impl File for LogFile {
 
 /// Starts to write the file to the disk without waiting, so that the next sync of any file on that disk makes it durable.
 pub fn start_writeback(file: &fs::File) {
-    // SAFETY: a system call about an open file, which is handed no memory.
+    // SAFETY: the descriptor is open, and the call takes no pointers.
     let _comes_later_then = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }

@@ -1,17 +1,19 @@
-//! # The engine of production: RocksDB and the segmented log
+//! # The production engine: RocksDB and the segmented log
 //!
-//! One database holds the column families, so that one flush cuts them all at the same batch. It has no write-ahead log of its
-//! own: logged batches go through the [segmented log](crate::log). How this serves the contract of [`Engine`](crate::Engine):
+//! One database holds the column families, so that a flush persists them all up to the same batch. It has no
+//! write-ahead log of its own: logged batches go through the [segmented log](crate::log). This is how it meets the
+//! contract of [`Engine`](crate::Engine):
 //!
 //! | guarantee | how |
 //! | --- | --- |
 //! | a batch is atomic over families and crashes | one database; atomic flush |
-//! | a crash loses only a suffix of the log that was not synced | checksummed records and a mark: else the store does not open |
+//! | a crash loses only a suffix of the log that was not synced | checksummed records and the synced mark; after any other loss the store does not open |
 //! | a write never waits for compactions | RocksDB's stalls are off, and the caller asks `is_stalled` |
-//! | the first failure is the last | [`Poison`](poison::Poison): whatever fails to write or sync ends the engine |
+//! | the first failure is fatal | [`Poison`](poison::Poison): after a failed write or sync, every call fails |
 //!
-//! RocksDB tries to recover from failed background jobs by itself, and its Rust binding has no switch against that. So the
-//! engine asks for the count of background errors at each flush and health check, and ends when there is one.
+//! RocksDB tries to recover from failed background jobs by itself, and its Rust binding cannot disable that. So the
+//! engine asks for the count of background errors at each flush and health check, and fails permanently if it is not
+//! zero.
 //!
 //! Reading the newest version of a key is the hot path ([`Snapshot::seek_suffix`](crate::Snapshot::seek_suffix)). The
 //! key without its suffix is RocksDB's prefix, with prefix Bloom filters in files and memtables, and a snapshot keeps

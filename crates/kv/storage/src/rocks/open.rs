@@ -43,7 +43,7 @@ enum OnLoss {
 }
 
 impl RocksEngine {
-    /// Opens the store in a directory, or makes one in it, and recovers it to the last batch that survived.
+    /// Opens the store in a directory, or creates one there, and recovers it to the last batch that survived.
     ///
     /// # Errors
     /// Those of the disk. Also if the directory belongs to a cluster member and has no store, or if the store has lost
@@ -82,7 +82,7 @@ impl RocksEngine {
         let (batch, inner) = (repair(&engine)?, engine.inner());
         match &inner.log {
             Log::Segments(log) => {
-                // The position that the families had may be beyond the end of the log.
+                // The position that is stored in the column families may be beyond the end of the log.
                 inner.write_state(&Batch::new(), Some(log.end()))?;
                 log.write(&batch, |position| inner.write_state(&batch, Some(position)))?;
                 engine.flush()?;
@@ -151,7 +151,7 @@ fn open_legacy(directory: &StoreDirectory, options: &RocksOptions, on_loss: OnLo
 fn open_segments(directory: &StoreDirectory, options: &RocksOptions, on_loss: OnLoss) -> Result<(DB, Log, bool)> {
     let data = directory.data();
     if !directory.has_data() {
-        // The log comes first, so a database without one has lost it.
+        // The log is created first, so a database without a log has lost it.
         create_log(&directory.log(), directory.keyring())?;
     }
     let db = open_migrated(directory, options)?;

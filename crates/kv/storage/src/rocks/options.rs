@@ -12,9 +12,9 @@ use crate::{Family, SUFFIX_LEN, machine};
 /// How much memory and how many threads the engine may take. The defaults fit a laptop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RocksOptions {
-    /// Blocks of files kept in memory, their filters and indexes included.
+    /// The size of the block cache, which includes filters and indexes.
     pub cache_bytes: usize,
-    /// Writes kept in memory, over all families, before they are flushed to files.
+    /// The total size of the memtables of all families.
     pub memtable_bytes: usize,
     /// Threads for flushes and compactions.
     pub background_jobs: i32,
@@ -49,14 +49,14 @@ pub struct Backlog {
 
 /// The backlog at which large writes are delayed.
 pub const BEHIND: Backlog = Backlog { memtables: 2, level0_files: 12, compaction_bytes: 32 << 30 };
-/// The backlog at which all writes are postponed. RocksDB's own write stalls are out of reach, because they would block the
+/// The backlog at which all writes are postponed. RocksDB's own write stalls are disabled, because they would block the
 /// thread that sends heartbeats.
 pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compaction_bytes: 256 << 30 };
 
 /// The column family of the raft logs in [`Format::LogInRocksDb`].
 pub const LOG_FAMILY: &str = "log";
 
-/// Its entries, and intents, of at least this size go to blob files, which compaction does not copy.
+/// Legacy log entries and intents of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
 /// The Bloom filters of larger memtables are sized as for this one, which is enough for five million keys. Even an empty
@@ -79,7 +79,7 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db.set_atomic_flush(true);
     db.set_manual_wal_flush(false);
     db.set_recycle_log_file_num(0);
-    // Only `Format::LogInRocksDb` uses the WAL. It is replayed up to the first record that is not whole, and
+    // Only `Format::LogInRocksDb` uses the WAL. It is replayed up to the first record that is damaged, and
     // `legacy/synced.rs` knows whether that had been synced.
     db.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     db.set_track_and_verify_wals_in_manifest(true);
@@ -90,9 +90,9 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db.set_max_total_wal_size((options.memtable_bytes as u64 * 2).max(64 << 20));
     db.set_max_background_jobs(options.background_jobs);
     db.set_bytes_per_sync(1 << 20);
-    // The other half is for connections.
+    // RocksDB gets half of the file descriptors, and connections the rest.
     db.set_max_open_files(machine::open_files_limit().map_or(1000, |limit| (limit / 2).clamp(100, 1 << 16) as i32));
-    // No timers: an idle node shall be idle.
+    // Periodic tasks are off, so that an idle node does no work.
     db.set_stats_dump_period_sec(0);
     db.set_stats_persist_period_sec(0);
     db.set_skip_stats_update_on_db_open(true);
@@ -131,7 +131,7 @@ pub fn data_file_options() -> Options {
     family_options(Family::Data, &RocksOptions::default(), &Cache::new_lru_cache(0))
 }
 
-/// All families are flushed together, so none may be full earlier than the others.
+/// The options of all families. They are flushed together, so none may have a smaller memtable than the others.
 fn common_options(options: &RocksOptions) -> Options {
     const NEVER: i32 = 1 << 20;
     let mut cf = Options::default();
@@ -220,9 +220,9 @@ fn forward_log(level: LogLevel, message: &str) {
     let message = message.trim_end();
     match level {
         LogLevel::Error | LogLevel::Fatal => tracing::error!(target: "rocksdb", "{message}"),
-        // Each ingested file causes these.
+        // Every ingested file causes these warnings.
         LogLevel::Warn if message.contains("Tail prefetch size") || message.contains("without unique ID") => {}
-        // With `COUNT_INDEX_SIZE`, each file that a compaction writes causes this.
+        // With `COUNT_INDEX_SIZE`, every file that a compaction writes causes this warning.
         LogLevel::Warn if message.contains("Estimated tail size") => {}
         LogLevel::Warn => tracing::warn!(target: "rocksdb", "{message}"),
         // At each start RocksDB prints hundreds of lines of options, whatever the log level.

@@ -1,4 +1,4 @@
-//! The first failure is the last.
+//! Makes the first fatal error permanent, and classifies RocksDB's errors.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -20,7 +20,7 @@ impl Poison {
         }
     }
 
-    /// A write, sync or flush failed: fatal, whatever the reason.
+    /// Records a failed write, sync or flush, which is fatal whatever its cause.
     pub fn write_failed(&self, error: &rocksdb::Error) -> Error {
         self.end(disk_error(error.as_ref()))
     }
@@ -34,7 +34,7 @@ impl Poison {
         }
     }
 
-    /// Ends the engine if `outcome` is a fatal error.
+    /// Poisons the engine if `outcome` is a fatal error.
     pub fn watch<T>(&self, outcome: Result<T>) -> Result<T> {
         outcome.map_err(|error| if error.is_fatal() { self.end(error) } else { error })
     }
@@ -49,7 +49,7 @@ impl Poison {
 /// Classifies an error of RocksDB while the store at `path` is being opened.
 pub fn open_failed(path: &Path, error: &rocksdb::Error) -> Error {
     let message = format!("{}: {error}", path.display());
-    // RocksDB takes any failure to open CURRENT for an invalid option, also a damaged encryption header.
+    // RocksDB reports any failure to open CURRENT as an invalid option, even a damaged encryption header.
     let has_corrupt_cause = message.contains("incompatible with filesystem: Corruption");
     match error.kind() == rocksdb::ErrorKind::Corruption || has_corrupt_cause {
         true => Error::Corrupt(format!("{}. {WHAT_TO_DO}", message.trim_end_matches('.'))),

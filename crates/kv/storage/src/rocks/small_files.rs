@@ -11,7 +11,7 @@ use super::engine::Inner;
 use super::options::family_name;
 use crate::Family;
 
-/// The small files that are left as they are.
+/// Up to this many small files are tolerated.
 pub(super) const SMALL_FILES_MAX: usize = 1024;
 /// A quarter of the size of the files that compactions write.
 const SMALL_BYTES: usize = 16 << 20;

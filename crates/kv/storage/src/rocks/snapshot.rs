@@ -1,4 +1,4 @@
-//! Reads at a point in time.
+//! Snapshots of the database, and their iterators.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ const CACHED_BYTES_MAX: usize = 64 << 10;
 // The `'static` lifetimes never leave this struct: the iterator and the snapshot borrow from the database that `inner`
 // keeps alive. The fields are dropped in order: iterator, snapshot, database.
 pub(super) struct RocksSnapshot {
-    /// The cursor of all look-ups in [`Family::Data`], made with the first.
+    /// The cursor for all lookups in [`Family::Data`], created by the first one.
     versions: Mutex<Option<VersionCursor>>,
     /// For point reads.
     options: ReadOptions,

@@ -5,7 +5,7 @@
 //! No recovery mode distinguishes the two, so we number the batches:
 //!
 //! ```text
-//!   each logged batch    has its number with it, in the default family, which holds nothing else
+//!   each logged batch    stores its number in the default family, which holds nothing else
 //!   each sync            writes the number of the last batch that it covers into data/SYNCED
 //! ```
 //!
@@ -33,9 +33,9 @@ use crate::{Result, RocksOptions};
 
 pub const FILE: &str = "SYNCED";
 const NUMBER: &[u8] = b"n";
-/// What stands before the number at the end of a write batch: a value, its key, the length of the number.
+/// The bytes before the number at the end of a write batch: the tag of a put, its key, and the length of the number.
 const BEFORE_NUMBER: &[u8] = &[1, 1, b'n', 8];
-/// What a write batch begins with: its sequence number, and how many entries follow.
+/// The length of a write batch's header, which has its sequence number and its count of entries.
 const BATCH_HEAD: usize = 12;
 
 /// Fails if the WAL lacks synced batches, unless the loss `is_accepted`. A torn tail is removed before RocksDB reads
@@ -64,13 +64,13 @@ pub fn check(directory: &StoreDirectory, options: &RocksOptions, is_accepted: bo
 
 pub const TOO_SHORT: &str = "its log ends too early";
 
-/// Numbers logged batches, and keeps the file.
+/// Numbers the logged batches, and maintains the file `SYNCED`.
 pub struct Synced {
     /// Held while a batch is written, so that the WAL has the batches in numerical order.
     writing: Mutex<()>,
     written: AtomicU64,
     mark: Mutex<Mark>,
-    /// The file is to go to the disk.
+    /// True if the next sync must start the writeback of the file.
     is_due: AtomicBool,
 }
 
@@ -80,7 +80,7 @@ struct Mark {
 }
 
 impl Synced {
-    /// Goes on behind the last batch that is there.
+    /// Continues the numbering after the last batch in the database.
     pub fn begin(data: &Path, db: &DB) -> Result<Synced> {
         let written = last_number(db).map_err(|error| open_failed(data, &error))?;
         let mark = Mark::open(data, written);
@@ -93,7 +93,7 @@ impl Synced {
         })
     }
 
-    /// Is a batch missing that was synced?
+    /// True if a synced batch is missing.
     pub fn lacks_something(&self) -> bool {
         self.written() < self.mark.lock().number
     }
@@ -119,12 +119,12 @@ impl Synced {
         Ok(())
     }
 
-    /// The number of the last batch that a sync covers which begins now.
+    /// The number of the last written batch, which a sync that begins now will cover.
     pub fn written(&self) -> u64 {
         self.written.load(Ordering::Acquire)
     }
 
-    /// Everything up to that batch has been synced.
+    /// Records that all batches up to `number` are synced.
     pub fn reached(&self, number: u64) -> io::Result<()> {
         let mut mark = self.mark.lock();
         if number > mark.number {
@@ -136,14 +136,14 @@ impl Synced {
         Ok(())
     }
 
-    /// About once a second.
+    /// Makes the next sync start the writeback of the file. Call it about once a second.
     pub fn write_the_file_back_soon(&self) {
         self.is_due.store(true, Ordering::Relaxed);
     }
 }
 
 impl Mark {
-    /// A store that has none yet gets one, durable when this returns.
+    /// Opens the file. If the store has none yet, it is created durably.
     fn open(data: &Path, written: u64) -> io::Result<Mark> {
         if let Some(number) = read_mark(data) {
             let file = File::options().write(true).open(data.join(FILE))?;
@@ -206,11 +206,11 @@ fn last_number_in_tables(directory: &StoreDirectory, options: &RocksOptions) -> 
     let mut options = database_options(options);
     // RocksDB may misread a damaged WAL or loop on it, so it is pointed at a directory without one.
     options.set_wal_dir(directory.path());
-    // Of the other families nothing is read.
+    // The other families are not read.
     let db = DB::open_cf_for_read_only(&options, &data, [DEFAULT_COLUMN_FAMILY_NAME], false);
     match db.and_then(|db| last_number(&db)) {
         Ok(number) => Ok(number),
-        // It misses a log that was closed, and that has more than tables have.
+        // A closed WAL file is missing, and it had more than the SST files have.
         Err(error) if error.to_string().contains("Missing WAL") => Ok(0),
         Err(error) => Err(open_failed(&data, &error)),
     }

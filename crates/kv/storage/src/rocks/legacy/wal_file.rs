@@ -5,9 +5,9 @@
 //! (`db/log_reader.cc`, as of 11.8).
 //!
 //! ```text
-//!   file       blocks of 32 KiB; where less than a head has room at their end, zeros
+//!   file       blocks of 32 KiB, padded with zeros where no header fits
 //!   fragment   masked CRC-32C of all that follows the length (4), length of the data (2), kind (1), data
-//!   record     one fragment, or a first, middle ones and a last: a write batch
+//!   record     a write batch: one full fragment, or a first, any middle and a last one
 //! ```
 
 use std::fmt;
@@ -81,7 +81,7 @@ fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
 fn read_file(path: &Path, see: &mut dyn FnMut(&[u8])) -> io::Result<Option<u64>> {
     let file = File::open(path)?;
     let (mut block, mut record) = (Vec::new(), Vec::new());
-    // Where the record begins of which the last fragment has not come yet.
+    // The start of the record whose last fragment has not been read yet.
     let mut open_since = None;
     let mut block_at = 0;
     loop {
@@ -116,7 +116,7 @@ fn read_file(path: &Path, see: &mut dyn FnMut(&[u8])) -> io::Result<Option<u64>>
     }
 }
 
-/// The one that `bytes` begin with, if it is whole.
+/// The kind and the data of the fragment at the start of `bytes`, if it is intact.
 fn fragment(bytes: &[u8]) -> Option<(u8, &[u8])> {
     let &[a, b, c, d, low, high, kind] = bytes.first_chunk::<HEAD>()?;
     let end = HEAD + usize::from(u16::from_le_bytes([low, high]));
@@ -124,7 +124,7 @@ fn fragment(bytes: &[u8]) -> Option<(u8, &[u8])> {
     (sum == u32::from_le_bytes([a, b, c, d])).then_some((kind, &bytes[HEAD..end]))
 }
 
-/// Eight bytes at a time: a log may be some hundred megabytes long.
+/// CRC-32C, eight bytes at a time, because a log may have hundreds of megabytes.
 fn crc32c(bytes: &[u8]) -> u32 {
     let mut sum = u32::MAX;
     let mut eights = bytes.chunks_exact(8);
@@ -139,7 +139,7 @@ fn crc32c(bytes: &[u8]) -> u32 {
     !sum
 }
 
-/// What a byte adds that so many others follow.
+/// Table `n` has the contribution of a byte that `n` more bytes follow.
 static TABLES: [[u32; 256]; 8] = tables();
 
 const fn tables() -> [[u32; 256]; 8] {
