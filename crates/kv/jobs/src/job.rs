@@ -5,7 +5,8 @@ use sqlstate::SqlError;
 
 use crate::retry::Retries;
 
-/// Every node polls the records, and a role chooses the text of its statements and errors.
+/// The size limit of a text in a record. Every node polls the records, and users control the text of statements and
+/// errors.
 const TEXT_BYTES_MAX: usize = 8192;
 
 /// Times are Unix milliseconds of the oracle's clock.
@@ -58,7 +59,8 @@ pub struct Job {
     /// The runs in a row that ended with the death of their node, without a new checkpoint.
     #[prost(uint32, tag = "20")]
     pub crashes: u32,
-    /// It has failed, and that was not [dismissed](crate::Jobs::dismiss). Failures under older releases count as dismissed.
+    /// True if it has failed, and the failure was not [dismissed](crate::Jobs::dismiss). Failures under older releases
+    /// count as dismissed.
     #[prost(bool, tag = "30")]
     pub needs_attention: bool,
     #[prost(message, optional, boxed, tag = "31")]
@@ -198,7 +200,7 @@ impl From<JobError> for SqlError {
     }
 }
 
-/// The text as a record holds it: a long one loses its middle.
+/// Shortens a long text for a record, by removing its middle.
 pub fn abridged(text: &str) -> String {
     if text.len() <= TEXT_BYTES_MAX {
         return text.to_owned();

@@ -2,7 +2,7 @@
 
 use sqlstate::SqlError;
 
-/// A series of retries ends after this long without one, and is persistent once it has lasted this long.
+/// A series of retries ends after this long without a retry. One that has lasted this long counts as persistent.
 const SERIES_MS: u64 = 30_000;
 
 /// A series of transient errors, between which a job stored no checkpoint.
@@ -12,7 +12,7 @@ pub struct Retries {
     pub first_ms: u64,
     #[prost(uint64, tag = "2")]
     pub last_ms: u64,
-    /// Of the last error.
+    /// The SQLSTATE of the last error.
     #[prost(string, tag = "3")]
     pub sqlstate: String,
 }

@@ -1,8 +1,8 @@
 //! The task on each node that adopts jobs and runs them.
 //!
-//! A job that kills its node would kill each node that adopts it. So a runner that takes over an expired lease counts a crash,
-//! and pauses the job at [`CRASHES_MAX`]. The count restarts when a run proves harmless: it stores a checkpoint, lasts for
-//! [`PROBATION`], or loses its lease on a node that lives on.
+//! A job that kills its node would kill each node that adopts it. So a runner that takes over an expired lease counts a
+//! crash, and pauses the job at [`CRASHES_MAX`]. The count restarts when a run proves harmless: it stores a checkpoint,
+//! lasts for [`PROBATION`], or loses its lease on a node that stays up.
 //!
 //! The other jobs of the node count the same crashes. So a node gives only one job at a time its last attempt.
 
@@ -231,7 +231,7 @@ async fn quarantine(mut update: JobUpdate) -> SqlResult<()> {
     Ok(())
 }
 
-/// Fails with a transient error, and returns any other.
+/// Returns a transient error as `Err`, and a permanent one as `Ok(Some)`.
 fn permanent_error(outcome: SqlResult<()>) -> SqlResult<Option<SqlError>> {
     match outcome {
         Err(error) if is_transient(&error) => Err(error),

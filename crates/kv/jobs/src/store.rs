@@ -88,7 +88,7 @@ impl Jobs {
         Ok(())
     }
 
-    /// Runs a transaction again for as long as it fails with a conflict, up to a limit.
+    /// Retries a transaction while it fails with a conflict, up to a limit.
     pub async fn retry<T, F: Future<Output = SqlResult<T>>>(&self, attempt: impl Fn() -> F) -> SqlResult<T> {
         use sqlstate::{DEADLOCK_DETECTED, SERIALIZATION_FAILURE};
         let may_pass = |error: &SqlError| matches!(error.state(), SERIALIZATION_FAILURE | DEADLOCK_DETECTED);

@@ -65,7 +65,7 @@ impl Counter {
         let env = fake::env();
         let cluster = fake::Fake::new(env.clone(), 1, []);
         let (clock, oracle) = (env.clone(), cluster.oracle());
-        // Leases expire by the time of timestamps, which the fake only counts.
+        // Leases expire by the physical time in timestamps, which the fake oracle does not advance by itself.
         env.spawn("clock", async move {
             loop {
                 oracle.advance_to(Timestamp::new(clock.now().0 / 1_000_000, 0));
