@@ -119,7 +119,7 @@ impl Budget {
     }
 }
 
-/// Bytes taken from a [`Budget`], given back when dropped.
+/// Bytes reserved from a [`Budget`], which are released on drop.
 #[derive(Debug)]
 pub struct Reservation {
     budget: Budget,

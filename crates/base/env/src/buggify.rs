@@ -86,7 +86,7 @@ macro_rules! hesitate {
     };
 }
 
-/// An instant at which simulations may strike.
+/// Marks an instant at which a simulation may inject a fault.
 #[macro_export]
 macro_rules! moment {
     ($env:expr, $name:literal) => {{
@@ -136,7 +136,7 @@ impl MomentPlace {
     }
 }
 
-/// How often each rare choice was made in this process.
+/// How often each `buggify!` point has taken its rare branch in this process.
 pub fn buggified() -> Vec<(&'static str, u64)> {
     BUGGIFIED.iter().zip(&TAKEN).map(|(name, count)| (*name, count.load(Ordering::Relaxed))).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-/// A cache, or a way to read ahead.
+/// A cache or a read-ahead that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caching {
     BlockCache,
@@ -20,7 +20,7 @@ pub enum Caching {
 }
 
 impl Caching {
-    /// With their names on the command line.
+    /// All of them, each with its name on the command line.
     pub const ALL: [(Caching, &'static str); 12] = [
         (Caching::BlockCache, "block-cache"),
         (Caching::SpanCache, "span-cache"),
@@ -46,14 +46,14 @@ impl FromStr for Caching {
     }
 }
 
-/// All are on by default.
+/// The set of enabled caches and read-aheads. All are on by default.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CacheSwitches {
     off: u16,
 }
 
 impl CacheSwitches {
-    /// The default of a node that has so much memory for caches.
+    /// The default switches for a node with `cache_bytes` of cache memory. With none, the data caches are off.
     pub fn for_memory(cache_bytes: usize) -> CacheSwitches {
         let caches = [Caching::SpanCache, Caching::RowCache, Caching::ColumnCache, Caching::EmptySpans];
         caches.into_iter().filter(|_| cache_bytes == 0).fold(CacheSwitches::default(), CacheSwitches::without)

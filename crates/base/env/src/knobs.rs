@@ -97,15 +97,15 @@ pub struct Knobs {
     pub log_total_bytes: u64,
     /// The bytes of applied data after which the engine is flushed and the log truncated.
     pub flush_bytes: u64,
-    /// Bytes in one part of a snapshot, about.
+    /// The approximate size of one chunk of a snapshot.
     pub snapshot_part_bytes: usize,
     /// The total bytes per second at which a node sends snapshots.
     pub snapshot_rate: Reloadable,
     /// The node offers no higher cluster version, unless that is active already.
     pub cluster_version_max: Reloadable,
-    /// Bytes in one page of a scan's answer.
+    /// The most bytes in one page of a scan.
     pub scan_page_bytes: usize,
-    /// Rows in one page of a scan's answer.
+    /// The most rows in one page of a scan.
     pub scan_page_rows: usize,
     /// A value of this many bytes is stored outside its row.
     pub large_value_bytes: usize,

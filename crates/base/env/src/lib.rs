@@ -1,4 +1,4 @@
-//! # The world outside, as an argument
+//! # Clocks, tasks and randomness, passed as an argument
 //!
 //! No crate below `node` reads a clock, spawns a task, opens a socket or generates randomness directly: they use an
 //! [`Env`]. Production uses [`Os`], which is tokio and the operating system. The simulator uses a seeded host on a

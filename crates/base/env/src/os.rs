@@ -16,11 +16,11 @@ use crate::task_priority::{OF_THREAD, TaskPriority};
 use crate::workers::{low_priority_runtime, supervised};
 use crate::{BoxFuture, Host, Mono, POLL_INTERVAL};
 
-/// Beside one busy thread, this leaves a seventh of the core.
+/// Competing with one busy thread, background work gets a seventh of the core at this niceness.
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICENESS: i32 = 8;
 
-/// Needs a tokio runtime around whatever calls it.
+/// The host of a real process. It must be used within a tokio runtime.
 #[derive(Debug)]
 pub struct Os {
     runtime: tokio::runtime::Handle,
@@ -109,7 +109,8 @@ impl Host for Os {
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        // A new thread inherits the priority of this one, so it must not join the pool of the other runtime.
+        // A new thread inherits the priority of this one, so it must be created in the pool of the runtime with that
+        // priority.
         let runtime = match OF_THREAD.get() {
             TaskPriority::Normal => &self.runtime,
             TaskPriority::Low => low_priority_runtime(),

@@ -1,7 +1,8 @@
 //! Accounting for pinned memory: what a transaction cannot spill, such as its row locks.
 //!
-//! It is charged to the node's [`Budget`], so that everything else spills sooner. Like an operator, it takes at most half of
-//! what is free there. A transaction does not fail for that, but only when all pinned memory exceeds a limit of its own.
+//! It is charged to the node's [`Budget`], so that everything else spills sooner. Like an operator, it takes at most
+//! half of what is free there. An exhausted budget does not fail a transaction. It fails only when the total pinned
+//! memory exceeds a separate limit.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,10 +13,11 @@ use sqlstate::SqlError;
 use crate::sync::Mutex;
 use crate::{Budget, Reservation};
 
-/// An owner of less is never refused.
+/// The granularity of large charges. An owner that holds less is never refused.
 const UNIT_BYTES: usize = 64 << 10;
 
-/// Smaller charges are rounded down to this, so that small transactions share no mutex, and yet many ranges add up.
+/// The granularity of small charges. It lets small transactions avoid the mutex, while the charges of many ranges still
+/// add up.
 const SMALL_UNIT_BYTES: usize = 4 << 10;
 
 /// The pinned memory of a node, which all clones share. The default has no limit.

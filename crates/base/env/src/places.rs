@@ -24,7 +24,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Taken {
     next: u64,
-    /// In the order they came.
+    /// The occupied slots, oldest first.
     by_age: BTreeMap<u64, oneshot::Sender<()>>,
 }
 

@@ -1,8 +1,8 @@
 //! Keeps the threads of low priority from starving.
 //!
-//! Beside a busy thread, the kernel lets one of the idle class wait for a second or more. It may hold a mutex that Raft needs,
-//! and a process without privileges cannot raise its priority again. So if those threads could run for a whole
-//! [`INTERVAL`] but did not, all other tasks pause for a tenth of it. A node with an idle core never pauses.
+//! Competing with a busy thread, the kernel lets one of the idle class wait for a second or more. It may hold a mutex
+//! that Raft needs, and a process without privileges cannot raise its priority again. So if those threads could run for
+//! a whole [`INTERVAL`] but did not, all other tasks pause for a tenth of it. A node with an idle core never pauses.
 #![expect(clippy::disallowed_methods, reason = "this is where the operating system's threads enter")]
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -34,7 +34,7 @@ struct Thread {
 impl Thread {
     fn current() -> Thread {
         let mut clock: libc::clockid_t = 0;
-        // SAFETY: the thread is the running one, and `clock` is a place that the call fills in.
+        // SAFETY: the thread is the running one, and `clock` is valid for the call to write.
         let (id, code) = unsafe { (libc::gettid(), libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock)) };
         assert_eq!(code, 0, "a running thread has a clock");
         Thread { id, clock, used: Duration::ZERO }
@@ -49,7 +49,7 @@ impl Thread {
         (code == 0).then(|| self.used.saturating_sub(before))
     }
 
-    /// False while it waits for anything but a core.
+    /// False while the thread is blocked on anything other than a core.
     fn is_runnable(&self) -> bool {
         let stat = std::fs::read_to_string(format!("/proc/self/task/{}/stat", self.id)).unwrap_or_default();
         stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with('R'))

@@ -20,7 +20,7 @@ use crate::BoxFuture;
 pub enum TaskPriority {
     #[default]
     Normal,
-    /// The task gets the processor time that the others leave.
+    /// The task gets only the processor time that other tasks do not use.
     Low,
 }
 
@@ -82,7 +82,7 @@ pub fn urgent<'a, T: Send + 'a>(mut work: BoxFuture<'a, T>) -> BoxFuture<'a, T> 
             IS_URGENT.set(true);
             return Poll::Pending;
         };
-        // What follows the work must not run on this thread.
+        // The code after the urgent work must not run on this thread.
         output = Some(done);
         end_poll(cx)
     }))

@@ -1,9 +1,9 @@
 //! The threads of a node's runtime, and how they stay available while a statement computes.
 //!
 //! Statements share tokio's workers with sockets, timers, Raft connections and the oracle, which saves a thread switch
-//! for each request. A task that computes for [`POLL_TIME_MAX`] without yielding keeps its thread, but gives up the role of
-//! worker: another thread takes over its queue and the sockets. The checkpoints of `interrupt` drive this, so no list of
-//! slow functions exists.
+//! for each request. A task that computes for [`POLL_TIME_MAX`] without yielding keeps its thread, but stops being a
+//! worker: another thread takes over its queue and the sockets. The checkpoints of `interrupt` drive this, so no list
+//! of slow functions exists.
 #![expect(clippy::disallowed_methods, reason = "this is where the operating system's threads enter")]
 
 use std::cell::Cell;
@@ -70,8 +70,8 @@ pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
     start_runtime(&mut Builder::new_multi_thread(), sessions, TaskPriority::Normal)
 }
 
-/// It starts with its first task. It leaves one core alone, because priorities count neither against other control groups
-/// nor against a container's quota.
+/// The runtime for tasks of low priority, which starts with its first task. It leaves one core unused, because
+/// priorities have no effect across control groups or on a container's quota.
 pub(crate) fn low_priority_runtime() -> &'static Handle {
     static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -212,9 +212,9 @@ impl Worker for TokioWorker {
     }
 }
 
-/// `block_in_place` offers the worker to another thread, and takes it back only if none has accepted. Tokio does not tell
-/// which happened, so the offer is repeated. Long polls also pause in turn, so that together they take
-/// about as many cores as there are workers.
+/// Hands this thread's worker to another thread. `block_in_place` offers it, and takes it back only if no thread has
+/// accepted. Tokio does not say which happened, so the offer is repeated. Long polls also pause in turn, so that
+/// together they use about as many cores as there are workers.
 fn step_aside(periods: u32) {
     let workers = Handle::current().metrics().num_workers() as u32;
     let turns_of_others = POLL_TIME_MAX * long_polls().load(Relaxed).saturating_sub(workers) / workers;
@@ -222,8 +222,8 @@ fn step_aside(periods: u32) {
     block_in_place(|| std::thread::sleep(turns_of_others.clamp(handover, PAUSE_MAX)));
 }
 
-/// Covers a worker that is stuck without checkpoints, as in a disk read. If it was the one that waited for sockets and
-/// timers, the others stay parked and none does (tokio issue 4730). An empty task wakes one. It runs until the process ends.
+/// Wakes a parked worker periodically, until the process ends. The worker that polls sockets and timers may be stuck
+/// without checkpoints, as in a disk read, and the others would then stay parked (tokio issue 4730).
 fn wake_parked_workers(runtime: &Handle) {
     let metrics = runtime.metrics();
     let mut counts = vec![0; metrics.num_workers()];

@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A power of two. Twice the number of cores leaves room for the threads that are not workers of the runtime.
+/// The count of parts, a power of two. Twice the number of cores allows for the threads that are not workers of the
+/// runtime.
 static PARTS: LazyLock<usize> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     (2 * cores).next_power_of_two().clamp(4, 128)
