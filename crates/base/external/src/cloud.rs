@@ -26,7 +26,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
 const RETRIES_MAX: usize = if cfg!(test) { 0 } else { 100 };
 
-/// Percent-encoding may triple it, and the HTTP client panics at 64 KiB.
+/// The longest URL. Percent-encoding may triple its length, and the HTTP client panics at 64 KiB.
 const URL_BYTES_MAX: usize = 16 << 10;
 
 /// The parameters of S3's server-side encryption.
@@ -170,7 +170,8 @@ fn is_service_account_key(text: &str) -> bool {
     key.get("gcs_base_url").is_none_or(|endpoint| endpoint.is_null() || endpoint.as_str().is_some_and(is_http))
 }
 
-/// The library uses an endpoint as it is written, so it must not need the repairs that `Url` makes.
+/// True for a valid HTTP endpoint. The library uses it as it is written, so it must not need the normalization that
+/// `Url` does.
 fn is_http(endpoint: &str) -> bool {
     let Some((scheme, rest)) = endpoint.split_once("://") else { return false };
     let host = rest.split('/').next().unwrap_or_default();

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 
 use sqlstate::SqlError;
 
-/// The detail of an error that [`is_outage`].
+/// The detail of an error for which [`is_outage`] is true.
 const UNAVAILABLE: &str = "The storage is unavailable.";
 
 /// The codes of temporary errors that S3 may send without a status of 500 or above.
@@ -39,7 +39,7 @@ fn is_temporary(text: &str) -> bool {
         || TEMPORARY_CODES.iter().any(|code| text.contains(code))
 }
 
-/// The most specific description: the operating system's, that of an XML error response, or else all there is.
+/// The most specific description: the operating system's, that of an XML error response, or else the full text.
 pub(crate) fn cause(error: &object_store::Error) -> String {
     if let Some(io_error) = io_error(error) {
         return io_error.to_string();

@@ -7,7 +7,7 @@ use sqlstate::SqlResult;
 use crate::directory::ExternalDir;
 use crate::store::invalid_url;
 
-/// It is a connector, because new client options would replace those from the node's environment.
+/// An HTTP connector that trusts these CAs. New client options would instead replace those from the node's environment.
 #[derive(Debug, Default)]
 pub(crate) struct PrivateCas(Vec<Certificate>);
 
