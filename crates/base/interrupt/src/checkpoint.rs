@@ -12,7 +12,7 @@ use crate::thread::{Cancellation, THREAD, Thread};
 /// A step is about a nanosecond of work, such as reading one byte.
 const STEPS_PER_EXAMINATION: usize = 1 << 16;
 
-/// The stack is thus examined every 256 levels of a recursion.
+/// The steps that one checkpoint counts for. The stack is thus examined every 256 levels of a recursion.
 const STEPS_PER_CHECKPOINT: usize = 256;
 
 /// The slowest linear functions need some tens of milliseconds for an input of this size.
@@ -56,7 +56,7 @@ fn examine(thread: &Thread) {
     let outcome = match thread.scope.get() {
         Some(_) if time > REQUEST_TIME_MAX && !thread.runs_statement() => Err(too_slow()),
         Some(of_scope) => check().and_then(|()| of_statement()).and_then(|()| call(of_scope)),
-        // These end the session, where going on would end the process or never end.
+        // Outside a scope, these errors end the session. Continuing would crash the process, or never finish.
         None if thread.used_stack_bytes() > thread.stack_bytes.get() / 4 * 3 => Err(too_deep()),
         None if memory::is_runaway(thread) => Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")),
         None if time > UNSCOPED_TIME_MAX => of_statement(),
@@ -147,8 +147,9 @@ fn interruption(payload: Box<dyn Any + Send>) -> SqlError {
     *payload.downcast::<SqlError>().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// A [`scope`] for work on `input_bytes` of data. If that is much, the work runs off the runtime's worker from its start,
-/// and only if the process has memory for two copies. So work of linear cost needs no checkpoints of its own.
+/// A [`scope`] for work on `input_bytes` of data. If the input is large, the work runs off the runtime's worker from
+/// its start, and only if the process has memory for two copies. So work of linear cost needs no checkpoints of its
+/// own.
 #[inline]
 pub fn process<T>(
     input_bytes: usize,

@@ -3,9 +3,9 @@
 //! * **A statement's computed bytes** rise with each allocation in a scope, and fall with everything that its task frees,
 //!   down to zero. They are a lower bound of the values, syntax trees and plans that it holds. Caches that it fills and
 //!   messages that it sends are made outside scopes, and do not count.
-//! * **The process's heap** is exact but for 64 KiB a thread. At its limit, each statement fails that has allocated a MiB
-//!   more than it has freed. Those with large computed values fail first. While the heap stays beyond the limit, the statements
-//!   of a session count together, so that many small ones cannot fill it either.
+//! * **The process's heap** is exact to within 64 KiB per thread. At its limit, a statement fails if it has allocated a
+//!   MiB more than it has freed. Those with large computed values fail first. While the heap stays beyond the limit,
+//!   the statements of a session count together, so that many small ones cannot fill it either.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,7 +19,7 @@ use crate::thread::{THREAD, Thread};
 /// many statements.
 pub const VALUE_BYTES_MAX: usize = 256 << 20;
 
-/// A statement may always have this much, so that an operator can still find and end the others.
+/// A statement may always use this much, so that an operator can still find and cancel the others.
 const SMALL_BYTES: usize = 1 << 20;
 
 static HEAP_BYTES: AtomicIsize = AtomicIsize::new(0);
@@ -116,7 +116,7 @@ pub fn heap_limit() -> usize {
     HEAP_BYTES_MAX.load(Relaxed)
 }
 
-/// True if the heap is near its limit. What outlives a statement must then not grow.
+/// True if the heap is near its limit. State that outlives a statement must then not grow.
 pub fn is_memory_scarce() -> bool {
     heap_bytes() > HEAP_BYTES_MAX.load(Relaxed) / 8 * 7
 }

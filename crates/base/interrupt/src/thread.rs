@@ -39,7 +39,7 @@ pub(crate) struct Thread {
     /// The fields of the running task's account.
     pub computed_bytes: Cell<usize>,
     pub computed_bytes_max: Cell<usize>,
-    /// The thread's net bytes at which the running statement would have allocated nothing.
+    /// The thread's net bytes, less those of the running statement.
     pub origin_bytes: Cell<isize>,
     /// The thread's net bytes when the running poll began.
     pub poll_origin_bytes: Cell<isize>,
