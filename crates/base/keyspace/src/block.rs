@@ -26,7 +26,7 @@ fn number(word: Word) -> usize {
     u32::from_le_bytes(word) as usize
 }
 
-/// At least one entry. It is cheap to clone.
+/// A block of at least one entry. It is cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Block {
     bytes: Bytes,

@@ -1,4 +1,5 @@
-//! The storage ids of branches. They have a length of their own, so the first byte of a key tells whether it may be inherited.
+//! The storage ids of branches. Their encoding has a distinct length, so the first byte of a key shows whether it may
+//! be inherited.
 
 use crate::encoding::take_uint;
 use crate::{IndexId, TableId, Timestamp};

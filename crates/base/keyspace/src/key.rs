@@ -27,11 +27,11 @@ enum Repr {
     Shared(Bytes),
 }
 
-/// The most that keeps a key as small as a [`Bytes`].
+/// The longest inline key with which a `Key` is still no larger than a [`Bytes`].
 const INLINE_MAX: usize = 23;
 
 impl Key {
-    /// Not above any key.
+    /// The empty key, which is at or below every key.
     pub const MIN: Key = Key(Repr::Inline { len: 0, bytes: [0; INLINE_MAX] });
     /// Above every key (keys begin with a length byte of at most 8).
     pub const MAX: Key = {
@@ -101,7 +101,7 @@ impl AsRef<[u8]> for Key {
     }
 }
 
-// A key orders, compares and hashes like its bytes, as Borrow demands.
+// A key orders, compares and hashes like its bytes, as `Borrow` requires.
 impl Borrow<[u8]> for Key {
     #[inline]
     fn borrow(&self) -> &[u8] {
@@ -148,7 +148,7 @@ fn word_at(bytes: &[u8], offset: usize) -> u64 {
     u64::from_be_bytes(*bytes[offset..].first_chunk().expect("the word is within the key"))
 }
 
-/// The order of slices. Keys mostly differ within a few words, which take less time than a call of `memcmp`.
+/// Compares like slices. Keys mostly differ within a few words, and comparing those is faster than a call of `memcmp`.
 #[inline]
 pub fn compare_keys(a: &[u8], b: &[u8]) -> Ordering {
     let Some(last) = a.len().min(b.len()).checked_sub(WORD) else { return a.iter().cmp(b) };
@@ -156,7 +156,7 @@ pub fn compare_keys(a: &[u8], b: &[u8]) -> Ordering {
     while offset < last && word_at(a, offset) == word_at(b, offset) {
         offset += WORD;
     }
-    // The last word may overlap equal ones.
+    // The last word may overlap bytes that are already known to be equal.
     let offset = offset.min(last);
     word_at(a, offset).cmp(&word_at(b, offset)).then(a.len().cmp(&b.len()))
 }
@@ -224,7 +224,7 @@ impl fmt::Debug for Key {
     }
 }
 
-/// The keys from `start` (in) to `end` (out).
+/// The keys from `start` (inclusive) to `end` (exclusive).
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span {
     pub start: Key,

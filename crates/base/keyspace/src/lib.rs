@@ -1,7 +1,7 @@
 //! # Ids, timestamps, keys and spans
 //!
-//! A key is a byte string whose order is the order of what it stands for. All keys of user data and of
-//! the catalog have one layout:
+//! A key is a byte string that sorts like the values that it encodes. All keys of user data and of the catalog have one
+//! layout:
 //!
 //! ```text
 //! uint(table) uint(index) column column …        table = storage id, never reused
@@ -12,7 +12,7 @@
 //!
 //! * **Prefix-free**: no key is a proper prefix of another, because each part is self-delimiting and all keys of an
 //!   index have the same count of parts. So `mvcc` can append a timestamp to a key and keep its versions adjacent.
-//! * **Not empty**: the empty key is only ever a bound, the start of everything.
+//! * **Not empty**: the empty key is only ever a bound, the start of the key space.
 
 mod block;
 pub mod branch;
@@ -38,7 +38,7 @@ pub use timestamp::{Timestamp, TxnId};
 /// Storage ids below this belong to the catalog and live in the system range, which is never split.
 pub const FIRST_USER_TABLE: TableId = TableId(1000);
 
-/// The range that holds the catalog, settings, node registry and the oracle's window.
+/// The range that holds the catalog, the settings, the node registry and the oracle's bound.
 pub const SYSTEM_RANGE: RangeId = RangeId(1);
 
 /// The longest key at which a range may begin. Range descriptors hold their bounds, and heartbeats carry descriptors.

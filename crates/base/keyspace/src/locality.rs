@@ -13,7 +13,7 @@ pub struct Locality {
     pub tiers: Vec<(String, String)>,
 }
 
-/// One condition that a node meets or does not.
+/// One condition on the locality of a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Constraint {
     pub key: String,
@@ -22,7 +22,7 @@ pub struct Constraint {
     pub prohibited: bool,
 }
 
-/// Conditions that a node has to meet all together.
+/// A set of conditions, all of which a node must meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Constraints {
     pub all: Vec<Constraint>,
@@ -40,7 +40,7 @@ pub struct PlacementRules {
 }
 
 impl Locality {
-    /// More tiers than anybody needs.
+    /// The most tiers in a locality.
     pub const TIERS_MAX: usize = 8;
 }
 

@@ -7,7 +7,7 @@ const IS_LOCKED: u8 = 8;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PackedWrite<'a> {
-    /// `None` deletes.
+    /// `None` for a deletion.
     pub value: Option<&'a [u8]>,
     /// The row is deleted, or a column of one of its keys changes.
     pub changes_key: bool,

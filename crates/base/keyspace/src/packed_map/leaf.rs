@@ -15,7 +15,7 @@ pub(super) struct Leaf<V> {
     ends: Vec<u32>,
     /// The position of each key's value in `values`.
     codes: Vec<u8>,
-    /// Some may no longer be used.
+    /// The distinct values, some of which may no longer be used.
     values: Vec<V>,
 }
 
