@@ -40,7 +40,8 @@ impl Throttle {
         }
     }
 
-    /// After a failure a success waits too. Otherwise a client could take silence for a failure, and not wait.
+    /// After a failure, a success is delayed too. Otherwise a client could treat any delay as a failure, and not wait
+    /// for it.
     pub(crate) fn record(&self, address: Option<IpAddr>, user: &str, is_success: bool) -> Duration {
         let (now, key) = (self.env.now(), (address, sha256(user.as_bytes())));
         let is_recent = |failures: &Failures| now.since(failures.last) < MEMORY;
