@@ -55,7 +55,8 @@ pub struct SqlFailure {
     pub range: Option<RangeId>,
     /// What the server may retry, as long as it has sent no results.
     pub retry: Retry,
-    /// It has ended a function that had written, so the statement must fail even if it does not need the function's result.
+    /// True if the error has ended a function that had written. The statement must then fail, even if it does not need
+    /// the function's result.
     pub needs_rollback: bool,
 }
 
