@@ -63,8 +63,8 @@ enum SeatDisk {
 }
 
 impl Cluster {
-    /// One node that makes the cluster, the others joining it; returns when each can serve clients and, from three
-    /// nodes on, every range has three voters. Call it inside a tokio runtime.
+    /// Starts one node that creates the cluster, and the others, which join it. Returns when each can serve clients
+    /// and, with three or more nodes, every range has three voters. Call it inside a tokio runtime.
     pub async fn start(options: ClusterOptions) -> Result<Cluster, NodeError> {
         Cluster::start_on(Arc::new(Os::new()), options).await
     }
@@ -118,7 +118,7 @@ impl Cluster {
         self.locality = locality;
     }
 
-    /// Sets where the `file:` URLs of the nodes that are started from now on lead.
+    /// Sets the external directory of the nodes that are started from now on.
     pub fn set_external_dir(&mut self, external_dir: ExternalDir) {
         self.external_dir = Some(external_dir);
     }
@@ -137,7 +137,7 @@ impl Cluster {
         self.seats[index].node.as_ref().expect("the node is running")
     }
 
-    /// The nodes that run.
+    /// The running nodes.
     pub fn running(&self) -> impl Iterator<Item = &Node> {
         self.seats.iter().filter_map(|seat| seat.node.as_ref())
     }
@@ -211,7 +211,7 @@ impl Cluster {
         let formation = if seeds.is_empty() { Formation::Alone } else { Formation::Join(seeds) };
         let (locality, versions, external_dir) = (self.locality.clone(), self.versions, self.external_dir.clone());
         let config = NodeConfig { addresses, locality, formation, versions, external_dir, ..NodeConfig::default() };
-        // Metrics are each node's own.
+        // Each node has its own metrics.
         let env = Env::new(self.host.clone(), self.options.knobs.clone());
         let transport: Arc<dyn Transport> = self.network.endpoint(&seat.address);
         let node = Node::start(config, env, engine, home, transport).await?;
@@ -248,7 +248,7 @@ impl Cluster {
                     let opened = StoreDirectory::open(folder)
                         .and_then(|directory| RocksEngine::open(directory, &RocksOptions::default()));
                     match opened {
-                        // Tasks of the node that was here may still hold the directory.
+                        // Tasks of the previous node may still hold the directory.
                         Err(storage::Error::Unusable(_)) if tries < 100 => {
                             tries += 1;
                             self.env.sleep(Duration::from_millis(20)).await;

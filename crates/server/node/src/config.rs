@@ -15,7 +15,7 @@ use crate::memory::MemoryPlan;
 pub struct NodeConfig {
     /// Where others reach this node.
     pub addresses: Addresses,
-    /// Where this node is: replicas of a range go to different localities.
+    /// The node's locality. The replicas of a range are spread over different localities.
     pub locality: Locality,
     pub formation: Formation,
     /// How long a process without a cluster looks for one before it exits.
@@ -43,7 +43,7 @@ pub struct NodeConfig {
     pub store_keys: Option<StoreKeys>,
 }
 
-/// As others see them: `host:port`.
+/// The addresses at which others reach a node, as `host:port`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Addresses {
     pub rpc: String,
@@ -54,11 +54,11 @@ pub struct Addresses {
 /// What a process does with an empty directory. A directory that belongs to a cluster ignores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Formation {
-    /// Makes a cluster of one node.
+    /// Creates a cluster of one node.
     Alone,
     /// Joins through one of these addresses.
     Join(Vec<String>),
-    /// All of these (our own address among them) are started with the same list and make one cluster.
+    /// Forms one cluster with these nodes, which include this one and are all started with the same list.
     Together(Vec<String>),
 }
 

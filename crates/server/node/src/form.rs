@@ -1,8 +1,9 @@
 //! # How a process becomes a node
 //!
-//! A directory that belongs to a cluster decides everything; flags matter only for an empty one:
+//! A data directory that already belongs to a cluster determines the node's identity. The flags matter only for an
+//! empty one:
 //!
-//! * **Alone**: it makes a cluster of one. Nothing else is needed, ever: the cluster can grow later.
+//! * **Alone**: it creates a cluster of one node, which can grow later.
 //! * **Join**: it asks the addresses in turn until one admits it. Its store token, which is generated once and
 //!   persisted first, makes the request idempotent at one address.
 //! * **Together**: several processes start at once with the same list of addresses. The one with the first address
@@ -143,7 +144,7 @@ pub fn settle(home: &dyn Home, place: &Place) -> Result<(), NodeError> {
     Ok(home.set_identity(Identity { member: Some(member), ..identity })?)
 }
 
-/// The node that makes a cluster is its first.
+/// The id of the node that creates a cluster.
 const FOUNDER: NodeId = NodeId(1);
 
 struct Discovery<'a> {
@@ -170,8 +171,7 @@ struct Responder {
 }
 
 impl Discovery<'_> {
-    /// The cluster is named after the token of its founder, so that a founding that was interrupted goes on
-    /// as the same one.
+    /// The cluster id is the founder's token, so that an interrupted creation continues with the same id.
     fn found(&self) -> Place {
         tracing::info!(cluster = format!("{:x}", self.token), "creating a new cluster");
         Place { cluster: self.token, node: FOUNDER, nodes: Vec::new(), founder: true }
@@ -201,10 +201,10 @@ impl Discovery<'_> {
         }
     }
 
-    /// A place, or why there is none yet.
+    /// Asks the node at `address` to admit this process. The inner error says why it has not yet.
     ///
     /// # Errors
-    /// The cluster will never take this process.
+    /// The cluster will never admit this process.
     async fn ask_to_join(&self, address: &str) -> Result<Result<Place, String>, NodeError> {
         let addresses = &self.config.addresses;
         let request = JoinRequest {
@@ -215,7 +215,7 @@ impl Discovery<'_> {
             http_address: addresses.http.clone(),
             versions: self.config.versions,
         };
-        // The seed passes it on to the leader, which may have to be elected.
+        // The seed forwards the request to the leader, which may have to be elected first.
         let limit = self.env.knobs().range_unavailable;
         let answer = self.env.timeout(limit, self.transport.ask(address, ClusterRequest::Join(request))).await;
         Ok(match answer {

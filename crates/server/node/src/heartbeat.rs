@@ -36,7 +36,7 @@ pub struct Heartbeat {
     pub engine: Arc<dyn Engine>,
     pub contact: Arc<Contact>,
     pub txn: txn::TxnClient,
-    /// Its exported snapshots and listeners read outside transactions.
+    /// The SQL server, whose exported snapshots and listeners read outside transactions.
     pub sql: Arc<sql::session::Server>,
 }
 
@@ -64,7 +64,7 @@ impl Contact {
         Contact { version: AtomicU32::new(version), ..Contact::default() }
     }
 
-    /// When the leader last answered.
+    /// When the leader last responded.
     pub fn last(&self) -> Option<Mono> {
         *self.last.lock()
     }
@@ -74,12 +74,13 @@ impl Contact {
         self.last().is_none_or(|last| env.now().since(last) >= 2 * env.knobs().node_heartbeat)
     }
 
-    /// The leader has answered a request.
+    /// Records a response of the leader.
     pub fn note_response(&self, now: Mono) {
         *self.last.lock() = Some(now);
     }
 
-    /// Waits for a heartbeat that ends so long a silence that the node may have counted as dead. Only one task may call it.
+    /// Waits for the first heartbeat after a silence so long that the node may have counted as dead. Only one task may
+    /// call it.
     pub async fn until_restored(&self) {
         self.restored.notified().await;
     }
@@ -312,7 +313,7 @@ impl Heartbeat {
                 self.store.learn_low_disks(nodes.iter().map(|(node, _)| *node).collect());
                 *self.contact.low_disks.lock() = nodes;
             }
-            // As for localities.
+            // A leader of an older release never accepts this.
             Ok(_) | Err(_) => {
                 told.is_low = free_bytes.is_some();
                 told.beats_left = told.failures.min(TOLD_AGAIN);
@@ -339,7 +340,7 @@ impl Heartbeat {
                 self.store.learn_cluster_version(version);
                 self.contact.version.store(version, Ordering::Relaxed);
             }
-            // The log loop meets the same disk and stops the node.
+            // The log loop will hit the same disk error, and stop the node.
             Err(error) => tracing::error!(%error, "the cluster's version could not be written"),
         }
     }
@@ -350,7 +351,7 @@ impl Heartbeat {
             return;
         }
         if let Err(error) = keep_peers(&self.env, self.engine.clone(), &self.peers).await {
-            // The log loop meets the same disk and stops the node.
+            // The log loop will hit the same disk error, and stop the node.
             tracing::error!(%error, "the list of nodes could not be written");
         }
     }
@@ -447,7 +448,7 @@ struct Reported {
     sessions_over: BTreeMap<NodeId, Timestamp>,
 }
 
-/// Durable when it returns.
+/// Stores the addresses of the peers durably.
 pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> storage::Result<()> {
     let mut batch = Batch::new();
     batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers.list(), load_version(&*engine)?));

@@ -17,7 +17,7 @@ pub trait Home: Send + Sync + 'static {
     /// Durable when the call returns, and set once.
     fn set_identity(&self, identity: Identity) -> Result<()>;
 
-    /// The place for write buffers that outgrow memory. Nothing in it survives the process.
+    /// The scratch space for write buffers that exceed their memory. Nothing in it survives the process.
     fn scratch(&self) -> Arc<dyn Scratch>;
 
     /// Switches an encrypted store to the current key of `keys`. It blocks on the disk.
@@ -58,7 +58,7 @@ fn spare_bytes(engine: &dyn Engine) -> u64 {
     space.free_bytes.saturating_sub(memtables.sum::<u64>() + MARGIN_BYTES_MAX.min(space.total_bytes / 16))
 }
 
-/// For nodes whose disk is memory. Clones are the same home; it outlives its node's crashes.
+/// The home of a node whose disk is in memory. Clones share it, and it survives the node's crashes.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryHome(Arc<Mutex<Option<Identity>>>);
 

@@ -14,7 +14,7 @@
 //!
 //! [`form`](mod@form) describes how a cluster is formed, and [`recovery`] how it continues after losing its majority.
 
-// The future of a client's session holds those of everything that it may do.
+// The future of a client's session nests the futures of everything that it may run.
 #![recursion_limit = "256"]
 
 mod checks;

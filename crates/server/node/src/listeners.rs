@@ -27,7 +27,7 @@ use crate::form;
 use crate::heartbeat::load_peers;
 use crate::{Addresses, Disk, Home, Node, NodeConfig, NodeError};
 
-/// Where to listen, `host:port` each, and how others reach that where it differs.
+/// The `host:port` addresses to listen on, and those to advertise if they differ.
 #[derive(Clone, Debug)]
 pub struct ListenersConfig {
     pub rpc: String,
@@ -36,9 +36,9 @@ pub struct ListenersConfig {
     pub advertise_rpc: Option<String>,
     pub advertise_sql: Option<String>,
     pub advertise_http: Option<String>,
-    /// From the connection of a client to its session.
+    /// The time limit from a client's connection to the start of its session.
     pub authentication_timeout: Duration,
-    /// SQL sessions at once.
+    /// The most concurrent SQL sessions.
     pub max_connections: usize,
 }
 
@@ -74,7 +74,7 @@ pub struct Process {
     home: Arc<dyn Home>,
     front: Arc<Front>,
     pages: Arc<Pages>,
-    /// False when no more clients are taken.
+    /// False once no more clients are accepted.
     listening: watch::Sender<bool>,
 }
 
@@ -84,10 +84,10 @@ pub struct SetupPort {
     _listening: watch::Sender<bool>,
 }
 
-/// Time a stopping process gives its clients to finish and go, before it ends their sessions.
+/// How long a stopping process waits for its clients to disconnect, before it terminates their sessions.
 const DRAIN: Duration = Duration::from_secs(1);
 
-/// Time their sessions have to end then.
+/// How long the terminated sessions then have to end.
 const TERMINATE: Duration = Duration::from_millis(500);
 
 /// Pause after a connection could not be accepted.
@@ -101,7 +101,7 @@ impl Listeners {
     pub async fn bind(config: &ListenersConfig) -> Result<Listeners, NodeError> {
         let rpc = bind(&config.rpc).await?;
         let sql = bind(&config.sql).await?;
-        // Room for all clients to connect at once. The kernel caps it at net.core.somaxconn.
+        // The backlog lets all clients connect at once. The kernel caps it at net.core.somaxconn.
         let backlog = i32::try_from(config.max_connections.max(1024)).unwrap_or(i32::MAX);
         SockRef::from(&sql).listen(backlog).map_err(|error| listen_error(&config.sql, &error))?;
         let http = bind(&config.http).await?;
@@ -123,7 +123,7 @@ impl Listeners {
         self.holds_clients = true;
     }
 
-    /// As others reach them.
+    /// The advertised addresses.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
@@ -290,7 +290,8 @@ pub(crate) fn listen_error(address: &str, error: &std::io::Error) -> NodeError {
     NodeError::Listen { address: address.to_owned(), why: error.to_string() }
 }
 
-/// What was asked for, else what is listened on, with the name of this machine in place of "every address".
+/// The address to advertise: the configured one, or else the listener's, with this machine's name in place of a
+/// wildcard.
 fn advertised(listener: &TcpListener, asked: Option<&String>) -> Result<String, NodeError> {
     if let Some(address) = asked {
         return Ok(address.clone());
@@ -317,7 +318,7 @@ pub fn host_name() -> Option<String> {
 fn closed(listening: &watch::Sender<bool>) -> impl Future<Output = ()> + Send + 'static {
     let mut listening = listening.subscribe();
     async move {
-        // An error says that the process is gone.
+        // An error means that the process has been dropped.
         let _gone = listening.wait_for(|listening| !*listening).await;
     }
 }

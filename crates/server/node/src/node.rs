@@ -35,7 +35,7 @@ use crate::maintenance::merges::Merges;
 use crate::quorum::Quorums;
 use crate::timeline::{Collector, Traffic};
 
-/// Time a stopping node gives its leaders to move.
+/// How long a stopping node waits for its leader transfers.
 const HAND_OVER: Duration = Duration::from_secs(3);
 
 /// Time between two log lines of a node that is not ready yet.
@@ -75,7 +75,7 @@ struct Inner {
 /// The lifecycle state of the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Stage {
-    /// With the reason why it is not ready.
+    /// The node is not ready yet, for this reason.
     Starting(String),
     Ready,
     Stopping,
@@ -132,7 +132,7 @@ impl Node {
         }
     }
 
-    /// What sessions connect to, from when the node first became ready until it is stopped.
+    /// The gateway for sessions. It exists from when the node is first ready until it stops.
     pub(crate) fn gateway(&self) -> Option<Gateway> {
         self.0.ready.borrow().then(|| Gateway { server: self.0.sql.clone(), cluster: self.cluster() })
     }
@@ -163,7 +163,7 @@ impl Node {
         self.0.contact.version()
     }
 
-    /// Peers whose links to this node are backing off reconnect when they are greeted.
+    /// Greets all peers, so that those whose links to this node are backing off reconnect at once.
     async fn greet_peers(self) {
         let peers = self.0.peers.list();
         join_all(peers.iter().map(|peer| self.0.quorums.greet(peer.node))).await;

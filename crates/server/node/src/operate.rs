@@ -131,7 +131,7 @@ impl ClusterSight {
         Ok(format!("{} was merged with {}", left.id, right.id))
     }
 
-    /// Reads all of a range on every node that has it, and compares.
+    /// Runs a consistency check, which reads the whole range on every replica.
     async fn check_range(&self, range: RangeId) -> SqlResult<String> {
         let RangeDescriptor { span, replicas, .. } = self.range(range).await?.descriptor;
         let id = self.env.random_u64();

@@ -3,9 +3,9 @@
 //! The steps of `cairn recover`, on stopped nodes (docs/operations/recovery.md, "Loss of a majority"):
 //!
 //! ```text
-//!   look     on every node that is left       what it has                 ──► Report
-//!   plan     anywhere                         who goes on, what is lost   ──► Plan
-//!   apply    on every node that is left       its part, in one batch
+//!   look     on every surviving node          its replicas                ──► Report
+//!   plan     anywhere                         the survivors, the losses   ──► Plan
+//!   apply    on every surviving node          its part, in one batch
 //! ```
 //!
 //! [`accept_loss`] lets a single node start again after it has lost a part of its log.
@@ -75,7 +75,7 @@ pub struct Left {
     pub shared: usize,
 }
 
-/// Lets a node start again whose log has lost writes that were acknowledged. `None`: it has lost nothing.
+/// Lets a node start again whose log has lost writes that were acknowledged. Returns `None` if it has lost nothing.
 ///
 /// # Errors
 /// A process uses the directory, or it is not that of a node.
@@ -178,7 +178,7 @@ impl Stopped {
         peers.retain(|info| !lost_nodes.contains(&info.node));
         batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers, load_version(&*self.engine)?));
         batch.put(Family::Local, APPLIED, number);
-        // All that it builds on was flushed by `settle`.
+        // The state that this batch builds on was flushed by `settle`.
         self.engine.write(&batch, Durability::Logged)?;
         self.engine.sync()?;
         self.engine.flush()?;
@@ -227,7 +227,7 @@ impl Stopped {
         Ok(())
     }
 
-    /// The replica of the system range here may have missed what others know.
+    /// Repairs the metadata of the local replica of the system range, which may have missed entries.
     fn catch_up(&self, bounds: &Bounds, batch: &mut Batch) -> Result<(), NodeError> {
         let survived = Survived {
             timestamps: Timestamp(bounds.numbers),

@@ -4,7 +4,7 @@
 //! if so many nodes have new addresses that no leader can be elected. This node then greets every address that it has heard
 //! of. What other nodes say may be stale, so an address is adopted only when the node there confirms it.
 //!
-//! A node whose peers have all moved knows no address to greet. So nodes also greet their dead peers now and then.
+//! A node whose peers have all moved knows no address to greet. So nodes also greet their dead peers periodically.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

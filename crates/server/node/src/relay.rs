@@ -5,15 +5,15 @@
 //! instead.
 //!
 //! ```text
-//!   n1 ─ ─ ─ ╳ ─ ─ ─► n2      silent: "hello?" is not answered either
+//!   n1 ─ ─ ─ ╳ ─ ─ ─► n2      no response, not even to a ping
 //!   n1 ──► n3 ──────► n2      PassOn { from: n1, to: n2, request }
 //! ```
 //!
 //! * **When**: a node with outstanding requests and no response between two checks is pinged. If it does not respond,
 //!   other nodes are asked to ping it. Requests are relayed through the first that succeeds, until the node responds
 //!   directly again. Waiting callers fail as if the connection had ended, and retry.
-//! * **What it costs** where all is well: some counting for each request to another node, and no message.
-//! * Raft messages are not passed on: a leader that is not heard by a majority has to be replaced.
+//! * **Cost** in a healthy cluster: a few counters for each request to another node, and no message.
+//! * Raft messages are not relayed, because a leader that a majority cannot hear must be replaced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ impl RelayingTransport {
         self.peers.read().get(&node).cloned()
     }
 
-    /// Returns false if no node reaches it.
+    /// Searches for a relay to the peer. Returns false if no node reaches it.
     async fn look_for_a_way(&self, peer: &Peer) -> bool {
         let before = peer.via();
         if let Some(Ok(_)) = self.env.timeout(GREETING, self.transport.call(peer.node, greeting())).await {
@@ -229,7 +229,7 @@ pub async fn pass_on(service: &dyn Service, network: &dyn Network, node: NodeId,
     }
 }
 
-/// [`ClusterRequest::PassOn`]
+/// The fields of a [`ClusterRequest::PassOn`].
 pub struct Passed {
     pub from: NodeId,
     pub to: NodeId,

@@ -1,4 +1,4 @@
-//! One sentence about the cluster, and the tables behind it, from what this node knows.
+//! Renders the cluster's health in one sentence, and the tables with the details, from this node's knowledge.
 
 pub mod key_labels;
 mod overview;
@@ -24,7 +24,7 @@ pub struct StatusInput<'a> {
     pub localities: &'a [(NodeId, Locality)],
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
-    /// Sentences about what keeps old row versions.
+    /// Sentences that name the holders of old row versions.
     pub history: Option<String>,
     /// What the health checks have found, ordered by check.
     pub problems: &'a [Problem],
@@ -32,7 +32,7 @@ pub struct StatusInput<'a> {
     pub is_recovered: bool,
     pub silence: Option<Duration>,
     pub expiry: Duration,
-    /// Why this node does not take clients.
+    /// Why this node does not accept clients.
     pub not_ready: Option<String>,
     pub node: NodeId,
     /// The cluster version; 0 if unknown.

@@ -1,4 +1,4 @@
-//! The space of what was dropped comes back.
+//! The disk space of dropped tables and indexes is reclaimed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -138,7 +138,7 @@ async fn every_node_serves_historical_reads() {
     limited("stopping", cluster.shut_down()).await;
 }
 
-/// Which node leads the system range, as the nodes that can see each other say.
+/// The leader of the system range, according to the nodes in `among`.
 async fn leader_of_system_range(cluster: &Cluster, among: &[usize]) -> usize {
     loop {
         let leads = |index: &&usize| cluster.node(**index).placement().cluster_state().is_some();
@@ -162,7 +162,7 @@ async fn an_isolated_oracle_issues_nothing_and_is_replaced() {
     assert!(after > before);
     println!("a number after {:?}", begin.elapsed());
     limited("writing", write(&cluster, others[1], "a", "after")).await;
-    // Nothing the isolated node could say would be true.
+    // The isolated node must not issue a timestamp, since it could be stale.
     let isolated = cluster.node(old).placement().timestamps();
     let answer = tokio::time::timeout(Duration::from_millis(500), isolated.fresh()).await;
     assert!(answer.is_err() || answer.is_ok_and(|answer| answer.is_err()));
@@ -317,7 +317,7 @@ async fn ranges_split_by_size(nodes: usize) {
     until("splitting", || {
         let ranges = user_ranges(&cluster);
         let bytes: u64 = ranges.iter().map(|range| range.size_bytes).sum();
-        // 200 rows of a little more than 1,000 bytes: what is said of the sizes has to add up to that.
+        // The reported sizes must add up to 200 rows of a little more than 1,000 bytes.
         ranges.len() > 9 && ranges.iter().all(|range| range.size_bytes <= 20_000) && (203_000..206_000).contains(&bytes)
     })
     .await;

@@ -94,7 +94,7 @@ const CASES: &[(&str, &str, bool)] = &[
     ("INSERT INTO v (id, n) VALUES (1, 1)", "1 rows", false),
     ("UPDATE v SET n = twice + 1 WHERE id = 1 RETURNING n", "3", true),
     ("UPDATE v SET n = 4 WHERE id = 1 RETURNING twice", "8", false),
-    // Settings go along. All else of a session keeps the statement at the gateway.
+    // Settings are forwarded with the statement. Any other session state keeps it at the gateway.
     ("SET TimeZone = 'Asia/Tokyo'; SET app.tenant = '2'", "0 rows", false),
     ("UPDATE t SET s = to_timestamp(n) WHERE id = 1 RETURNING s", "1970-01-01 09:00:06+09", true),
     ("UPDATE t SET s = set_config('app.seen', 'yes', false) WHERE id = 1", "1 rows", false),
@@ -106,7 +106,7 @@ const CASES: &[(&str, &str, bool)] = &[
     ("SET default_transaction_read_only = on", "0 rows", false),
     ("UPDATE t SET n = 0 WHERE id = 1", "25006", false),
     ("RESET default_transaction_read_only", "0 rows", false),
-    // So do the role and its policies.
+    // The role and its policies are forwarded too.
     ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "0 rows", false),
     ("CREATE POLICY own ON t USING (u = current_setting('app.tenant')::int); SET ROLE app", "0 rows", false),
     ("UPDATE t SET s = current_user || session_user WHERE id = 2 RETURNING s", "approot", true),

@@ -1,5 +1,5 @@
-//! Plants each failure that no client would notice. Within a minute of virtual time it must be in the health sentence, and in
-//! the metric that its alert tests. Then it is mended, and must go away.
+//! Injects each failure that no client would notice. Within a minute of virtual time it must show in the health
+//! sentence, and in the metric that its alert tests. Then it is repaired, and must disappear.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -156,7 +156,7 @@ fn three_started_at_once_form_one_cluster_and_come_back() {
                     Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
                 }
             };
-            // The old node's last tasks may still be letting its directory go.
+            // The old node's last tasks may still hold its directory.
             limited("letting go", async {
                 while let Err(storage::Error::Unusable(_)) = StoreDirectory::open(data) {
                     tokio::time::sleep(Duration::from_millis(20)).await;

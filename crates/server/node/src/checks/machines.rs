@@ -10,10 +10,10 @@ use crate::timeline::Probe;
 
 /// The oracle ignores a clock that is further off.
 const CLOCK_OFFSET_MAX_MS: u64 = 1000;
-/// Less than a tenth of a disk is enough if it is more than this, and than the store.
+/// Free space below a tenth of the disk causes no warning if it exceeds both this and the size of the store.
 const AMPLE_BYTES: u64 = 1 << 30;
 
-/// `low` has the nodes that are down to their disk reserve.
+/// `low` lists the nodes that have reached their disk reserve.
 pub fn full_disks(low: &[(NodeId, u64)]) -> Option<Problem> {
     let names: Vec<String> = low.iter().map(|(node, _)| node.to_string()).collect();
     let text = match &names[..] {
@@ -34,7 +34,7 @@ pub fn filling_disk(node: NodeId, Probe { vitals, .. }: &Probe) -> Option<Proble
     })
 }
 
-/// The clocks that differ from the median, so that every node blames the same ones.
+/// The clocks that differ from the median. Using the median makes every node report the same ones.
 pub fn wrong_clocks(probes: &BTreeMap<NodeId, Probe>) -> Vec<Problem> {
     let mut offsets: Vec<(i64, NodeId)> =
         probes.iter().filter_map(|(node, probe)| Some((probe.clock_offset_ms?, *node))).collect();

@@ -128,7 +128,7 @@ impl Checks {
     }
 }
 
-/// Names what keeps history for much longer than `configured`, except for the holds that are meant to.
+/// Reports the holders that keep history for much longer than `configured`, except for those that are meant to.
 fn held_history(mut retention: Retention, configured: Duration, background: &BackgroundHealth) -> Option<Problem> {
     let tolerated = configured + (5 * configured).clamp(Duration::from_secs(30), Duration::from_secs(3600));
     let up_to_ms = Timestamp(retention.now).unix_ms().checked_sub(tolerated.as_millis() as u64)?;

@@ -1,8 +1,9 @@
 //! Derives from the links of branches what garbage collection and clearing must keep (docs/internals/decisions/0121).
 //!
 //! ## Invariant
-//! Whatever removes versions under a GC threshold honours every link that was attached at any time above that threshold. So the
-//! links are read after the threshold, and a detached link counts until the threshold has passed its end.
+//! Any task that removes versions under a GC threshold honours every link that was attached at any time above that
+//! threshold. So the links are read after the threshold, and a detached link counts until the threshold has passed its
+//! end.
 
 use std::collections::BTreeMap;
 

@@ -3,11 +3,11 @@
 //!
 //! ```text
 //!   DROP, TRUNCATE, a rewrite         "dropped" row ──► once the GC threshold is above it:
-//!   rows written ahead of a commit     "ahead" row  ──► what that commit did not claim is dropped
+//!   rows written ahead of a commit     "ahead" row  ──► spans that the commit did not claim are dropped
 //!                                                        │
 //!   each range of the span removes its versions, some at a time (`ranges/src/evaluate/clear.rs`)
 //!                                                        │
-//!   a later look at the span finds nothing: the row goes
+//!   a second pass finds the span empty, and deletes the row
 //! ```
 //!
 //! Tables with consecutive storage ids are cleared as one span, because a session can create temporary tables, or truncate,
@@ -15,8 +15,8 @@
 //!
 //! A span that is the base of a branch waits until that branch is detached or cleared.
 //!
-//! The catalog rows are the only state. A new leader starts a span over and finds what remains. Two that clear it at
-//! once do no harm.
+//! The catalog rows are the only state. A new leader clears a span from its start, and finds what remains. Two leaders
+//! may safely clear it at once.
 //!
 //! The second pass is for coordinators that were declared dead while they wrote rows ahead of a commit. The commit can
 //! no longer succeed, but those rows are separate transactions.
@@ -72,7 +72,7 @@ impl Note {
         self.index.is_none() && group.len() < GROUP_MAX && group.last().is_some_and(is_next)
     }
 
-    /// Nothing that a table still has may be cleared, whatever the row says.
+    /// True if a table still uses this storage or index. It must then not be cleared, whatever the row says.
     fn is_in_use(&self, catalog: &Catalog) -> bool {
         let tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
         let mut holders = tables.filter(|table| table.storage() == Some(self.storage));

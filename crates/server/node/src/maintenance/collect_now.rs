@@ -1,4 +1,4 @@
-//! `CALL cairn.collect_garbage()`: gives up the cluster's history, and frees its disk space.
+//! `CALL cairn.collect_garbage()`: discards the cluster's history, and frees its disk space.
 //!
 //! ```text
 //!   Advance   each node moves its read horizon past the caller's timestamp
@@ -33,7 +33,7 @@ use crate::maintenance::history::{History, name_holders};
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// The heartbeats for which a step waits until older transactions have ended and their nodes have said so.
+/// The most heartbeats for which a step waits until older transactions have ended and their nodes have reported that.
 const HEARTBEATS_MAX: u32 = 6;
 
 /// A step that fails, as it does when a leader moves, is tried this often.

@@ -1,8 +1,9 @@
 //! Garbage collection for the ranges that this node leads.
 //!
-//! A pass reads the whole range, so it is made only when it is worth that: when the range's garbage and its writes since the
-//! last pass reach a fixed share of its versions. The cost of collection then follows the writes, not the size of the data.
-//! A little garbage earns credit with each round, so it is removed too, sooner in a small range than in a large one.
+//! A pass reads the whole range, so it runs only when the range's garbage and its writes since the last pass reach a
+//! fixed share of its versions. The cost of collection then follows the writes, not the size of the data. A range also
+//! earns credit for each round that it waits, so a little garbage is removed eventually too, sooner in a small range
+//! than in a large one.
 //!
 //! A range has one GC threshold. If a protection of another table holds back much garbage, the range is split.
 
@@ -32,7 +33,7 @@ const VISITS_PER_ROUND: u64 = 20_000;
 /// The ranges that are collected at the same time.
 const CONCURRENCY: usize = 4;
 
-/// This much garbage is worth a range of its own.
+/// This much garbage justifies splitting it off into a range of its own.
 const SPLIT_VERSIONS_MIN: u64 = 1000;
 pub(super) const SPLIT_BYTES_MIN: u64 = 1 << 20;
 
@@ -56,7 +57,7 @@ struct Pass {
     /// The versions that the range had then, without those that the pass removed.
     versions: u64,
     forecast: Forecast,
-    /// The fingerprint of what it has kept for branches.
+    /// The fingerprint of the pins that the pass has honoured.
     pins: u64,
     /// The highest threshold at which the pass has looked for garbage that a split would release.
     split_checked: Timestamp,
@@ -126,7 +127,7 @@ impl GarbageCollection {
         let last = self.passes.remove(&range).or_else(|| self.inherit(status));
         let Some(mut last) = last.filter(|last| last.span == status.descriptor.epoch.span) else { return true };
         if last.pins != 0 && last.pins != self.pins.fingerprint(span) {
-            // A branch may have released versions, which counts like a small write.
+            // A branch may have released versions, which is treated like a small write.
             last.applied = 0;
         }
         // Garbage that a split would release counts too, until a pass has looked for it.
@@ -203,7 +204,7 @@ impl GarbageCollection {
     async fn finish_abandoned(&self, range: RangeId, threshold: Timestamp) -> TxnResult<()> {
         for Abandoned { txn, anchor, commit_at } in self.history.store.abandoned_transactions(range, threshold).await? {
             if !self.history.txn.finish_abandoned(txn, &anchor, commit_at).await {
-                // The others would wait for the same range.
+                // The other transactions would wait for the same unavailable range.
                 break;
             }
         }

@@ -1,6 +1,6 @@
-//! Decides how much history the cluster keeps, and names what keeps more.
+//! Decides how much history the cluster keeps, and reports the holders that keep more.
 //!
-//! In each round a node advances its read horizon, and the leader of the system range lets the history expire that is older
+//! In each round a node advances its read horizon, and the leader of the system range expires the history that is older
 //! than `cairn.history_retention`.
 
 use std::sync::Arc;

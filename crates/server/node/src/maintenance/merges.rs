@@ -4,8 +4,8 @@
 //! * **Candidates**: together at most a quarter of `Knobs::range_bytes_max`, so that they are not split again soon;
 //!   both idle for `Knobs::merge_after`; not split manually. If their replicas are on different nodes, those of the
 //!   right range are moved first, unless that would spread them less well over the localities.
-//! * **Who**: the node that leads the left range. One merge at a time.
-//! * **What it costs**: the right range answers nothing for as long as its replicas flush, which each has just done.
+//! * **Coordinator**: the node that leads the left range. It runs one merge at a time.
+//! * **Cost**: the right range serves nothing while its replicas flush. That is brief, because each has just flushed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,8 +29,8 @@ use crate::heartbeat::Contact;
 /// The cluster version that introduced merges.
 const VERSION: u32 = 2;
 
-/// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, when waiters for the right
-/// range give up.
+/// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, after which requests to the
+/// right range fail.
 const TIMEOUT: Duration = Duration::from_secs(7);
 const LOOK_FOR_ATTEMPTS: Duration = Duration::from_secs(1);
 /// The time that the replicas of a range get to apply its freeze and make it durable.
@@ -132,7 +132,7 @@ impl Merges {
             Ok((_, right)) => {
                 let why = format!("both are small, and have been idle for {} s", after.as_secs());
                 self.placement.note(left, format!("merged with {}", right.id), why);
-                // Its new neighbour may be a candidate too.
+                // The merged range may be a candidate for another merge.
                 tried.remove(&left);
             }
             Err(error) => tracing::debug!(%left, %error, "a range was not merged with its neighbour"),
@@ -142,8 +142,8 @@ impl Merges {
 
     // ---- merging ----
 
-    /// Merges the range that holds `key` with its right-hand neighbour, and returns both old descriptors. With `quiet`,
-    /// the right range must have been idle for that long and not be split manually.
+    /// Merges the range that holds `key` with the next one, and returns both old descriptors. With `quiet`, the right
+    /// range must have been idle for that long and not be split manually.
     pub async fn merge(&self, key: &Key, quiet: Option<Duration>) -> KvResult<(RangeDescriptor, RangeDescriptor)> {
         if self.contact.version() < VERSION {
             return Err(refused("the cluster still has nodes that cannot merge ranges: upgrade all of them first"));
@@ -251,7 +251,7 @@ impl Merges {
         }
     }
 
-    /// The same for a request whose response is the descriptor of `range`.
+    /// Sends a step whose response is a descriptor, which must be that of `range`.
     async fn ask_for(&self, range: RangeId, key: &Key, step: MergeStep) -> KvResult<RangeDescriptor> {
         match self.ask(key, step).await? {
             AdminReply::Descriptors(now) => now.into_iter().find(|now| now.id == range).ok_or_else(changed),

@@ -1,4 +1,4 @@
-//! The background tasks that keep ranges in shape: splits, merges, garbage collection, consistency checks and placement
+//! The background tasks that maintain ranges: splits, merges, garbage collection, consistency checks and placement
 //! rules.
 
 mod bases;

@@ -42,13 +42,13 @@ struct Seen {
     counted: Option<u64>,
     /// It was too large at this many bytes, and could not be split because it is one row.
     stuck_bytes: Option<u64>,
-    /// When its requests were last taken.
+    /// When its load was last sampled.
     load_since: Option<Mono>,
     /// Requests that have not been reported to placement.
     untold: u64,
     /// The same by gateway, for a range whose leader could move.
     untold_by_gateway: BTreeMap<NodeId, u64>,
-    /// The last seconds, while each of them was too busy.
+    /// The most recent windows, as long as each of them was above the load threshold.
     busy: VecDeque<Window>,
 }
 

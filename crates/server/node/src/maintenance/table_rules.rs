@@ -1,8 +1,8 @@
 //! Passes the placement rules of tables (`WITH (constraints = 'region=eu')`) from the catalog to the planner. The
 //! leader of the system range does it for the whole cluster, and likewise for the setting `cairn.primary_region`.
 //!
-//! `placement` knows no tables and the catalog no nodes: what they have in common are spans of keys. Ranges are split
-//! where a table with rules begins and ends, so that each range has the rules of one table.
+//! `placement` knows no tables and the catalog knows no nodes, so the rules are passed as spans of keys. Ranges are
+//! split where a table with rules begins and ends, so that each range has the rules of one table.
 
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use rpc::retention::Retention;
 pub struct Thresholds {
     /// The threshold of all keys outside `higher`.
     pub common: Timestamp,
-    /// Disjoint, and in key order.
+    /// The spans with higher thresholds, disjoint and in key order.
     higher: Vec<(Span, Timestamp)>,
 }
 

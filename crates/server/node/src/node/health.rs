@@ -10,7 +10,7 @@ use super::Node;
 use crate::quorum::{Replication, has_majority, name_ranges, voters};
 use crate::status::missing;
 
-/// Whether the rest of the cluster has seen this process get its data. The store cannot tell by itself: it knows neither the
+/// Tracks whether the leaders have seen this process catch up. The store cannot tell by itself: it knows neither the
 /// replicas that it has yet to receive, nor how far behind one is that needs a snapshot.
 pub(super) struct Arrival {
     is_complete: bool,

@@ -1,5 +1,5 @@
-//! The contents of `/metrics`. What is kept elsewhere anyway is read at the time of the scrape, so that it costs statements
-//! nothing. The other metrics are in the registry of `env`.
+//! The contents of `/metrics`. Values that other components keep anyway are read at the time of the scrape, so that
+//! they cost statements nothing. The other metrics are in the registry of `env`.
 
 use rpc::cluster::{ClusterState, RangeSummary};
 use rpc::range::ReplicaRole;
@@ -14,7 +14,7 @@ use crate::checks::Findings;
 use crate::status::{has_no_redundancy, missing};
 use crate::timeline::process;
 
-/// Name, help and RocksDB's property. They are summed over the column families.
+/// The name, the help text and RocksDB's property of the metrics that are summed over the column families.
 const OF_FAMILIES: [(&str, &str, &str); 5] = [
     ("rocksdb_sst_bytes", "Size of the live table files", "rocksdb.live-sst-files-size"),
     ("rocksdb_memtable_bytes", "Memory of all memtables", "rocksdb.size-all-mem-tables"),
@@ -31,7 +31,7 @@ const OF_FAMILIES: [(&str, &str, &str); 5] = [
     ),
 ];
 
-/// Those that are the same in every column family.
+/// The metrics that are the same in every column family.
 const OF_DATABASE: [(&str, &str, &str); 3] = [
     ("rocksdb_block_cache_bytes", "Memory of the block cache", "rocksdb.block-cache-usage"),
     ("rocksdb_block_cache_limit_bytes", "Capacity of the block cache", "rocksdb.block-cache-capacity"),

@@ -109,7 +109,7 @@ impl Node {
         cluster_state
     }
 
-    /// Names what keeps history beyond the retention, or while a disk is low everything that keeps any.
+    /// Names the holders that keep history beyond the retention. While a disk is low, it names all holders.
     async fn history_note(&self) -> Option<String> {
         if self.cluster_version() < V8 {
             return None;

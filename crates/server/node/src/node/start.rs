@@ -44,7 +44,7 @@ use crate::{Formation, Home, NodeConfig, NodeError};
 /// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
 const WRITE_BUFFERS_DIVISOR: usize = 3;
 
-/// What the steps of a start share.
+/// The state that the steps of a start share.
 struct Parts {
     config: NodeConfig,
     env: Env,
@@ -222,7 +222,8 @@ impl Parts {
         self.transport.learn(&peers.list());
         if !place.nodes.is_empty() {
             keep_peers(&self.env, self.engine.clone(), &peers).await?;
-            // Only now, because a member does not join again, and after a crash it would know no peer.
+            // The membership is persisted only after the peers. A member does not join again, so after a crash it would
+            // know no peer.
             form::settle(&*self.home, place)?;
         }
         Ok(peers)

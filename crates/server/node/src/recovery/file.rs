@@ -20,7 +20,7 @@ pub struct Report {
     pub replicas: Vec<Replica>,
     /// The range directory, if it has a replica of the system range.
     pub directory: Vec<Known>,
-    /// The storage id and the name of each table, likewise.
+    /// The storage id and the name of each table, if it has a replica of the system range.
     #[serde(default)]
     pub tables: Vec<(u64, String)>,
 }
@@ -46,9 +46,9 @@ pub struct Replica {
     pub span: u64,
     /// Node and replica of each member.
     pub members: Vec<(u64, u64)>,
-    /// Replicas; none if this one still waits for a state.
+    /// The replica ids of the voters. Empty if this replica still waits for its first snapshot.
     pub voters: Vec<u64>,
-    /// Voters of the configuration that is being left.
+    /// The outgoing voters of a joint configuration.
     pub outgoing: Vec<u64>,
     pub applied: u64,
     /// The commit time of its newest row version since the Unix epoch; 0 if it has none.
@@ -59,7 +59,7 @@ pub struct Replica {
     pub last_index: u64,
     /// The range that is about to subsume this frozen one.
     pub frozen_for: Option<u64>,
-    /// True if it may still subsume a neighbour.
+    /// True if it may still subsume the next range.
     pub may_take_in: bool,
     /// Why it was quarantined.
     pub defect: Option<String>,
@@ -113,7 +113,7 @@ pub enum Action {
         last_term: u64,
         last_index: u64,
     },
-    /// A new range without a row.
+    /// A new, empty range.
     Empty {
         start: Hex<Key>,
         end: Hex<Key>,

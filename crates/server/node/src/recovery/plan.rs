@@ -1,12 +1,13 @@
 //! Choosing the surviving replicas that continue, as a pure function of the reports of all surviving nodes.
 //!
 //! * **A range that can still form a quorum is left alone.**
-//! * **Of any other the most complete log goes on**, by the term and index of its last entry, as in an election.
-//! * **A replica may have missed splits and merges.** Of two ranges that have held a key the later one has the higher
-//!   epoch: the other one gives its keys up.
-//! * **A range that is being merged**: if the one that takes it in has its quorum, that one decides first, and the plan
-//!   is made again. Else both go on from the same node, so that they become one if the log there says so.
-//! * **Keys of which nothing is left** stay unavailable, or get a new range without a row.
+//! * **Any other range continues from its most complete log**, by the term and index of its last entry, as in an
+//!   election.
+//! * **A replica may have missed splits and merges.** Of two ranges that have held a key, the later one has the higher
+//!   epoch, and keeps the key.
+//! * **A range may be in a merge.** If the left range has its quorum, it must finish or cancel the merge first, and the
+//!   plan is made again. Otherwise both continue on the same node, so that they merge if the log there says so.
+//! * **Keys without a surviving replica** stay unavailable, or get a new, empty range.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use super::tables;
 /// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
 /// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
 const NUMBERS_MARGIN_MS: u64 = 60_000;
-/// Lost replicas that keep running on their own never reach a configuration epoch that much higher.
+/// The increase of the configuration epoch. Lost replicas that keep running on their own never catch up with it.
 const CONFIG_MARGIN: u64 = 1_000_000;
 /// The ranges that recovery creates get this id plus the time in milliseconds, which the system range never reaches.
 const FIRST_EMPTIED: u64 = 1_000_000_000;
@@ -42,7 +43,7 @@ struct Claim {
 }
 
 /// # Errors
-/// There is nothing to recover, or nothing can be; in a sentence.
+/// A sentence for the operator, if there is nothing to recover or nothing can be recovered.
 pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Result<Plan, String> {
     let cluster = check(reports)?;
     let mut ranges: Ranges<'_> = BTreeMap::new();
@@ -256,7 +257,7 @@ fn latest_epoch(reports: &[Report], span: &Span) -> u64 {
     replicas.chain(known).max().unwrap_or(0)
 }
 
-/// Keys that no range has.
+/// The spans that no range covers.
 fn gaps(claims: &mut [Claim]) -> Vec<Span> {
     claims.sort_by(|one, other| one.span.start.cmp(&other.span.start));
     let (mut gaps, mut at) = (Vec::new(), Key::MIN);
@@ -549,12 +550,12 @@ mod tests {
         left.may_take_in = true;
         let system = |node| replica(1, node, SYSTEM, 9);
         let on = |node: u64, replica: &Replica| Replica { replica: replica.range * 10 + node, ..replica.clone() };
-        // The left range has its quorum: it decides.
+        // The left range has its quorum, so it decides the merge.
         let one = report(1, vec![system(1), left.clone(), right.clone()]);
         let two = report(2, vec![system(2), on(2, &left)]);
         let why = plan(&[one, two], 0, true).unwrap_err();
         assert!(why.starts_with("r3 is unchanged: it was merging into r2") && why.contains("Every other"), "{why}");
-        // Neither has: both continue on the node with the more complete left log.
+        // Neither has a quorum, so both continue on the node with the more complete left log.
         let five = |mut replica: Replica| {
             replica.voters.extend([98, 99]);
             replica

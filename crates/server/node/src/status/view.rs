@@ -103,7 +103,7 @@ impl ClusterSight {
         }
     }
 
-    /// `None` without an answer: decommission must not take that for "none are lacking".
+    /// `None` without a response, which a decommission must not mistake for "no voters are lacking".
     async fn lacking_voters(&self) -> Option<BTreeMap<RangeId, u64>> {
         match self.placement.leader().ask_within(self.env.knobs().rpc_timeout, || ClusterRequest::LackingVoters).await {
             Ok(ClusterReply::LackingVoters { ranges }) => Some(ranges.into_iter().collect()),

@@ -32,7 +32,7 @@ pub struct Collector {
     peers: Peers,
     network: Arc<dyn Network>,
     pub own: Arc<Recorder>,
-    /// Both are kept after a node has died, when they are most wanted.
+    /// The probes and the resources are kept after a node has died, when they are most useful.
     probes: Mutex<BTreeMap<NodeId, Probe>>,
     resources: Mutex<BTreeMap<NodeId, History<ResourceSample>>>,
 }

@@ -9,9 +9,9 @@ use keyspace::{Key, encoding};
 use ranges::replica::load::Window;
 use rpc::cluster::TrafficSample;
 
-/// Beyond this many segments, cold neighbours within one index are counted together.
+/// Beyond this many segments, adjacent cold ones within one index are counted together.
 const SEGMENTS_TARGET: usize = 48;
-/// Beyond this many even then, the coldest are dropped.
+/// If more than this many remain, the coldest are dropped.
 const SEGMENTS_MAX: usize = 128;
 const HOT_KEYS_MAX: usize = 8;
 /// A key that was sampled less often in a second is indistinguishable from chance.

@@ -25,7 +25,7 @@ pub struct Recorder {
     meters: Meters,
     traffic: Arc<Traffic>,
     vitals: Mutex<Vitals>,
-    /// To the live peers. `None` for one that did not respond.
+    /// The round-trip time to each live peer. `None` for one that did not respond.
     round_trips: Mutex<BTreeMap<NodeId, Option<Duration>>>,
     resources: Mutex<History<ResourceSample>>,
     periods: Mutex<Periods>,
@@ -43,7 +43,7 @@ impl Recorder {
         let mut resources = History::<ResourceSample>::default();
         resources.extend(archive.load(Track::Resources, |record| ResourceSample::decode(record).ok()));
         let mut vitals = Vitals { build: config.build.clone(), started_ms: now_ms, ..Vitals::default() };
-        // The budgets follow the machine too.
+        // The budgets depend on the machine too, so a simulation omits them.
         if meters.measures_process {
             (vitals.cores, vitals.memory_bytes) = (process::cores(), storage::memory_bytes() as u64);
             vitals.sql_memory_bytes = config.sql_memory_bytes as u64;
@@ -112,7 +112,7 @@ impl Recorder {
     pub async fn save(self: &Arc<Self>) {
         let recorder = self.clone();
         if let Err(error) = self.meters.env.blocking(move || recorder.write()).await {
-            // The log loop meets the same disk and stops the node.
+            // The log loop will hit the same disk error, and stop the node.
             tracing::error!(%error, "the console's history could not be written");
         }
     }

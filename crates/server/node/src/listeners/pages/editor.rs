@@ -17,9 +17,10 @@ use crate::Node;
 
 /// Further rows of a result are counted, but not kept.
 const ROWS_MAX: usize = 1_000;
-/// The same once all results together have this much text.
+/// Likewise once all results together have this much text.
 const BYTES_MAX: usize = 8 << 20;
-/// Longer values and messages are cut. No limit of the statement covers the response, and JSON can be six times as long.
+/// Longer values and messages are truncated. No limit of the statement covers the response, and JSON can be six times
+/// as long.
 const VALUE_BYTES_MAX: usize = 1 << 20;
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// Further notices and results are dropped.

@@ -20,7 +20,7 @@ pub struct Gate<'a> {
     pub security: &'a Security,
 }
 
-/// A role whose login holds, with the catalog by which its privileges are judged.
+/// A role with a valid login, and the catalog against which its privileges are checked.
 pub struct Viewer {
     pub name: String,
     pub role: Oid,
