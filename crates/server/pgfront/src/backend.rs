@@ -141,7 +141,8 @@ fn routine(failure: &SqlFailure) -> Option<&'static str> {
     }
 }
 
-/// Result formats as Bind gives them: none is all text, one is for all, else one per column.
+/// The result formats of a Bind. An empty list means text, a single format applies to all columns, and otherwise there
+/// is one per column.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Formats(pub Vec<i16>);
 

@@ -27,8 +27,9 @@ use crate::output::SocketOutput;
 use crate::replication;
 use crate::wire::{Wire, WireError};
 
-/// How long a statement goes on after the end of its client's input. A client may close its socket right behind a write,
-/// or close only its sending half and still read; but an abandoned statement must not keep its locks indefinitely.
+/// How long a statement continues after the end of its client's input. A client may close its socket right after a
+/// write, or close only its sending half and still read. But an abandoned statement must not keep its locks
+/// indefinitely.
 const DISCONNECT_GRACE: Duration = Duration::from_secs(5);
 
 struct Connection<'a, S> {

@@ -8,16 +8,17 @@ use env::{Env, Places};
 use security::Security;
 use sql::session::Server;
 
-/// Limits of the wire; the defaults are PostgreSQL's where it has one.
+/// The limits of the wire protocol. The defaults are PostgreSQL's where it has one.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// `max_connections`: sessions at once, including those reserved for superusers; the next one gets 53300.
+    /// `max_connections`: the most concurrent sessions, including those reserved for superusers. The next one gets
+    /// 53300.
     pub sessions: usize,
-    /// Connections without a session yet; beyond that the oldest is closed.
+    /// The most connections without a session. Beyond that the oldest is closed.
     pub newcomers: usize,
     /// The time from the connection to its session, including the TLS handshake.
     pub authentication: Duration,
-    /// Bytes of one message.
+    /// The size limit of one message.
     pub message_bytes: usize,
 }
 
@@ -79,7 +80,7 @@ impl Front {
         })
     }
 
-    /// Connections open now.
+    /// The count of open connections.
     pub fn connections(&self) -> usize {
         self.connections.load(Ordering::Relaxed)
     }

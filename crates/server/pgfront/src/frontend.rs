@@ -183,7 +183,7 @@ pub(crate) fn decode(frame: Frame) -> Result<Message, ProtocolViolation> {
     Ok(message)
 }
 
-/// What is left of a message.
+/// The unread part of a message.
 struct Body(Bytes);
 
 impl Body {

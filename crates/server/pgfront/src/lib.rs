@@ -19,7 +19,7 @@
 //! `pgwire` encodes the server's messages. The decoder of client messages is our own, because pgwire's reads past the
 //! end of a message and accepts invalid UTF-8 (docs/internals/decisions/0002-wire-decoder.md).
 
-// The future of a client's session holds those of everything that it may do.
+// The future of a client's session nests the futures of everything that it may run.
 #![recursion_limit = "256"]
 
 mod authentication;

@@ -2,7 +2,7 @@
 //!
 //! A client begins TLS with an SSLRequest, or directly with a handshake that names the protocol by ALPN. Each kind of
 //! request is answered at most once. Input that arrives together with a request ends the connection, because it would
-//! otherwise pass for encrypted input (CVE-2021-23214).
+//! otherwise be mistaken for encrypted input (CVE-2021-23214).
 
 use std::net::SocketAddr;
 

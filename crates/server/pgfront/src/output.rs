@@ -17,7 +17,7 @@ use crate::frontend::Message;
 use crate::transcode::Transcoder;
 use crate::wire::{Wire, WireError};
 
-/// Bytes gathered before they are written while a statement is still producing.
+/// The buffer size at which output is written while a statement is still producing rows.
 const WRITE_BYTES: usize = 32 << 10;
 
 /// Leaves room for the lengths of all columns within a 32-bit message length.
@@ -31,7 +31,7 @@ pub(crate) struct SocketOutput<S> {
     value: Vec<u8>,
     /// The number of writes and changes of the encoding so far. Neither can be rewound.
     writes: u64,
-    /// Of the portal that runs; for a simple query all text, or all binary from a BINARY cursor.
+    /// The result formats of the running portal. A simple query uses text, or binary for a BINARY cursor.
     pub formats: Formats,
     /// The one value of the result is sent as a FunctionCallResponse, without a command tag.
     pub is_function_call: bool,
@@ -286,7 +286,7 @@ mod tests {
         }
     }
 
-    /// Clients take each CopyData for one row.
+    /// Clients treat each CopyData as one row.
     #[tokio::test]
     async fn each_row_of_a_copy_is_a_message() {
         let (_client, server) = tokio::io::duplex(1000);

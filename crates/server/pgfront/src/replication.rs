@@ -64,7 +64,7 @@ impl Sender<'_> {
         out: &mut SocketOutput<S>,
     ) -> SqlResult<()> {
         let mut sent = decoder.position();
-        // As a stream, a batch that is being read survives a keepalive.
+        // The batches are a stream so that one that is being read is not dropped when a keepalive is due.
         let mut batches = pin!(futures::stream::unfold(decoder, |mut decoder| async move {
             let batch = decoder.next_batch().await;
             Some((batch.map(|batch| (batch, decoder.position())), decoder))

@@ -70,7 +70,7 @@ where
     wire.write(out).await.map_err(|error| client_gone(error.into()))?;
     match wire.frame().await {
         Ok(frame) if frame.kind == b'p' => Ok(frame.body),
-        // libpq says goodbye when it has no password to give.
+        // libpq sends Terminate when it has no password.
         Ok(frame) if frame.kind == b'X' => Err(client_gone(WireError::Gone)),
         Ok(frame) => {
             let message = format!("expected SASL response, got message type {}", frame.kind);

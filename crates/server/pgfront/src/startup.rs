@@ -1,4 +1,4 @@
-//! From the connection to the first ReadyForQuery, within one deadline.
+//! The startup phase, from the connection to the first ReadyForQuery, within one deadline.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::frontend::{self, Frame, ProtocolViolation};
 
-/// Bytes asked of the socket at a time.
+/// The size of one read from the socket.
 const READ_BYTES: usize = 8 << 10;
 /// Input that is buffered while a statement runs. Beyond it TCP holds the client back.
 const READ_AHEAD_BYTES: usize = 256 << 10;
@@ -87,7 +87,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         frontend::take_frame(&mut shared.input, max).map_err(WireError::Violation)
     }
 
-    /// The next message of the startup phase, which has no type byte: its body.
+    /// The body of the next message of the startup phase, which has no type byte.
     pub async fn startup_frame(&self) -> Result<BytesMut, WireError> {
         poll_fn(|cx| {
             let mut shared = self.0.lock();
@@ -125,7 +125,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
                     return Poll::Pending;
                 }
                 match shared.poll_fill(cx) {
-                    // The statement may be waiting for exactly this (COPY): it is polled before us.
+                    // The statement may be waiting for this input, as COPY does, and it was polled before this future.
                     Poll::Ready(Ok(())) => cx.waker().wake_by_ref(),
                     Poll::Ready(Err(_)) => return Poll::Ready(()),
                     Poll::Pending => return Poll::Pending,
