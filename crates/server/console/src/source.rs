@@ -1,4 +1,4 @@
-//! What the HTTP port asks of its node.
+//! The interface between the HTTP port and its node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
