@@ -1,7 +1,7 @@
 //! The nodes of a run: production code on simulated hosts, disks and network.
 //!
-//! A *seat* is what survives a process: a machine, a disk, a wrong clock. A *process* is one life of a
-//! node on it.
+//! A *seat* is a simulated machine, with its disk and its clock errors. It outlives its *processes*, each of which is
+//! one run of a node from its start to its crash or stop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
@@ -40,7 +40,7 @@ struct Inner {
     seats: Vec<Seat>,
     /// The metrics of every process that has run.
     metrics: Mutex<Vec<Metrics>>,
-    /// Nodes whose disks are gone.
+    /// The nodes whose disks were lost.
     lost: Mutex<Vec<NodeId>>,
     random: Mutex<Random>,
     has_regions: AtomicBool,
@@ -66,7 +66,7 @@ struct Seat {
 struct Process {
     host: Arc<SimHost>,
     engine: Arc<MemoryEngine>,
-    /// Once it has found its cluster.
+    /// Set once the process has found its cluster.
     node: Arc<Mutex<Option<Node>>>,
 }
 
@@ -194,13 +194,13 @@ impl SimCluster {
             formation,
             locality: region.or(zone).unwrap_or_default().parse().expect("it is a locality"),
             external_dir: Some(self.inner.external_dir.clone()),
-            // In the proportion of a real node, so that seeds have no cache, a tiny one or a large one.
+            // The ratio is that of a real node, so that seeds have no cache, a tiny one or a large one.
             cache_bytes: 4 * self.inner.knobs.column_cache_bytes,
             ..NodeConfig::default()
         }
     }
 
-    /// `kill -9` and a power failure. The disk keeps what the contract says and no more.
+    /// Kills the process and cuts the power. The disk keeps only what the engine's contract guarantees.
     pub fn crash(&self, node: usize) {
         let seat = &self.inner.seats[node];
         self.inner.gateways.set(node, None);
@@ -214,7 +214,7 @@ impl SimCluster {
         seat.disk.crash(&mut |bound| random.below(bound));
     }
 
-    /// The process ends, and the next one finds an empty disk.
+    /// Crashes the process and erases its disk.
     pub fn wipe(&self, node: usize) {
         self.crash(node);
         self.inner.world.milestone(format!("the disk of {} is gone", self.address(node)));
@@ -248,7 +248,7 @@ impl SimCluster {
         }
     }
 
-    /// Nodes whose disks are gone.
+    /// The nodes whose disks were lost.
     pub fn lost(&self) -> Vec<NodeId> {
         self.inner.lost.lock().clone()
     }
@@ -258,7 +258,7 @@ impl SimCluster {
         Some(NodeId(self.inner.seats[node].home.lock().identity()?.member?.node))
     }
 
-    /// Seats on which nothing has been started yet.
+    /// The seats on which no process has been started yet.
     pub fn vacant(&self) -> impl Iterator<Item = usize> {
         (0..self.len()).filter(|node| self.is_vacant(*node))
     }
@@ -343,7 +343,7 @@ impl SimCluster {
         self.inner.seats[node].process.lock().as_ref().map(|process| process.host.clone())
     }
 
-    /// The node that runs on a seat, to look into.
+    /// The node that runs on a seat, for inspection.
     pub fn node(&self, node: usize) -> Option<Node> {
         let process = self.inner.seats[node].process.lock();
         let process = process.as_ref().filter(|process| process.host.is_running())?;
@@ -359,7 +359,7 @@ impl SimCluster {
         self.inner.metrics.lock().iter().map(|metrics| metrics.counted(name)).sum()
     }
 
-    /// Runs `work` in the process of `node`; `None` if there is none or it ends before.
+    /// Runs `work` in the process of `node`. `None` if there is no process, or it ends first.
     pub async fn run_on<T: Send + 'static>(
         &self,
         node: usize,

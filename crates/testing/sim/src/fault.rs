@@ -8,56 +8,56 @@ pub enum Fault {
     /// All nodes crash at once.
     CrashAll,
     Pause,
-    /// One node against the others.
+    /// Partitions one node from all others.
     Isolate,
-    /// One node that leads everything against the others.
+    /// Moves all leaders to one node, and then partitions it from all others.
     IsolateLeader,
-    /// One direction of one link.
+    /// Cuts one direction of one link.
     CutOneWay,
-    /// Loss, duplication, replay and long delays.
+    /// Messages are lost, duplicated, replayed and delayed.
     BadNetwork,
     SlowDisk,
-    /// Syncs that take longer than anybody waits.
+    /// Syncs stall for so long that requests time out.
     StalledDisk,
     /// An fsync fails: the process must stop.
     FailedSync,
     FullDisk,
     ClockStep,
     MoveLeader,
-    /// To a node that has none of the range; only where there are more than three.
+    /// Moves a replica to a node that has none of that range. It needs more than three nodes.
     MoveReplica,
-    /// One range or several.
+    /// Splits one or more ranges.
     Split,
-    /// A range subsumes its right neighbour.
+    /// Merges two adjacent ranges.
     Merge,
-    /// Power failure, pause or isolation of a node at the instant at which it is in the middle of something.
+    /// Crashes, pauses or isolates a node just as it reaches an [`env::moment!`].
     Ambush,
-    /// Nodes lose power and come back at once, one after the other, while messages are late and old ones arrive.
+    /// Nodes lose power and restart at once, one after the other, while messages are delayed and replayed.
     ElectionStorm,
-    /// A leader does not hear that others have elected another one, and is asked all the same.
+    /// A leader does not learn that another one was elected, and keeps getting requests.
     DeafLeader,
-    /// Power failure of a node that comes back cut off from the others.
+    /// A node loses power, and restarts partitioned from all others.
     LonelyReboot,
-    /// A voter loses power right after its vote, and the first it hears of then is another candidate.
+    /// A voter loses power right after its vote. After its restart it first hears from another candidate.
     ForgottenVote,
-    /// A process gets a processor now and then only.
+    /// A process is starved of processor time.
     Starve,
-    /// Some tasks of a process compute for up to seconds, while the others go on.
+    /// Some tasks of a process compute for up to seconds, while the others keep running.
     LongSteps,
     /// One node or all lose power, and come back at new addresses.
     NewAddress,
     /// A disk is nearly full for a while.
     LowDisk,
-    /// SIGTERM, which hands leaders over, and a start.
+    /// A graceful stop, which transfers the leaders, followed by a start.
     Restart,
     Drain,
-    /// Only where there are more than three.
+    /// Decommissions a node. It needs more than three nodes.
     Decommission,
-    /// A node more; not drawn, but due as long as a seat is vacant.
+    /// Starts a new node. It is not in [`Fault::ALL`], but often replaces the chosen fault while a seat is vacant.
     Join,
-    /// A node comes back empty, as a new one, and the old one is decommissioned.
+    /// A node loses its disk and joins as a new one, and its old id is decommissioned.
     LostDisk,
-    /// A read meets a bad checksum.
+    /// A read finds a bad checksum.
     BadBlock,
     /// One replica gets a row that the others do not have.
     StrayRow,
@@ -75,7 +75,7 @@ impl Fault {
             )
     }
 
-    /// From which the next one is drawn.
+    /// The list from which the next fault is chosen at random. A repeated entry is more likely.
     pub const ALL: [Fault; 38] = [
         Fault::Crash,
         Fault::CrashAll,
@@ -94,7 +94,7 @@ impl Fault {
         Fault::Split,
         Fault::Merge,
         Fault::Merge,
-        // More than once: it is what finds most.
+        // Repeated, because it finds the most bugs.
         Fault::Ambush,
         Fault::Ambush,
         Fault::Ambush,

@@ -1,4 +1,4 @@
-//! Fault injection: faults are drawn from the seed, several at a time, and each ends.
+//! Fault injection. Faults are chosen by the seed, several may be active at a time, and each one ends.
 
 mod elections;
 mod operations;
@@ -47,7 +47,7 @@ pub struct Saboteur {
     only: Option<Arc<BTreeSet<FaultNumber>>>,
     done: Arc<Mutex<Vec<(FaultNumber, Fault)>>>,
     healed: Arc<watch::Sender<bool>>,
-    /// True once all ranges have three replicas, until one is lost.
+    /// True while a permanent loss is allowed: from when all ranges have three replicas until the first loss.
     may_lose: Arc<AtomicBool>,
 }
 
@@ -150,7 +150,7 @@ impl Saboteur {
     }
 
     async fn carry_out(&self, number: FaultNumber, fault: Fault, random: &mut Random) {
-        // Seats are taken in their order.
+        // The occupied seats are always the first ones.
         let taken = self.cluster.len() - self.cluster.vacant().count();
         let node = random.below(taken as u64) as usize;
         self.world.milestone(format!("fault {number}: {fault:?} at node {}", node + 1));
@@ -212,7 +212,7 @@ impl Saboteur {
             Fault::MoveReplica => self.move_replica(node, random).await,
             Fault::Split => {
                 if random.chance(0.7) {
-                    // So that it takes a while until all have applied it.
+                    // Delays keep the replicas from applying the split at the same time.
                     let delay_max = Duration::from_millis(random.between(20, 200));
                     self.cluster.network().set_faults(LinkFaults { delay_max, ..LinkFaults::default() });
                 }
@@ -227,7 +227,7 @@ impl Saboteur {
                     let delay_max = Duration::from_millis(random.between(20, 200));
                     self.cluster.network().set_faults(LinkFaults { delay_max, ..LinkFaults::default() });
                 }
-                // A range with locks refuses, so it takes many attempts. Each is slow while a node is missing.
+                // A range with locks rejects a merge, so it takes many attempts. Each is slow while a node is down.
                 let until = self.world.elapsed() + Duration::from_secs(10);
                 for _ in 0..random.between(4, 12) {
                     if self.world.elapsed() < until {
@@ -313,7 +313,7 @@ impl Saboteur {
         });
         let other = (node + 1) % self.cluster.len();
         if random.chance(0.7) {
-            // The two cannot hear each other, and whom the third votes for decides.
+            // The two cannot hear each other, so the third node's vote decides the election.
             let third = (node + 2) % self.cluster.len();
             self.cluster.network().partition(&[self.cluster.address(other)], &[self.cluster.address(third)]);
         }

@@ -12,7 +12,7 @@ use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::SimHost;
 
-/// One process that takes clients.
+/// One process that accepts clients.
 #[derive(Clone)]
 pub struct Gateway {
     pub host: Arc<SimHost>,
@@ -22,7 +22,7 @@ pub struct Gateway {
 /// The outcome of a transaction, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<T> {
-    /// Acknowledged.
+    /// The commit was acknowledged.
     Committed(T),
     /// It had no effect, and never will.
     Failed(TxnError),
@@ -31,7 +31,7 @@ pub enum Outcome<T> {
 }
 
 impl Gateway {
-    /// Runs `work` as a part of the gateway's process: it ends when that crashes, and then there is no answer.
+    /// Runs `work` in the gateway's process. Returns `None` if that crashes first.
     pub async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Option<T> {
         let (answer, answered) = oneshot::channel();
         let task = async move {
@@ -41,7 +41,7 @@ impl Gateway {
         answered.await.ok()
     }
 
-    /// One transaction of one statement. `body` may be run again as a statement is ("a row was changed").
+    /// Runs a transaction of one statement. `body` runs again if the statement restarts.
     pub async fn transact<T, F>(
         &self,
         options: TxnOptions,
@@ -68,7 +68,8 @@ impl Gateway {
     {
         let client = self.txn.clone();
         let committed = self.run(async move {
-            // Like those of a node that was declared dead, so that the GC threshold overtakes some.
+            // The transaction is unprotected, like those of a node that was declared dead, so that the GC threshold
+            // overtakes some.
             let txn = Arc::new(client.begin(options).await?.without_protection());
             let value = body(txn.clone()).await?;
             let txn = Arc::into_inner(txn).expect("the body has ended and keeps nothing");
@@ -85,7 +86,7 @@ impl Gateway {
     }
 }
 
-/// One statement of a transaction, run again when a row that it locked was changed meanwhile.
+/// Runs one statement of a transaction, and restarts it if a row that it locked has a newer version.
 pub(crate) async fn statement<T, F>(txn: &Transaction, body: impl Fn() -> F) -> TxnResult<T>
 where
     F: Future<Output = TxnResult<T>>,
@@ -126,7 +127,7 @@ impl Gateways {
         slots[node] = gateway;
     }
 
-    /// The process of this node, if it takes clients.
+    /// The process of this node, if it accepts clients.
     pub fn get(&self, node: usize) -> Option<Gateway> {
         self.slots.lock().get(node).cloned().flatten().filter(|gateway| gateway.host.is_running())
     }

@@ -1,7 +1,7 @@
-//! One process of one node: it begins, may be paused, and ends by a crash.
+//! One simulated process of one node, which can be paused and crashed.
 //!
-//! A crash ends all its tasks where they stand (their values are dropped, nothing more of them runs), and
-//! whatever they still hold of the host does nothing. A restart is a new host with the same name.
+//! A crash drops all its tasks without polling them again, and any remaining handle to the host has no effect. A
+//! restart is a new host with the same name.
 //!
 //! Each host has a monotonic clock with a drift, and a wall clock that also has an offset. Safety must not depend on
 //! either, except for bounded drift where a feature says so.
@@ -30,7 +30,7 @@ pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 pub struct ClockFaults {
     /// The rate of the monotonic clock relative to simulated time.
     pub rate: f64,
-    /// The wall clock is ahead by this; negative: behind.
+    /// The offset of the wall clock. It is negative if the clock is behind.
     pub wall_offset_ms: i64,
 }
 
@@ -76,7 +76,7 @@ struct State {
 /// A fault that waits for this process to reach a moment ([`env::moment!`]).
 pub struct Ambush {
     pub moment: &'static str,
-    /// How many more times the host is spared.
+    /// How many times the host may still reach the moment before the fault is injected.
     pub spared: u64,
     /// Runs at that moment, on the same thread.
     pub strike: Box<dyn FnOnce(&SimHost) + Send>,
@@ -201,7 +201,7 @@ impl SimHost {
         }
     }
 
-    /// Runs `task` as a part of this process; drops it if the process is gone.
+    /// Runs `task` in this process, or drops it if the process has ended.
     pub fn spawn(self: &Arc<SimHost>, name: &'static str, task: BoxFuture<'static, ()>) {
         self.spawn_on(Thread::Worker, name, task);
     }
@@ -219,8 +219,8 @@ impl SimHost {
         state.tasks.push(task);
     }
 
-    /// Work of this process that waits for nothing: done at once, unless the process is paused; not at all if it is
-    /// gone.
+    /// Runs synchronous work in this process: at once if it is running, after it resumes if it is paused, and never if
+    /// it has crashed.
     pub fn handle(self: &Arc<SimHost>, name: &'static str, work: impl FnOnce() + Send + 'static) {
         let life = self.state.lock().life;
         match life {
@@ -247,7 +247,7 @@ impl SimHost {
     }
 }
 
-/// A task of a host: makes steps only while the host runs, and turns a panic into a violation.
+/// A task of a host. It is polled only while the host runs, and a panic becomes a violation.
 struct Task {
     host: Arc<SimHost>,
     name: &'static str,
@@ -347,7 +347,7 @@ impl Host for Handle {
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        // It happens at some moment between the begin and the end.
+        // The work happens at a random moment within its delay.
         let (before, after) = {
             let mut state = self.0.state.lock();
             let DiskDelay { min, max } = state.disk;

@@ -3,11 +3,11 @@
 //! The nodes are production code, from `node`'s assembly down. Their environment is simulated:
 //!
 //! ```text
-//!              nodes: ranges, placement, txn, sql …                the code of production
+//!              nodes: ranges, placement, txn, sql …                production code
 //!   ───────────────────────────────────────────────────────────
 //!   Host            Network              MemoryDisk                simulated
-//!   time, tasks,    delay, loss, order,  what a crash takes
-//!   randomness      partitions           and what it leaves
+//!   time, tasks,    delay, loss, order,  what a crash loses
+//!   randomness      partitions           and what it keeps
 //!   ───────────────────────────────────────────────────────────
 //!   World: one seed, one tokio thread with paused time, the trace, the violations
 //! ```
@@ -20,8 +20,8 @@
 //! * [`World`]: the runtime, the seed, the trace.
 //! * [`SimHost`]: one process of one node: its clocks (with offset and drift), its tasks (which end when it
 //!   crashes, stop when it is paused), its randomness.
-//! * [`SimNetwork`]: wires between processes, with faults.
-//! * [`workload`]: what clients do meanwhile, and what must hold for them.
+//! * [`SimNetwork`]: the links between processes, with faults.
+//! * [`workload`]: the clients, and the invariants that they check.
 
 mod cluster;
 mod fault;

@@ -2,7 +2,7 @@
 //!
 //! Every message is encoded when it is sent and decoded when it arrives. Each has its own latency, so messages are
 //! reordered. One may be lost, arrive twice, or arrive again much later. Calls to a process that crashes fail at once,
-//! as on a closed connection. Lost calls fail after [`SILENCE`], unless the caller gives up earlier.
+//! as on a closed connection. Lost calls fail after [`SILENCE`], unless the caller times out earlier.
 //!
 //! A partition is a set of directed links that deliver nothing. A process may also lose only its incoming or outgoing
 //! raft messages, because those use separate connections.
@@ -29,10 +29,10 @@ use crate::trace::{MessageKind, content_hash};
 use crate::world::{sleep, spawn};
 use crate::{Happening, Random, SimHost, World};
 
-/// How long a connection may be silent before it is given up.
+/// How long a connection may be silent before it fails.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Messages kept to be delivered once more.
+/// The count of recent messages that are kept for replay.
 const REMEMBERED: usize = 64;
 
 /// The network between two different processes. Probabilities are per message.
@@ -42,7 +42,7 @@ pub struct LinkFaults {
     pub delay_max: Duration,
     pub loss: f64,
     pub duplicate: f64,
-    /// With each message sent, also deliver one of the last ones again.
+    /// The probability that sending a message also replays a recent one.
     pub replay: f64,
 }
 
@@ -82,11 +82,11 @@ struct State {
     burst_interval: Option<Duration>,
     /// Directed links that carry nothing.
     cut: BTreeSet<(Arc<str>, Arc<str>)>,
-    /// Until when raft's messages to, and from, a process are lost.
+    /// For each process, the time until which its incoming raft messages are lost. `mute` is for its outgoing ones.
     deaf: BTreeMap<String, Duration>,
     mute: BTreeMap<String, Duration>,
     remembered: VecDeque<Parcel>,
-    /// By the time at which it arrives and the order in which it was sent.
+    /// The scheduled deliveries, by arrival time and then in the order of sending.
     under_way: BTreeMap<(Duration, u64), Delivery>,
     sent: u64,
     /// When the delivery task wakes next; `None` if only on a notification.
@@ -118,7 +118,7 @@ enum Delivery {
     Silence(AnswerTo),
 }
 
-/// A message under way, encoded.
+/// An encoded message in transit.
 #[derive(Clone)]
 struct Parcel {
     label: Label,
@@ -147,7 +147,7 @@ impl Content {
     }
 }
 
-/// Where the answer to a request goes; taken by the first copy that is answered.
+/// The channel for the response to a request. The first copy that gets a response takes it.
 type AnswerTo = Arc<Mutex<Option<oneshot::Sender<Result<Response, Lost>>>>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,7 +180,7 @@ impl SimNetwork {
         network
     }
 
-    /// A process's side of the wires. It takes the place of an earlier process on its machine.
+    /// Creates a process's endpoint. It replaces that of an earlier process on its machine.
     pub fn endpoint(&self, address: &str, host: &Arc<SimHost>) -> Arc<SimEndpoint> {
         let endpoint = Arc::new(SimEndpoint {
             wires: self.wires.clone(),
@@ -210,13 +210,13 @@ impl SimNetwork {
         self.wires.state.lock().burst_interval = interval;
     }
 
-    /// From now on nothing gets from `from` to `to`; the other way is another link.
+    /// Cuts the link from `from` to `to`. The opposite direction is a separate link.
     pub fn cut(&self, from: &str, to: &str) {
         self.wires.world.milestone(format!("the link {from} → {to} is cut"));
         self.wires.state.lock().cut.insert((from.into(), to.into()));
     }
 
-    /// Nothing passes between the two sides.
+    /// Cuts all links between the two sides.
     pub fn partition(&self, side: &[&str], other: &[&str]) {
         for a in side {
             for b in other {
@@ -246,7 +246,7 @@ impl SimNetwork {
         self.wires.state.lock().mute.insert(address.to_owned(), until);
     }
 
-    /// For whom the process at `voter` voted last, other than itself: an address.
+    /// The address of the candidate for which the process at `voter` last voted, other than itself.
     pub fn last_vote(&self, voter: &str) -> Option<String> {
         self.wires.votes.last_of(voter)
     }
@@ -262,7 +262,7 @@ impl SimNetwork {
 }
 
 impl Wires {
-    /// How long a message and perhaps a second copy of it take; nothing if it is lost.
+    /// The delay of a message, and that of its duplicate. `None` stands for a copy that is lost or not sent.
     fn fates(&self, from: &str, to: &str) -> [Option<Duration>; 2] {
         let mut state = self.state.lock();
         let faults = state.faults;
@@ -281,7 +281,7 @@ impl Wires {
         self.state.lock().is_cut(from, to)
     }
 
-    /// Nothing of this kind passes between the two just now.
+    /// True if the message's link is cut now, or drops raft messages and this is one.
     fn swallows(&self, parcel: &Parcel) -> bool {
         let state = self.state.lock();
         let now = self.world.elapsed();
@@ -296,7 +296,7 @@ impl Wires {
         endpoint.host.is_running().then_some(endpoint)
     }
 
-    /// Sends all copies of a parcel, and perhaps an old one along.
+    /// Sends all copies of a message, and may replay an old one.
     fn send(self: &Arc<Wires>, parcel: Parcel, answer: Option<AnswerTo>) {
         let fates = self.fates(&parcel.label.from, &parcel.label.to);
         parcel.label.sent(&self.world);
@@ -535,7 +535,7 @@ fn receiver(wires: &Wires, parcel: &Parcel) -> Option<(Arc<SimEndpoint>, Arc<dyn
     Some((endpoint, service))
 }
 
-/// The way back.
+/// The kind and the route of a response.
 struct Back {
     what: &'static str,
     from: Arc<str>,
@@ -549,7 +549,7 @@ impl Back {
     }
 }
 
-/// Runs as a task of the node that answers. If that crashes, the caller's end of the connection closes.
+/// Serves a request, in a task of the receiving node. If that node crashes, the caller's connection closes.
 async fn answer_request(
     wires: Arc<Wires>,
     service: Arc<dyn Service>,
@@ -576,7 +576,7 @@ async fn answer_request(
     }
 }
 
-/// The answering end of a connection.
+/// The server's end of a connection. Dropping it fails the caller.
 struct ClosesOnDrop {
     answer: Option<AnswerTo>,
 }
@@ -595,7 +595,7 @@ impl Drop for ClosesOnDrop {
     }
 }
 
-/// One process's side of the wires.
+/// One process's endpoint of the network.
 pub struct SimEndpoint {
     wires: Arc<Wires>,
     host: Arc<SimHost>,

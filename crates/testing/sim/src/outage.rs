@@ -4,9 +4,9 @@
 //!
 //! 1. A leader fails. If there is a spare node, that happens in the middle of a replica move.
 //! 2. The cluster changes. Survivors restart at new addresses, and with two spare nodes a range replaces all its replicas.
-//! 3. The node returns and must find its place, or it is gone permanently.
+//! 3. The node returns and must rejoin the cluster, or it is gone permanently.
 //!
-//! After each step every range must take a write, and every running node must get a timestamp, within [`LIMIT`].
+//! After each step every range must accept a write, and every running node must get a timestamp, within [`LIMIT`].
 
 use std::time::Duration;
 
@@ -107,7 +107,8 @@ impl Outage<'_> {
         self.cluster.network().set_bursts(None);
     }
 
-    /// Leaves the range without any replica that the failed node knows. It gives up if the planner has other plans.
+    /// Moves the range until it has no replica that the failed node knows. It stops early if placement decides
+    /// otherwise.
     async fn replace_all_replicas(&self, range: RangeId, failed: Option<NodeId>) {
         let Some((_, before)) = self.leader_of(range) else { return };
         let is_old = |it: &&ReplicaDescriptor| before.replicas.iter().any(|old| old.replica == it.replica);

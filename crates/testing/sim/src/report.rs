@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::faults::FaultNumber;
 use crate::{Event, Fault, SimOptions, TraceHash, Violation};
 
-/// Below this a clean seed proves nothing.
+/// A run with less time under faults proves nothing, even if it is clean.
 const BROKEN_MIN: Duration = Duration::from_secs(60);
 const COMMITS_OVER_RANGES_MIN: u64 = 100;
 const FAULTS_MIN: u64 = 5;
@@ -23,17 +23,17 @@ pub struct SimReport {
     pub simulated: Duration,
     /// The part of it with faults.
     pub under_faults: Duration,
-    /// Those that began, in order.
+    /// The faults that began, in order.
     pub faults: Vec<(FaultNumber, Fault)>,
     pub counts: Counts,
     /// By checked workload: the acknowledged operations, and all operations.
     pub recorded: BTreeMap<&'static str, (u64, u64)>,
-    /// If something is wrong: the histories, as files.
+    /// The histories of the workloads in their text form, if there was a violation.
     pub histories: BTreeMap<&'static str, String>,
     pub violations: Vec<Violation>,
-    /// Faults and processes, from begin to end.
+    /// All events about faults and processes.
     pub milestones: Vec<Event>,
-    /// Everything, as far back as is kept.
+    /// The most recent events of all kinds.
     pub last_events: Vec<Event>,
 }
 
@@ -50,11 +50,11 @@ pub struct Counts {
     pub reads: u64,
     /// Doctors who went on or off call.
     pub turns: u64,
-    /// Changes of the catalog.
+    /// Catalog changes that were acknowledged.
     pub catalog_changes: u64,
     /// The timestamps fetched from the oracle.
     pub numbers: u64,
-    /// Commits of one range, in one round of messages.
+    /// One-range commits.
     pub commits_one_range: u64,
     /// Commits over several ranges.
     pub commits_over_ranges: u64,
@@ -73,7 +73,7 @@ impl SimReport {
         self.faults.len() as u64
     }
 
-    /// Why this run proves nothing although nothing is wrong; `None` if enough happened.
+    /// Why this clean run proves nothing. `None` if it has made enough progress.
     pub fn too_thin(&self) -> Option<String> {
         let (faults, over_ranges) = (self.faults_done(), self.counts.commits_over_ranges);
         if self.options.duration >= BROKEN_MIN && self.under_faults < BROKEN_MIN {

@@ -25,7 +25,7 @@ pub struct SimOptions {
     /// The simulated time with faults.
     pub duration: Duration,
     pub nodes: usize,
-    /// How many of them start before the faults. The others join during the faults.
+    /// How many nodes start before the faults. The others join during the faults.
     pub first_nodes: usize,
     pub faults: Vec<Fault>,
     /// Only these faults of the seed are injected; all if `None`.
@@ -51,7 +51,7 @@ impl SimOptions {
         if nodes == 1 {
             faults.retain(|fault| fault.fits_one_node());
         }
-        // Where there are more nodes than a range has replicas, they move.
+        // Replicas can move only if there are more nodes than a range has replicas.
         if nodes > 3 {
             faults.extend([Fault::MoveReplica; 5]);
             faults.extend([Fault::Decommission; 3]);
@@ -112,7 +112,7 @@ fn set_sabotage(name: Option<&'static str>) {
     assert!(name.is_none(), "guards can be taken away only in builds with the feature `sabotage`");
 }
 
-/// Limits after which something that should have healed has not.
+/// The time limits after which a cluster that has not recovered counts as a violation.
 const FORMATION: Duration = Duration::from_secs(120);
 const HEALING: Duration = Duration::from_secs(120);
 const SETTLING: Duration = Duration::from_secs(20);
@@ -128,8 +128,8 @@ const RECORDED_CLIENTS: u32 = 4;
 /// The interval between two checks of the invariants.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Transfers and operations of each recorded workload below which clients do not rest: well above what a seed must have
-/// to count.
+/// While a workload has done fewer operations per minute, its clients do not pause. It is well above what a seed needs
+/// in order to count.
 const DONE_PER_MINUTE: f64 = 130.0;
 
 struct Run {
@@ -228,7 +228,7 @@ impl Run {
         self.world.set_wild(false);
         self.heal(&clients).await;
         self.survive_an_outage().await;
-        // Also after another violation: what the clients saw may say more.
+        // The histories are checked even after another violation, because they may explain it.
         self.recorded.iter().for_each(|recorded| recorded.check());
     }
 
@@ -527,7 +527,7 @@ impl Run {
         }
     }
 
-    /// Only if something is wrong: they are long.
+    /// The histories in their text form. They are long, so they are included only after a violation.
     fn histories(&self) -> BTreeMap<&'static str, String> {
         if self.world.violations().is_empty() {
             return BTreeMap::new();

@@ -1,4 +1,5 @@
-//! What a seed fixes for its whole run: the clocks, distances and processors of the machines, and the nodes' knobs.
+//! The settings that a seed chooses for its whole run: the clocks, distances and processors of the machines, and the
+//! nodes' knobs.
 
 use std::time::Duration;
 
@@ -9,13 +10,13 @@ use crate::{ClockFaults, Random, SimCluster};
 
 const WRONG_CLOCK_MS: i64 = 30 * 24 * 3_600_000;
 
-/// More than two clocks of a simulation differ in their rates.
+/// An upper bound of the difference between the rates of any two simulated clocks.
 const DRIFT_PERMILLE: u32 = 11;
 
 /// In two seeds of three, one wall clock is wrong by days.
 pub fn draw_clocks(seed: u64, nodes: usize, random: &mut Random) -> Vec<ClockFaults> {
     let mut clocks: Vec<ClockFaults> = (0..nodes).map(|_| draw_clock(random)).collect();
-    // Not the founder, which sets the cluster's time alone.
+    // The wrong clock is not the founder's, which sets the cluster's time alone.
     if let Some(third) = clocks.get_mut(2) {
         third.wall_offset_ms += [0, WRONG_CLOCK_MS, -WRONG_CLOCK_MS][seed as usize / 2 % 3];
     }
@@ -48,7 +49,7 @@ fn draw_clock(random: &mut Random) -> ClockFaults {
     }
 }
 
-/// Rare sizes and timings made common.
+/// Chooses random knobs, so that rare sizes and timings become common.
 pub fn draw_knobs(random: &mut Random) -> Knobs {
     let defaults = Knobs::default();
     let mut knobs = defaults.clone();

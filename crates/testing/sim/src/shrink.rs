@@ -9,9 +9,9 @@ use crate::{SimOptions, SimReport, simulate};
 
 /// The result of shrinking a failing seed.
 pub struct Shrunk {
-    /// The failing run with no fault to spare.
+    /// The failing run from which no fault can be removed.
     pub report: SimReport,
-    /// Runs that it took.
+    /// The count of runs that the search took.
     pub runs: u64,
 }
 
@@ -30,7 +30,7 @@ pub fn shrink(options: &SimOptions, mut told: impl FnMut(&SimReport)) -> Option<
     loop {
         let begun = search.begun();
         let size = begun.len().div_ceil(parts).max(1);
-        // The last ones first: often the failure was there before they began to matter.
+        // The last faults are removed first, because the failure often precedes them.
         if begun.chunks(size).rev().any(|part| search.fails_without(part)) {
             told(&search.best);
             parts = parts.saturating_sub(1).max(2);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 
-/// Events kept for the report of a failure.
+/// The count of events that are kept for the report of a failure.
 const KEPT: usize = 300;
 
 /// A hash of everything that has happened in a run.
@@ -20,7 +20,7 @@ impl fmt::Display for TraceHash {
     }
 }
 
-/// Something that happened, when, and where.
+/// One event, with its time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Event {
     /// Simulated nanoseconds since the start.
@@ -30,7 +30,7 @@ pub struct Event {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Happening {
-    /// A message was handed to the network; `content` is a hash of its bytes, `what` a word about it.
+    /// A message was sent. `content` is a hash of its bytes, and `what` names its kind.
     Sent {
         kind: MessageKind,
         what: &'static str,
@@ -38,7 +38,7 @@ pub enum Happening {
         to: Arc<str>,
         content: u64,
     },
-    /// It arrived.
+    /// A message has arrived.
     Arrived {
         kind: MessageKind,
         what: &'static str,
@@ -46,14 +46,14 @@ pub enum Happening {
         to: Arc<str>,
         content: u64,
     },
-    /// It never will.
+    /// A message was lost.
     Lost {
         kind: MessageKind,
         what: &'static str,
         from: Arc<str>,
         to: Arc<str>,
     },
-    /// A process on a host.
+    /// A process has started on a host.
     Started {
         host: Box<str>,
     },
@@ -66,9 +66,9 @@ pub enum Happening {
     Resumed {
         host: Box<str>,
     },
-    /// Something a workload or invariant wants to be remembered.
+    /// A note from a workload or an invariant check.
     Note(Box<str>),
-    /// A fault, or what became of a process.
+    /// A fault, or a change in the state of a process.
     Milestone(Box<str>),
 }
 
@@ -90,7 +90,7 @@ impl fmt::Display for MessageKind {
 }
 
 impl Happening {
-    /// Few enough to keep all of them: faults and processes.
+    /// True for the events about faults and processes, which are few enough to keep all of them.
     fn is_milestone(&self) -> bool {
         use Happening::{Crashed, Milestone, Paused, Resumed, Started};
         matches!(self, Started { .. } | Crashed { .. } | Paused { .. } | Resumed { .. } | Milestone(_))

@@ -39,7 +39,7 @@ pub struct World {
 struct Inner {
     begin: Instant,
     seed: u64,
-    /// Rare choices are made common ([`env::buggify!`]).
+    /// True while the points of [`env::buggify!`] are enabled.
     is_wild: AtomicBool,
     state: Mutex<State>,
 }
@@ -48,11 +48,11 @@ struct State {
     random: Random,
     trace: Trace,
     violations: Vec<Violation>,
-    /// Kinds of which one has begun.
+    /// The kinds of faults that have been injected.
     faults: BTreeSet<Fault>,
 }
 
-/// One in this many is enabled.
+/// One `buggify!` point in this many is enabled.
 const POINTS_SWITCHED_ON: u64 = 2;
 
 /// Whether a seed always gives the same run. Tokio's own random choices can be seeded only with `--cfg tokio_unstable`,
@@ -94,7 +94,7 @@ impl World {
         })
     }
 
-    /// Simulated time since the begin.
+    /// The simulated time since the start.
     pub fn elapsed(&self) -> Duration {
         self.inner.begin.elapsed()
     }
@@ -104,12 +104,12 @@ impl World {
         self.inner.state.lock().random.split()
     }
 
-    /// From now on, or no more, rare choices are common.
+    /// Enables or disables the points of [`env::buggify!`].
     pub fn set_wild(&self, is_wild: bool) {
         self.inner.is_wild.store(is_wild, Ordering::SeqCst);
     }
 
-    /// Each seed has some points of [`env::buggify!`] switched on, and these all the more.
+    /// True if this point of [`env::buggify!`] is enabled. Each seed enables a different subset.
     pub(crate) fn is_switched_on(&self, point: &str) -> bool {
         self.inner.is_wild.load(Ordering::SeqCst)
             && FixedState::with_seed(self.inner.seed).hash_one(point).is_multiple_of(POINTS_SWITCHED_ON)
@@ -130,7 +130,7 @@ impl World {
         self.record(Happening::Note(note.into().into()));
     }
 
-    /// A fault, or what became of a process.
+    /// Records a fault, or a change in the state of a process.
     pub fn milestone(&self, what: impl Into<String>) {
         self.record(Happening::Milestone(what.into().into()));
     }
@@ -139,7 +139,7 @@ impl World {
         self.inner.state.lock().faults.insert(fault);
     }
 
-    /// Has there been such a fault? Some errors are right after it, and wrong without it.
+    /// True if such a fault has been injected. Some errors are expected after it, and are violations without it.
     pub(crate) fn had(&self, fault: Fault) -> bool {
         self.inner.state.lock().faults.contains(&fault)
     }
@@ -166,7 +166,7 @@ impl World {
         self.inner.state.lock().trace.milestones().to_vec()
     }
 
-    /// The end of the story, for the report of a failure.
+    /// The most recent events, for the report of a failure.
     pub fn last_events(&self) -> Vec<Event> {
         self.inner.state.lock().trace.last().cloned().collect()
     }
@@ -177,7 +177,7 @@ pub(crate) async fn sleep(duration: Duration) {
     tokio::time::sleep(duration).await;
 }
 
-/// A task that belongs to no node: a message under way, a fault to come.
+/// Spawns a task that belongs to no node, such as the delivery of a message or a scheduled fault.
 #[expect(clippy::disallowed_methods, reason = "this is where the simulator's own tasks start")]
 pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> tokio::task::AbortHandle {
     tokio::spawn(task).abort_handle()

@@ -61,7 +61,8 @@ fn a_deadlock_is_found_by_the_next_leader() {
     });
 }
 
-/// The heartbeat runs at a leader on the coordinator's own node, and stands in line for the record behind the last prewrite.
+/// The heartbeat runs at a leader on the coordinator's own node, and waits for the record's latch behind the last
+/// prewrite.
 #[test]
 fn a_commit_does_not_wait_for_its_own_heartbeat() {
     const SYNC: Duration = Duration::from_millis(10);

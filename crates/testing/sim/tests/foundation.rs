@@ -1,4 +1,4 @@
-//! The ground that simulated nodes stand on: hosts, wires, time, and one hash for one seed.
+//! Tests of the simulator's foundation: hosts, the network, time, and one trace hash for each seed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, TimestampReply};
 use rpc::{KvError, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport};
 use sim::{ClockFaults, LinkFaults, SimEndpoint, SimHost, SimNetwork, TraceHash, World};
 
-/// Answers `Timestamps { count }` after `count` milliseconds with how many requests it has seen.
+/// Responds to `Timestamps { count }` after `count` milliseconds, with the number of requests that it has seen.
 struct Counter {
     env: Env,
     seen: AtomicU64,
@@ -83,7 +83,7 @@ const FAULTY: LinkFaults = LinkFaults {
     replay: 0.1,
 };
 
-/// Three processes that ask each other for a minute while they crash, pause and lose each other.
+/// Three processes send each other requests for a minute, while they crash, pause and are partitioned.
 fn chatter(seed: u64) -> (TraceHash, u64) {
     World::run(seed, |world| async move {
         let network = SimNetwork::new(&world);

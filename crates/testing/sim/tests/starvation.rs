@@ -1,5 +1,5 @@
-//! Writers get through crowds of readers. These readers come at a fixed rate, however many are waiting already, as the sessions of a large
-//! application do: a few that wait for each answer would soon all be waiting for the writer, and leave it alone.
+//! Writers must commit under constant reads. The readers arrive at a fixed rate however many are waiting, like the
+//! sessions of a large application. A closed loop of a few readers would soon wait for the writer, and stop pushing it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +79,7 @@ fn constantly_read_keys_can_be_written() {
 }
 
 /// So many other keys are read that the timestamp cache evicts within milliseconds, and its low-water mark pushes older
-/// commits. A slower commit must not start over each time.
+/// commits. A slower commit must not restart each time.
 #[test]
 fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
     World::run(2, |world| async move {

@@ -59,7 +59,7 @@ impl Saboteur {
 
     /// Restarts `node` in isolation, so that only its own state can keep it from leading.
     pub(super) async fn lonely_reboot(&self, node: usize, random: &mut Random) {
-        // The first node's log goes back to when it was alone.
+        // The first node is preferred, because its log goes back to when it was the sole voter.
         let node = if random.chance(0.5) { 0 } else { node };
         self.cluster.network().partition(&[self.cluster.address(node)], &self.others(node));
         self.last(random, 0, 1_500).await;
@@ -99,7 +99,7 @@ impl Saboteur {
         self.cluster.network().heal();
     }
 
-    /// Strikes as soon as `node` passes `moment`. `false`: it did not, or its process ended before.
+    /// Calls `strike` as soon as `node` reaches `moment`. Returns false if it did not, or its process ended first.
     async fn lie_in_wait(
         &self,
         node: usize,

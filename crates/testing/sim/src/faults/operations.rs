@@ -14,11 +14,11 @@ use super::Saboteur;
 use crate::Random;
 use crate::cluster::DISK_BYTES;
 
-/// No workload has it: only the comparison of replicas can notice a row there.
+/// A table that no workload reads, so only a consistency check can notice a row in it.
 const UNREAD_TABLE: TableId = TableId(999_999);
 
 impl Saboteur {
-    /// SIGTERM, and a start.
+    /// Stops the node gracefully, and starts it again.
     pub(super) async fn restart(&self, node: usize, random: &mut Random) {
         if let Some(running) = self.cluster.node(node) {
             let Some(gateway) = self.cluster.gateways().get(node) else { return };
@@ -89,7 +89,7 @@ impl Saboteur {
         self.cluster.set_free_bytes(node, DISK_BYTES);
     }
 
-    /// The process gets a processor now and then only.
+    /// Starves the process of processor time.
     pub(super) async fn starve(&self, node: usize, random: &mut Random) {
         let until = self.world.elapsed() + Duration::from_millis(random.between(1_000, 8_000));
         let wait_ms_max = random.between(50, 1_500);
@@ -115,7 +115,7 @@ impl Saboteur {
         self.crash(&nodes, random).await;
     }
 
-    /// True if a permanent loss is still allowed, which happens only once.
+    /// Claims the one permanent loss that a run may have. Returns false if it is not allowed now.
     pub(super) fn take_the_loss(&self) -> bool {
         self.may_lose.swap(false, Ordering::Relaxed)
     }
@@ -139,7 +139,7 @@ impl Saboteur {
         let _may_be_lost = self.ask(ClusterRequest::SetNodeMode { node, mode }).await;
     }
 
-    /// Asks the leader of the system range through any node that takes clients.
+    /// Sends a request to the leader of the system range, through any node that accepts clients.
     pub(crate) async fn ask(&self, request: ClusterRequest) -> Option<ClusterReply> {
         let (node, running) = self.cluster.nodes().find(|(node, _)| self.cluster.gateways().get(*node).is_some())?;
         let leader = running.placement().leader().clone();

@@ -29,7 +29,7 @@ struct Seen {
 struct Logs {
     /// By range and index.
     entries: BTreeMap<(u64, u64), LogEntry>,
-    /// The index after which the log of each range begins.
+    /// For each range, the index after which its log begins.
     begins: BTreeMap<u64, u64>,
     /// By range: the lowest index that has changed since the last comparison.
     changed: BTreeMap<u64, u64>,
@@ -115,7 +115,7 @@ impl Logs {
         self.entries.range((range, index)..=(range, u64::MAX)).map(|(_, entry)| entry)
     }
 
-    /// From the last entry that has not changed on, entries follow one another.
+    /// Checks that the log has no hole, from its last unchanged entry on.
     fn check_order(&self, range: u64, changed: u64) -> Result<(), String> {
         let begin = self.begins.get(&range).copied().unwrap_or(0);
         if let Some(first) = self.entries(range, 0).next()
@@ -136,8 +136,8 @@ fn note(changed: &mut BTreeMap<u64, u64>, range: u64, index: u64) {
     *lowest = index.min(*lowest);
 }
 
-/// The last index at which both have the same term fixes everything below; up to `same` that is known already.
-/// Gives that index.
+/// Checks that two logs are equal up to the last index at which their terms agree, and returns that index. The entries
+/// up to `same` were checked before.
 fn compare(log: &Logs, other: &Logs, range: u64, same: u64) -> Result<u64, String> {
     let both = Both::new(log.entries(range, same + 1), other.entries(range, same + 1));
     let pairs: Vec<(&LogEntry, &LogEntry)> = both.collect();
@@ -151,7 +151,7 @@ fn compare(log: &Logs, other: &Logs, range: u64, same: u64) -> Result<u64, Strin
     }
 }
 
-/// Entries of the same index of two logs.
+/// Pairs the entries of two logs by their index.
 struct Both<A: Iterator, B: Iterator> {
     here: std::iter::Peekable<A>,
     there: std::iter::Peekable<B>,
@@ -202,7 +202,7 @@ mod tests {
             Replica { disk, engine, log }
         }
 
-        /// Entries from `first` on: their terms, and their data.
+        /// Appends entries with these terms and data, from the index `first` on.
         fn append(&mut self, first: u64, entries: &[(u64, &'static str)]) {
             let entry = |(index, (term, data)): (u64, &(u64, &'static str))| LogEntry {
                 index,

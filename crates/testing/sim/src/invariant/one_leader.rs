@@ -1,5 +1,5 @@
-//! At most one leader per range and term (raft's election safety), and the applied index of a life of a
-//! replica never goes back.
+//! A range has at most one leader in each term (raft's election safety), and a replica's applied index never decreases
+//! while its process runs.
 
 use std::collections::BTreeMap;
 

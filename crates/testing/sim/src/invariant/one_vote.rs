@@ -18,12 +18,12 @@ pub struct OneVote {
 #[derive(Default)]
 struct Votes {
     given: BTreeMap<(RangeId, ReplicaId, u64), ReplicaId>,
-    /// From address to address.
+    /// The address of the candidate for which each address last voted, other than itself.
     last: BTreeMap<String, String>,
 }
 
 impl OneVote {
-    /// A message leaves `from`.
+    /// Checks a message that `from` sends.
     pub fn look(&self, world: &World, from: &str, to: &str, envelope: &RaftEnvelope) {
         let Some(Vote { term, voter, candidate }) = vote_on_the_wire(&envelope.message) else { return };
         let mut votes = self.votes.lock();
@@ -38,7 +38,7 @@ impl OneVote {
         }
     }
 
-    /// Whom the process at `voter` voted for last.
+    /// The address of the candidate for which the process at `voter` last voted.
     pub fn last_of(&self, voter: &str) -> Option<String> {
         self.votes.lock().last.get(voter).cloned()
     }

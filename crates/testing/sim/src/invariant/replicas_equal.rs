@@ -1,4 +1,4 @@
-//! Replicas of a range that have applied the same entries have the same state. Looked up on the disks.
+//! Replicas of a range that have applied the same entries have the same state. This is checked on the disks.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub enum Agreement {
     Reached,
     /// Some replica has not applied everything yet.
     Behind(RangeId),
-    /// Same applied index, other state.
+    /// Two replicas have the same applied index and different states.
     Differ(String),
 }
 

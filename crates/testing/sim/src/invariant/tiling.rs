@@ -11,7 +11,7 @@ pub fn check_tiling(world: &World, cluster_state: &ClusterState) {
     }
 }
 
-/// Where the ranges do not tile. For a moment after a split the right side may not have reported yet.
+/// Describes a gap or an overlap, if there is one. Just after a split, the right side may not have reported yet.
 pub fn gap(cluster_state: &ClusterState) -> Option<String> {
     let mut spans: Vec<_> =
         cluster_state.ranges.iter().map(|range| (range.descriptor.span.clone(), range.descriptor.id)).collect();

@@ -1,5 +1,5 @@
-//! Lists over several ranges: transactions of up to four statements that read lists or append to them. The run is at one
-//! isolation level, and is judged by what that level promises.
+//! The list-append workload, over several ranges. Each transaction has up to four statements that read a list or append
+//! to it. A run uses one isolation level, and is checked against that level's guarantees.
 
 use bytes::Bytes;
 use checker::Level;
@@ -18,7 +18,7 @@ pub(super) struct Append {
     isolation: Isolation,
 }
 
-/// How a transaction goes about it.
+/// How a transaction executes its steps.
 #[derive(Clone, Copy)]
 struct Manner {
     /// An append locks its list before it reads it.
@@ -53,7 +53,7 @@ impl Workload for Append {
     }
 
     async fn perform(&self, nodes: &[Gateway], op: Txn, random: &mut Random) -> Outcome<Txn> {
-        // Without a lock READ COMMITTED would lose appends, and may.
+        // READ COMMITTED always locks, because it is allowed to lose an unlocked append.
         let locks = random.chance(0.3) || self.isolation == Isolation::ReadCommitted;
         let manner = Manner { locks, scans: random.chance(0.2) };
         let only_reads = op.0.iter().all(|step| matches!(step, Step::Read { .. }));

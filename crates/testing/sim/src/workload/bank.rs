@@ -1,12 +1,12 @@
-//! Transfers between accounts, each written down in a journal by the same transaction.
+//! Transfers between accounts, each recorded in a journal by the same transaction.
 //!
 //! An account is a balance and a count of its transfers. The invariants:
 //! * a read of all accounts at one timestamp finds the initial total;
 //! * a reader that begins after a transfer was acknowledged, or after another reader saw it, sees it (strict
 //!   serializability, in real time);
 //! * a read AS OF an earlier reader's timestamp finds the same values, on any node and at any later time;
-//! * at the end, the journal has every acknowledged transfer and none that failed, and the accounts are
-//!   exactly what the journal says: nothing lost, nothing twice.
+//! * at the end, the journal has every acknowledged transfer and none that failed, and the accounts are exactly what
+//!   the journal says, so no transfer is lost or applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +42,7 @@ struct State {
     acknowledged: BTreeSet<Receipt>,
     failed: BTreeSet<Receipt>,
     unknown: u64,
-    /// Transfers of each account that any later reader must see.
+    /// For each account, the count of transfers that any later reader must see.
     seen: Vec<u64>,
     reads: u64,
     /// The results of those reads, by timestamp.
@@ -72,13 +72,13 @@ impl Bank {
         Bank { world: world.clone(), accounts, state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Keys at which the tables may be split, so that most transfers meet several ranges.
+    /// Split keys that make most transfers span several ranges.
     pub fn split_keys(&self) -> Vec<Key> {
         let third = self.accounts / 3;
         vec![account_key(third), account_key(2 * third), index_span(JOURNAL, IndexId::PRIMARY).start]
     }
 
-    /// More of them, for splits in the middle of everything.
+    /// Further split keys, for splits during the run.
     pub fn more_split_keys(&self) -> Vec<Key> {
         let accounts = (1..self.accounts).map(account_key);
         let places = [0, 30, 60, 100, 150, 200];
@@ -103,7 +103,7 @@ impl Bank {
         self.state.lock().reads
     }
 
-    /// Opens the accounts. Safe to repeat until it says that it is done.
+    /// Opens the accounts. It may be repeated until it returns true.
     pub async fn open(&self, gateway: &Gateway) -> bool {
         let accounts = self.accounts;
         let outcome = gateway.transact(TxnOptions::default(), move |txn| async move {
@@ -144,7 +144,7 @@ impl Bank {
         let from = random.below(self.accounts as u64) as usize;
         let to = (from + 1 + random.below(self.accounts as u64 - 1) as usize) % self.accounts;
         let transfer = Transfer { receipt, from, to, amount: random.between(1, 20) as i64 };
-        // Each level with what makes a transfer right under it.
+        // Each isolation level, and whether a transfer takes locks under it. READ COMMITTED needs them.
         let (isolation, locks) = match random.below(4) {
             0 => (Isolation::Serializable, false),
             1 => (Isolation::Serializable, true),
@@ -158,7 +158,8 @@ impl Bank {
                 self.world.note(format!("acknowledged {receipt:?}: {from} → {to}"));
                 let mut state = self.state.lock();
                 state.acknowledged.insert(receipt);
-                // Not one more than before: a reader may have seen it before its client was told.
+                // This is a maximum and not an increment, because a reader may have seen the transfer before its client
+                // got the response.
                 for (account, count) in [from, to].into_iter().zip(counts) {
                     state.seen[account] = state.seen[account].max(count);
                 }
@@ -175,7 +176,7 @@ impl Bank {
         }
     }
 
-    /// Reads all accounts and checks what it sees against what it must see.
+    /// Reads all accounts, and checks the total and the transfers that must be visible.
     async fn look(&self, gateway: &Gateway) {
         let must_see = self.state.lock().seen.clone();
         let Some((at, accounts)) = self.read_accounts(gateway, None).await else { return };

@@ -37,7 +37,7 @@ impl Catalog {
         self.changes.load(Ordering::SeqCst)
     }
 
-    /// One client that changes the catalog now and then, and one that looks.
+    /// Starts one client that changes the catalog periodically, and one that checks the catalog version.
     pub fn start_clients(&self, node: usize, gateways: &Gateways, shift: &Shift) {
         for changes in [true, false] {
             let (catalog, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
@@ -116,7 +116,8 @@ impl Catalog {
     }
 }
 
-/// For more than ten seconds: a leader that is new to a record waits a whole expiry before it calls the coordinator dead.
+/// The attempts take more than ten seconds, because a record's new leader waits a whole expiry period before it aborts
+/// the transaction.
 const TRIES: usize = 120;
 
 fn version(value: Option<Bytes>) -> Result<Timestamp, TxnError> {

@@ -1,4 +1,5 @@
-//! Comments: blind inserts into several ranges, and reads of a whole group. A later comment is never there without an earlier one.
+//! The causal workload: blind inserts of comments into several ranges, and reads of a whole group. No read may see a
+//! comment without those that were acknowledged before it began.
 
 use checker::causal::CausalOp;
 use checker::load::Comments;

@@ -26,7 +26,7 @@ const FIRST: u64 = 100_000;
 #[derive(Clone)]
 pub struct Dropped {
     world: World,
-    /// Tables whose notes are committed for certain.
+    /// The tables whose notes are known to be committed.
     tables: Arc<Mutex<BTreeSet<TableId>>>,
     begun: Arc<Mutex<u64>>,
 }
@@ -36,7 +36,7 @@ impl Dropped {
         Dropped { world: world.clone(), tables: Arc::default(), begun: Arc::default() }
     }
 
-    /// One client, that begins a table every few seconds.
+    /// Starts one client, which begins a new table every few seconds.
     pub fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (dropped, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
@@ -95,7 +95,7 @@ async fn make_and_drop(client: &TxnClient, table: TableId, rows: i64) -> TxnResu
     let dropping = client.begin(TxnOptions::default()).await?;
     dropping.put(dropped_key(table, None), Some(dropped_value()), false)?;
     dropping.commit().await?;
-    // Whatever becomes of it.
+    // Either outcome is allowed.
     let _outcome = late.commit().await;
     Ok(())
 }

@@ -27,7 +27,7 @@ use crate::world::spawn;
 const CHILDREN: TableId = TableId(1042);
 const PARENTS: TableId = TableId(1043);
 
-/// Looks that one client has under way at once.
+/// The count of concurrent reads of one client.
 const LOOKS: u64 = 3;
 
 /// Cheap to clone.
@@ -40,9 +40,9 @@ pub(super) struct Families {
 #[derive(Default)]
 struct State {
     clients: u64,
-    /// The parent that is being founded.
+    /// The parent that is being created.
     founding: i64,
-    /// Children that were begun.
+    /// The count of children whose inserts have begun.
     children: i64,
     adopted: BTreeSet<(i64, i64)>,
     acknowledged: u64,
@@ -98,7 +98,7 @@ impl Families {
         outcome
     }
 
-    /// The parent that was founded last, which others look for children to.
+    /// Deletes the last created parent if it has no child, while other clients try to add one.
     async fn bury(&self, gateway: &Gateway, thinks: Duration) {
         let parent = self.state.lock().founding - 1;
         if is_contested(parent) {
@@ -193,7 +193,7 @@ impl Families {
     }
 }
 
-/// Founded by two at once, and never buried.
+/// True for a parent that two clients insert at once, and that is never deleted.
 fn is_contested(parent: i64) -> bool {
     parent % 2 == 0
 }
@@ -206,7 +206,7 @@ async fn look_under_lock(txn: &Transaction, key: &Key, mode: LockMode) -> TxnRes
     Ok(found.into_iter().flatten().next().is_some())
 }
 
-/// `false`: there is no such parent.
+/// Inserts a child. Returns false if its parent does not exist.
 async fn adopt(txn: &Transaction, parent: i64, child: i64) -> TxnResult<bool> {
     let is_there = look_under_lock(txn, &row_key(PARENTS, &[parent]), LockMode::KeyShare).await?;
     if is_there {

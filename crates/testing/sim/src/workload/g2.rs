@@ -1,4 +1,5 @@
-//! Two transactions for each key look for rows in two tables, and each inserts one into a table of its own if there are none.
+//! The G2 workload. For each key, two transactions look for rows in two tables. If there are none, each inserts one
+//! into a different table.
 
 use checker::g2::G2Op;
 use checker::load::Skews;
@@ -11,7 +12,7 @@ use crate::Random;
 use crate::gateway::{Gateway, Outcome};
 
 const TABLES: [TableId; 2] = [TableId(1025), TableId(1026)];
-/// Values that fit the condition are multiples of this.
+/// The predicate matches the multiples of this.
 const DIVISOR: u32 = 3;
 
 pub(super) struct G2;
@@ -41,7 +42,7 @@ async fn carry_out(txn: &Transaction, op: G2Op) -> TxnResult<G2Op> {
     match op {
         G2Op::Insert { key, row } => {
             if !find(txn, key).await?.is_empty() {
-                // The transaction fails by its own wish.
+                // The transaction aborts itself.
                 return Err(TxnError::KeyExists { key: row_key(TABLES[0], &[i64::from(key)]) });
             }
             let table = TABLES[row as usize % TABLES.len()];
@@ -53,7 +54,7 @@ async fn carry_out(txn: &Transaction, op: G2Op) -> TxnResult<G2Op> {
     }
 }
 
-/// Rows of the key whose value fits.
+/// The key's rows that match the predicate.
 async fn find(txn: &Transaction, key: u32) -> TxnResult<Vec<u32>> {
     let mut rows = Vec::new();
     for table in TABLES {

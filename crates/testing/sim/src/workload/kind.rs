@@ -159,7 +159,7 @@ impl Kind {
         }
     }
 
-    /// Ready for clients; nothing has to be opened.
+    /// Creates the workload. It needs no initial rows, so clients can start at once.
     pub fn prepare(self, world: &World, random: &mut Random) -> Box<dyn Recorded> {
         match self {
             Kind::Append => {

@@ -30,7 +30,7 @@ pub(super) struct Listen {
 #[derive(Default)]
 struct State {
     has_listeners: bool,
-    /// By payload, which counts them in the order of sending.
+    /// Indexed by payload. The payloads count the notifications in the order of sending.
     sent: Vec<Sent>,
     listeners: Vec<Listener>,
 }

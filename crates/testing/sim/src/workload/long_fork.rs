@@ -1,4 +1,5 @@
-//! Groups of keys, one in each of several ranges; each is written once and blindly, while others read whole groups.
+//! The long-fork workload. A group has one key in each of several ranges. Each key is written once and blindly, while
+//! other clients read whole groups.
 
 use checker::load::Forks;
 use checker::long_fork::ForkOp;

@@ -58,5 +58,5 @@ pub use oracle::OracleWatch;
 pub use recorder::Recorded;
 pub use shift::Shift;
 
-/// Time until a client tries again.
+/// The pause before a client retries.
 const RETRY: Duration = Duration::from_millis(100);

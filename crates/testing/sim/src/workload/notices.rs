@@ -22,7 +22,7 @@ use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::world::spawn;
 use crate::{Random, World};
 
-/// Below the board: the anchor of every transaction is its note.
+/// The notes sort below the board, so that the anchor of every transaction is its note.
 const NOTES: TableId = TableId(1040);
 const BOARD: TableId = TableId(1041);
 

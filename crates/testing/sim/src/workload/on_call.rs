@@ -1,5 +1,5 @@
-//! Write skew: of two doctors one must be on call. Each goes off only after having seen that the other is
-//! on. Under SERIALIZABLE, and under nothing weaker, one of the two is always on.
+//! Write skew: at least one of two doctors must be on call. Each goes off call only after reading that the other is on.
+//! Under SERIALIZABLE, and under nothing weaker, one of the two is always on.
 //!
 //! The doctors of a pair are in different ranges, so the invariant holds only if every check between reads and writes
 //! works. Under READ COMMITTED it is kept by locking both rows, one of which is only read, or by a constraint check of
@@ -45,16 +45,16 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Doctor {
     is_on: bool,
-    /// The turn that made it so; zero for none.
+    /// The turn that wrote this state, or zero for the initial one.
     turn: u64,
 }
 
 /// The mechanism that makes a change safe at its isolation level.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Manner {
-    /// SERIALIZABLE and nothing else.
+    /// SERIALIZABLE, without locks.
     Plain,
-    /// READ COMMITTED: both rows are locked by what reads them.
+    /// READ COMMITTED: both rows are read with a lock.
     Locked,
     /// READ COMMITTED: the other row is locked and read as a constraint check, at a fresh timestamp.
     Checked,
@@ -66,7 +66,7 @@ struct Turn {
     pair: i64,
     side: i64,
     manner: Manner,
-    /// Between what it reads of itself and its check of the other.
+    /// The pause between the read of its own row and the check of the other.
     thinks: Duration,
 }
 
@@ -75,7 +75,7 @@ impl OnCall {
         OnCall { world: world.clone(), pairs, state: Arc::default() }
     }
 
-    /// Doctors that went on or off call, or looked and stayed.
+    /// The count of turns, including those that changed nothing.
     pub fn turns(&self) -> u64 {
         self.state.lock().acknowledged
     }
@@ -84,7 +84,7 @@ impl OnCall {
         vec![row_key(DOCTORS, &[1])]
     }
 
-    /// More of them, for splits in the middle of everything.
+    /// Further split keys, for splits during the run.
     pub fn more_split_keys(&self) -> Vec<Key> {
         (0..self.pairs).flat_map(|pair| [doctor(pair, 0), doctor(pair, 1)]).collect()
     }

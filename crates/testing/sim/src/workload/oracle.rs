@@ -40,7 +40,7 @@ impl OracleWatch {
         self.numbers.load(Ordering::SeqCst)
     }
 
-    /// One client, that asks one node.
+    /// Starts one client, which fetches timestamps from one node.
     pub fn start_client(&self, node: usize, gateways: &Gateways, shift: &Shift) {
         let (watch, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();

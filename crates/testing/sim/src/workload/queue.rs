@@ -38,10 +38,10 @@ pub(super) struct Queue {
 #[derive(Default)]
 struct State {
     created: i64,
-    /// Acknowledged.
+    /// The jobs whose insert was acknowledged.
     inserted: BTreeSet<Key>,
     failed: BTreeSet<Key>,
-    /// Acknowledged.
+    /// The jobs whose deletion was acknowledged.
     taken: BTreeSet<Key>,
     /// Once for each transaction that has deleted the job and is not known to have failed.
     claimed: Vec<Key>,
@@ -66,7 +66,7 @@ impl Queue {
         let new_job = |_| {
             let mut state = self.state.lock();
             state.created += 1;
-            // Some jobs go back among those that were deleted long ago.
+            // Some jobs are inserted among keys that were deleted long ago.
             let priority = if random.chance(0.1) { random.below(state.created as u64) as i64 } else { state.created };
             row_key(JOBS, &[priority, state.created])
         };

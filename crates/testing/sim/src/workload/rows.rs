@@ -1,4 +1,4 @@
-//! Rows of workloads: their keys, and how they are read.
+//! The keys of the workloads' rows, and helpers that read them.
 
 use bytes::Bytes;
 use keyspace::{IndexId, Key, Span, TableId, encoding, index_span};
@@ -79,7 +79,7 @@ async fn all_rows(txn: &Transaction, span: Span, untracked: bool) -> TxnResult<V
     }
 }
 
-/// Numbers in a row, one after the other.
+/// Encodes numbers as the value of a row.
 pub(super) fn encode(numbers: &[u32]) -> Bytes {
     numbers.iter().flat_map(|number| number.to_be_bytes()).collect()
 }

@@ -1,5 +1,5 @@
-//! Parts of a key, each in a range of its own and written by a transaction of its own over any node; others read them in the
-//! opposite order.
+//! The sequential workload. Each part of a key is in another range, and is written by a separate transaction at any
+//! node. Other clients read the parts in the opposite order.
 
 use checker::load::Parts;
 use checker::sequential::SequentialOp;
@@ -34,7 +34,7 @@ impl Workload for Sequential {
                 for part in 0..parts {
                     match write(&nodes[part as usize % nodes.len()], key, part).await {
                         Outcome::Committed(()) => {}
-                        // The parts before it are there.
+                        // The earlier parts are written, so the operation has not failed as a whole.
                         Outcome::Failed(error) if part == 0 => return Outcome::Failed(error),
                         _ => return Outcome::Unknown,
                     }

@@ -1,4 +1,5 @@
-//! Inserts into sets that lie over several ranges, and reads of whole sets all the time. A full set is replaced by an empty one.
+//! The set workload: inserts into sets that span several ranges, and constant reads of whole sets. A full set is
+//! replaced by an empty one.
 
 use checker::load::Sets;
 use checker::set::SetOp;
@@ -10,7 +11,7 @@ use super::rows::{decode_one, encode, row_key, rows_span, scan};
 use crate::Random;
 use crate::gateway::{Gateway, Outcome};
 
-/// A set has a part in each.
+/// Each set has a part in each of these tables.
 const TABLES: [TableId; 3] = [TableId(1014), TableId(1015), TableId(1016)];
 
 pub(super) struct Set;

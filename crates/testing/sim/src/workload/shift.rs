@@ -1,4 +1,4 @@
-//! When clients work.
+//! Starts, pauses and stops the clients of a run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -33,7 +33,7 @@ impl Shift {
         }
     }
 
-    /// No client begins anything new.
+    /// Tells all clients to begin no further operation.
     pub fn end(&self) {
         self.inner.is_over.store(true, Ordering::SeqCst);
         self.go_on();
@@ -53,14 +53,14 @@ impl Shift {
         self.inner.rested.notify_waiters();
     }
 
-    /// Waits while all rest.
+    /// Waits while all clients are paused.
     pub(super) async fn turn(&self) {
         while self.inner.is_resting.load(Ordering::SeqCst) && !self.is_behind.load(Ordering::SeqCst) {
             self.inner.rested.notified().await;
         }
     }
 
-    /// Clients that have not come to an end.
+    /// The count of clients that have not finished.
     pub fn working(&self) -> u64 {
         self.inner.working.load(Ordering::SeqCst)
     }

@@ -211,7 +211,7 @@ impl Slot {
                     return Ok(());
                 }
             }
-            // The answer to a keepalive.
+            // The response to a keepalive.
             decoder.hold().acknowledge(Lsn(decoder.position().0 + 1));
         }
         Ok(())

@@ -11,7 +11,7 @@ use crate::gateway::Gateways;
 const FOLDER: &str = "scheduled";
 pub(super) const URL: &str = "file:scheduled";
 
-/// Each full backup lets the chain expire that the increments continue.
+/// Each full backup expires the chain that the incremental schedule is extending.
 pub(super) const OPTIONS: [&str; 2] =
     ["every = '3s', keep = '4s', hold = '10s'", "every = '6s', keep = '0', hold = '10s', full"];
 
