@@ -1,5 +1,5 @@
-//! Money moves between accounts; none is made or lost. Every read of all accounts must find every account, nothing below
-//! zero, and the money that was there at the begin.
+//! The bank checker. Transfers move money between accounts. Every read of all accounts must find each account, no
+//! negative balance, and the initial total.
 
 use crate::checked::Checked;
 use crate::text::{Words, write_list};
@@ -7,7 +7,7 @@ use crate::{Call, Level, Operation, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BankOp {
-    /// The first operation: accounts `0..accounts` with `each`.
+    /// The first operation, which opens the accounts `0..accounts` with the balance `each`.
     Open {
         accounts: u32,
         each: i64,

@@ -11,7 +11,7 @@ pub enum CausalOp {
         group: u32,
         id: u32,
     },
-    /// The ids that are there.
+    /// Reads the ids in a group.
     Read {
         group: u32,
         seen: Option<Vec<u32>>,
@@ -52,7 +52,7 @@ impl Operation for CausalOp {
 #[derive(Default)]
 struct Group<'a> {
     by_id: Map<u32, &'a Call<'a, CausalOp>>,
-    /// The acknowledged ones.
+    /// The acknowledged inserts.
     done: Vec<(u32, &'a Call<'a, CausalOp>)>,
 }
 
@@ -79,7 +79,7 @@ impl Checked for CausalOp {
 }
 
 fn check_read(read: &Call<'_, CausalOp>, seen: &[u32], group: &Group<'_>, verdict: &mut Verdict) {
-    // What was acknowledged before the insert that began last must be there.
+    // The read must see every insert that was acknowledged before the latest one that it sees began.
     let inserts = seen.iter().filter_map(|id| group.by_id.get(id));
     let Some(latest) = inserts.max_by_key(|insert| insert.invoked) else { return };
     let distinct: Set<u32> = seen.iter().copied().collect();

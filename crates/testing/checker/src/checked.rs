@@ -4,7 +4,7 @@ use crate::{Call, History, Operation, Verdict};
 
 /// An operation that has a checker.
 pub trait Checked: Operation {
-    /// `calls` by their begin; adds what is wrong.
+    /// Checks `calls`, which are in the order of their invocations, and adds the anomalies to `verdict`.
     fn judge(calls: &[Call<'_, Self>], verdict: &mut Verdict);
 }
 

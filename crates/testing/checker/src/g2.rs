@@ -1,5 +1,5 @@
-//! Write skew over predicates. For each key two transactions look into two tables for rows of the key that fit a
-//! condition, and if there are none insert one, each into a table of its own. One of them at most may succeed.
+//! Write skew over predicates. For each key, two transactions search two tables for rows that match a predicate. If
+//! there are none, each inserts one into a different table. At most one of them may succeed.
 
 use crate::checked::Checked;
 use crate::text::{Words, write_list};

@@ -1,4 +1,4 @@
-//! What clients did and saw, in one order of time.
+//! Histories: the operations of all clients and their results, in the order of time.
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use thiserror::Error;
 
 use crate::Map;
 
-/// Something that acts one step after the other. Not a client: a client that does not know what became of its
-/// last operation goes on as a new process.
+/// A sequence of operations that do not overlap. A client whose last operation has an unknown outcome continues as a
+/// new process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Process(pub u32);
 
@@ -28,9 +28,9 @@ pub enum Kind {
 /// How an operation ended, as its client knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Acknowledged.
+    /// The operation was acknowledged.
     Ok,
-    /// Surely without effect, now and later.
+    /// The operation has had no effect, and never will.
     Fail,
     /// The outcome is unknown, and the operation may still be running.
     Info,
@@ -67,15 +67,15 @@ pub trait Operation: Clone + fmt::Debug + PartialEq {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event<O> {
     pub process: Process,
-    /// Nanoseconds since some begin; for readers. What counts is the order of the events.
+    /// Nanoseconds since an arbitrary start, for human readers. The checkers use only the order of the events.
     pub time: u64,
     pub kind: Kind,
-    /// With what was read, if this is an `Ok`.
+    /// The operation. In an `Ok` event it includes the values that were read.
     pub op: O,
 }
 
-/// Events in the order of time: an operation that is acknowledged at a lower index than another is invoked at
-/// was over before the other began.
+/// Events in the order of time. If one operation is acknowledged at a lower index than another is invoked, it ended
+/// before the other began.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History<O> {
     events: Vec<Event<O>>,
@@ -88,20 +88,20 @@ impl<O> Default for History<O> {
     }
 }
 
-/// An operation from begin to end.
+/// An operation, from its invocation to its completion.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a, O> {
     pub process: Process,
-    /// Index of the event.
+    /// The index of the invocation.
     pub invoked: u32,
-    /// The index of the event, or `None` if the end is unknown (`Info`).
+    /// The index of the completion, or `None` if the outcome is unknown (`Info`).
     pub completed: Option<u32>,
     pub outcome: Outcome,
-    /// What was asked for, and if `outcome` is `Ok` what was answered.
+    /// The operation, with its results if `outcome` is `Ok`.
     pub op: &'a O,
 }
 
-/// Why a history is none.
+/// Why a list of events is not a valid history.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum Malformed {
     #[error("event {index}: {process} begins something before its last operation has ended")]
@@ -125,7 +125,7 @@ impl<O> History<O> {
         self.events.is_empty()
     }
 
-    /// A number that no process of this history has had.
+    /// A process id that this history has not used yet.
     pub fn new_process(&mut self) -> Process {
         self.processes += 1;
         Process(self.processes - 1)
@@ -144,7 +144,7 @@ impl<O> History<O> {
         self.push(Event { process, time, kind: outcome.into(), op });
     }
 
-    /// All operations, by their begin. One that never ended is an `Info`.
+    /// All operations, in the order of their invocations. One that never completed is an `Info`.
     pub fn calls(&self) -> Result<Vec<Call<'_, O>>, Malformed> {
         let mut calls: Vec<Call<'_, O>> = Vec::with_capacity(self.events.len() / 2);
         let mut open: Map<Process, State> = Map::default();
@@ -189,12 +189,12 @@ impl<O> Call<'_, O> {
         self.outcome == Outcome::Ok
     }
 
-    /// Index of its end if it was acknowledged, else never.
+    /// The index of its completion if it was acknowledged, and otherwise `u32::MAX`.
     pub fn acknowledged(&self) -> u32 {
         if self.is_ok() { self.completed.unwrap_or(u32::MAX) } else { u32::MAX }
     }
 
-    /// Acknowledged before `other` began?
+    /// True if it was acknowledged before `other` began.
     pub fn precedes(&self, other: &Call<'_, O>) -> bool {
         self.acknowledged() < other.invoked
     }
@@ -215,7 +215,7 @@ impl<O: Operation> fmt::Display for Call<'_, O> {
     }
 }
 
-/// Long lists of numbers make explanations unreadable: what matters is at their ends.
+/// Elides the middle of long lists, which would make explanations unreadable.
 fn shorten(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;

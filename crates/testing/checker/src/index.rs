@@ -1,11 +1,11 @@
-//! Is an index what its table says? Rows of a table, and what was found by an index, both read in one transaction.
+//! Compares an index with its table. Both must have been read in one transaction.
 
 use crate::Map;
 
-/// Differences that are told.
+/// The most differences that are reported.
 const TOLD: usize = 5;
 
-/// Rows that one side has more often than the other, explained; nothing if there are none. The order of the rows does not matter.
+/// Describes the rows that one side has more often than the other. The order of the rows does not matter.
 pub fn compare(table: &[Vec<String>], index: &[Vec<String>]) -> Vec<String> {
     let mut balance: Map<&[String], i64> = Map::default();
     for row in table {

@@ -1,4 +1,4 @@
-//! From the text of a file to a verdict, whatever workload it tells of.
+//! Checks a history file of any workload.
 
 use crate::checked::Checked;
 use crate::text::workload;
@@ -7,7 +7,7 @@ use crate::{
     upsert,
 };
 
-/// Judges a history that was written with [`History::write_to`].
+/// Checks a history that was written with [`History::write_to`].
 pub fn judge_text(text: &str) -> Result<Verdict, BadText> {
     fn judge<O: Checked>(text: &str) -> Result<Verdict, BadText> {
         Ok(History::<O>::parse(text)?.check())

@@ -1,44 +1,43 @@
-//! # Was that history possible?
+//! # Consistency checks of client histories
 //!
-//! A database is judged by what its clients saw. Each client writes down what it asked for and what it was
-//! told, with the order in time; a checker reads this [`History`] afterwards and says which promises it breaks,
-//! and shows the transactions that break them. It knows nothing of the database: the same code judges the
-//! simulator's runs, real clusters and other databases.
+//! Each client records its requests and their responses in the order of time. A checker reads this [`History`]
+//! afterwards, reports the guarantees that it violates, and shows the transactions involved. It knows nothing of the
+//! database, so the same code checks the simulator's runs, real clusters and other databases.
 //!
 //! ```text
 //!   clients ──► History ──► check ──► Verdict          anomalies by name, each with an explanation
 //!                  │          ▲
-//!                  └─► file ──┘                        a run that failed can be judged again
+//!                  └─► file ──┘                        a failed run can be checked again
 //! ```
 //!
-//! ## What a client may say
-//! Every operation is *invoked*, and later it is one of
-//! * `ok`: acknowledged; its effects are there and what it read was so;
-//! * `fail`: surely nothing of it happened, and nothing will;
+//! ## Outcomes
+//! Every operation is *invoked*, and later completes as one of these:
+//! * `ok`: it was acknowledged, so it has taken effect and its results are valid;
+//! * `fail`: it has had no effect, and never will;
 //! * `info`: the outcome is unknown. The operation may take effect at any time after its start, or never. Its process
 //!   id is not used again.
 //!
-//! To call an `info` a `fail` accuses the innocent; to call a `fail` an `info` only sees less.
+//! Recording an unknown outcome as `fail` causes false alarms. Recording a failure as `info` only weakens the check.
 //!
 //! ## The checkers
 //!
 //! | module | what clients do | what must hold |
 //! | --- | --- | --- |
-//! | [`append`] | transactions of reads of lists and appends to them | strict serializability, and each weaker level |
+//! | [`append`] | transactions that read lists and append to them | strict serializability, and each weaker level |
 //! | [`register`] | reads, writes and compare-and-set of single keys | linearizability |
-//! | [`bank`] | transfers, reads of all accounts | every read adds up |
-//! | [`set`] | inserts, reads of everything | what was acknowledged or seen once is seen from then on |
+//! | [`bank`] | transfers, reads of all accounts | every read finds the initial total |
+//! | [`set`] | inserts, reads of whole sets | an element that was acknowledged or read is in all later reads |
 //! | [`long_fork`] | single writes, reads of several keys | all readers see the writes in one order |
-//! | [`causal`] | blind inserts, reads of everything | who sees a write sees all that were acknowledged before it began |
-//! | [`g2`] | two transactions look for rows and insert one if there are none | one of them at most |
-//! | [`monotonic`] | inserts of the highest number plus one | numbers, time and transaction numbers agree; no reader goes back |
-//! | [`sequential`] | writes one after the other, reads in the opposite order | no later write without the earlier ones |
-//! | [`upsert`] | inserts of one unique key by many | one row, which counts everybody |
+//! | [`causal`] | blind inserts, reads of whole groups | a read that sees a write sees all that were acknowledged before that write began |
+//! | [`g2`] | two transactions look for rows and insert one if there are none | at most one of them succeeds |
+//! | [`monotonic`] | inserts of the highest value plus one | values, real time and commit timestamps have one order; reads never go back |
+//! | [`sequential`] | consecutive writes, reads in the opposite order | no write is visible without the earlier ones |
+//! | [`upsert`] | concurrent upserts of one unique key | there is one row, which counts every upsert |
 //!
-//! [`index`] is none of them: it holds what an index leads to against the table, as one transaction sees both.
+//! [`index`] takes no history. It compares an index with its table, as one transaction sees both.
 //!
-//! All are near linear in the length of the history, but for [`register`], whose problem is NP-complete and which therefore
-//! works key by key and gives up, with an honest "unknown", after a number of steps.
+//! All checkers take nearly linear time except [`register`], whose problem is NP-complete. It works key by key, and
+//! reports "unknown" after a limited number of steps.
 
 mod checked;
 mod graph;

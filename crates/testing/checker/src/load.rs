@@ -1,5 +1,5 @@
-//! What clients ask for: operations that make the most of a checker. Things are used for a while and then replaced by fresh
-//! ones, so that what has to be read stays small, and begins are seen often.
+//! Generates the operations of each workload. Keys are used for a while and then replaced by fresh ones, so that reads
+//! stay small and the first write of a key is tested often.
 //!
 //! The caller decides where the keys are stored and how operations are executed: see `sim` and `cairn workload`.
 
@@ -13,22 +13,22 @@ use crate::sequential::SequentialOp;
 use crate::set::SetOp;
 use crate::upsert::UpsertOp;
 
-/// `below(n)` draws a number in `0..n`.
+/// `below(n)` returns a random integer in `0..n`.
 pub type Below<'a> = &'a mut dyn FnMut(u64) -> u64;
 
 pub trait Load {
     type Op: Checked;
 
-    /// What some client asks for next.
+    /// The next operation for any client.
     fn next_op(&mut self, below: Below<'_>) -> Self::Op;
 
-    /// Reads of everything, for the end.
+    /// The final reads, which cover all keys.
     fn last_reads(&self) -> Vec<Self::Op>;
 }
 
-/// Three registers at a time. To judge one takes time that grows fast with the number of operations.
+/// Uses three registers at a time. The cost of checking one grows quickly with its count of operations.
 pub struct Registers {
-    /// Registers in use, and how often each was.
+    /// The registers in use, each with its count of operations.
     active: [(u32, u32); 3],
     next: u32,
 }
@@ -79,7 +79,7 @@ impl Load for Sets {
 
     fn next_op(&mut self, below: Below<'_>) -> SetOp {
         if below(5) < 2 {
-            // Now and then the one before.
+            // Some reads go to the previous set.
             return SetOp::Read { set: self.set.saturating_sub(u32::from(below(4) == 0)), seen: None };
         }
         if self.elements == SET_ELEMENTS {
@@ -152,7 +152,7 @@ impl Load for Comments {
     }
 }
 
-/// Two inserts for each key, one after the other, so that they meet. Rows `2n` and `2n + 1` are of key `n`.
+/// Two consecutive inserts for each key, so that they conflict. Rows `2n` and `2n + 1` belong to key `n`.
 #[derive(Default)]
 pub struct Skews {
     next_row: u32,

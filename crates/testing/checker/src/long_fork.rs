@@ -1,5 +1,5 @@
-//! Single writes to the keys of a group, each key once, and reads of a whole group. Two readers of which one has seen only this
-//! write and the other only that one saw them in different orders: no one order of transactions allows both.
+//! Long forks. Each key of a group is written once, while clients read the whole group. If one reader sees only write A
+//! and another only write B, no single order of the transactions explains both.
 
 use crate::checked::Checked;
 use crate::text::{Words, write_list};
@@ -61,7 +61,7 @@ impl Checked for ForkOp {
         let mut groups: Vec<_> = groups.into_iter().collect();
         groups.sort_unstable_by_key(|(group, _)| *group);
         for (group, mut reads) in groups {
-            // If each has all of the next smaller one, all agree.
+            // All reads agree if each one includes the next smaller one.
             reads.sort_by_key(|(seen, _)| seen.len());
             for pair in reads.windows(2) {
                 let [(fewer, one), (more, other)] = pair else { continue };

@@ -1,16 +1,16 @@
-//! Each transaction reads the highest number and inserts the next one. Where the database tells a transaction's own number, of
-//! its commit, it is written down with the answer.
+//! Each transaction reads the highest value and inserts the next one. Its commit timestamp is recorded too, if the
+//! database exposes it.
 //!
-//! * `fork`: two acknowledged inserts of the same number;
-//! * `gap`: a read of all rows misses a number below the highest;
-//! * `disorder`: the database's numbers of the commits are not in the order of the numbers inserted;
-//! * `went-back`: a read finds less than was known to be there before it began.
+//! * `fork`: two acknowledged inserts have the same value;
+//! * `gap`: a read of all rows misses a value below the highest;
+//! * `disorder`: the commit timestamps are not in the order of the inserted values;
+//! * `went-back`: a read finds a lower maximum than was known to exist before it began.
 
 use crate::checked::Checked;
 use crate::text::{Words, maybe, write_list};
 use crate::{Call, Level, Operation, Verdict};
 
-/// A number that was inserted, and the database's own number of the commit if it is known.
+/// An inserted value, with its commit timestamp if that is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     pub value: u32,
@@ -19,11 +19,11 @@ pub struct Row {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MonotonicOp {
-    /// Inserts the highest number plus one; `None` until it is known which.
+    /// Inserts the highest value plus one. It is `None` until the result is known.
     Add(Option<Row>),
-    /// The highest number, 0 if there is none.
+    /// Reads the highest value, or 0 if there is none.
     Highest(Option<u32>),
-    /// All numbers that are there, in increasing order.
+    /// Reads all values, in ascending order.
     Read(Option<Vec<u32>>),
 }
 
@@ -84,7 +84,7 @@ impl Checked for MonotonicOp {
     }
 }
 
-/// The highest number that a call proves to be there.
+/// The highest value that an operation proves to exist.
 fn proven(op: &MonotonicOp) -> Option<u32> {
     match op {
         MonotonicOp::Add(row) => row.map(|row| row.value),

@@ -1,16 +1,16 @@
 //! # Linearizable registers
 //!
-//! Each key holds a number or nothing. An operation must look as if it happened at one moment between its begin
-//! and its end. Whether there are such moments for all operations of a key is found by search, key by key (a history is
-//! linearizable if each of its objects is): Wing and Gong's algorithm with Lowe's memory of what was tried.
+//! Each key holds a number or nothing. Each operation must appear to take effect at one instant between its invocation
+//! and its completion. A history is linearizable if that of each key is, so the keys are checked separately, by Wing
+//! and Gong's search with Lowe's memoization.
 //!
 //! The search walks over the key's invocations and completions in time order. At an invocation it tries to linearize
 //! the operation now. At the completion of an operation that is not linearized yet, it backtracks. Visited states are
 //! memoized as the set of linearized operations and the value. An operation with an unknown outcome never completes, so
 //! it may be linearized at the very end.
 //!
-//! A few hundred operations per key and a dozen processes are no problem. The problem as such is NP-complete: the search
-//! gives up after a number of steps, and then the verdict is "unknown".
+//! A few hundred operations per key and a dozen processes are checked quickly. But the problem is NP-complete, so the
+//! search stops after a limited number of steps with the verdict "unknown".
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::{Call, Level, Operation, Outcome, Set, Verdict};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterOp {
-    /// `value` is `None` until it is known; then it is what was there.
+    /// `value` is `None` until the result is known.
     Read {
         key: u32,
         value: Option<Option<u32>>,
@@ -29,7 +29,7 @@ pub enum RegisterOp {
         key: u32,
         value: u32,
     },
-    /// `swapped` is `None` until it is known. `false`: there was something else.
+    /// `swapped` is `None` until the result is known, and false if the register had another value.
     Cas {
         key: u32,
         from: u32,
@@ -123,18 +123,18 @@ const STEPS_MAX: u64 = 5_000_000;
 
 enum Found {
     Order,
-    /// The most operations that have an order together, in that order.
+    /// No linearization exists. These are the operations of the longest partial one, in its order.
     None {
         longest: Vec<usize>,
     },
     TooHard,
 }
 
-/// A begin or an end, in a list from which operations that have happened are taken out. Entry 0 is the list's begin.
+/// An invocation or a completion, in a linked list from which linearized operations are removed. Entry 0 is the head.
 #[derive(Clone, Copy)]
 struct Entry {
     call: usize,
-    /// Of a begin: where the end is.
+    /// For an invocation, the entry of its completion.
     end: Option<usize>,
     before: usize,
     after: usize,
@@ -145,7 +145,7 @@ struct Search<'a> {
     entries: Vec<Entry>,
     happened: Box<[u64]>,
     tried: Set<(Box<[u64]>, Value)>,
-    /// Choices: the begin, and the value before it.
+    /// The stack for backtracking: the invocation of each linearized operation, and the value before it.
     chosen: Vec<(usize, Value)>,
     longest: Vec<usize>,
 }
@@ -173,7 +173,7 @@ impl<'a> Search<'a> {
                 begins[call] = place;
             }
         }
-        // The last one's `after` is here, so that there is always one.
+        // A sentinel, so that every entry has a successor.
         entries.push(Entry { before: entries.len() - 1, ..nowhere });
         let happened = vec![0; calls.len().div_ceil(64)].into();
         Search { calls, entries, happened, tried: Set::default(), chosen: Vec::new(), longest: Vec::new() }
@@ -213,7 +213,7 @@ impl<'a> Search<'a> {
         Found::TooHard
     }
 
-    /// Marks the operation as happened if that, with this value, was never tried.
+    /// Marks the operation as linearized, unless the resulting state has been visited before.
     fn is_new(&mut self, call: usize, value: Value) -> bool {
         self.happened[call / 64] |= 1 << (call % 64);
         let is_new = self.tried.insert((self.happened.clone(), value));
@@ -244,7 +244,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The order as far as there is one, and what then can come next, and why it cannot.
+/// Describes the longest partial linearization, and why no remaining operation can follow it.
 fn explain(key: u32, calls: &[&Call<'_, RegisterOp>], longest: &[usize]) -> String {
     const SHOWN: usize = 6;
     let mut value = None;

@@ -9,7 +9,7 @@ use crate::{Call, Level, Operation, Verdict};
 pub enum SequentialOp {
     /// Writes parts `0..parts`.
     Write { key: u32, parts: u32 },
-    /// Reads them from the last to the first; the parts that were there, in this order.
+    /// Reads the parts from the last to the first. `seen` has those that exist, in that order.
     Read { key: u32, parts: u32, seen: Option<Vec<u32>> },
 }
 

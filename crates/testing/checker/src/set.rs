@@ -1,8 +1,8 @@
 //! Integers are inserted into sets while whole sets are read. Once an insert is acknowledged or seen by any read, every
 //! later read must contain it.
 //!
-//! * `lost`: no read sees it ever again;
-//! * `stale`: a later read does;
+//! * `lost`: a read misses it, and so do all later ones;
+//! * `stale`: a read misses it, and a later one sees it;
 //! * `duplicate`, `phantom` (never inserted), `failed-but-there`.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub enum SetOp {
         set: u32,
         value: u32,
     },
-    /// Everything that is there.
+    /// Reads a whole set.
     Read {
         set: u32,
         seen: Option<Vec<u32>>,
@@ -52,13 +52,13 @@ impl Operation for SetOp {
     }
 }
 
-/// What is known of a number.
+/// What the history says about one element.
 struct Element<'a> {
     add: &'a Call<'a, SetOp>,
-    /// From this event on it is known to be there, and by whom.
+    /// The index of the event from which it is known to exist. `known_by` is that event's operation.
     known: u32,
     known_by: &'a Call<'a, SetOp>,
-    /// Begin of the last read that saw it.
+    /// The invocation of the last read that saw it.
     last_seen: u32,
 }
 
@@ -98,7 +98,7 @@ fn judge_set(calls: &[&Call<'_, SetOp>], verdict: &mut Verdict) {
     let mut missed: Set<u32> = Set::default();
     for look in &looks {
         for (value, element) in known.iter().take_while(|(_, element)| element.known < look.call.invoked) {
-            // Of each number one read that misses it is enough.
+            // Each element is reported for only one read that misses it.
             if look.seen.contains(*value) || !missed.insert(**value) {
                 continue;
             }
@@ -115,7 +115,7 @@ fn judge_set(calls: &[&Call<'_, SetOp>], verdict: &mut Verdict) {
     }
 }
 
-/// All reads, by their begin; what they see is noted in `elements`.
+/// All acknowledged reads, in the order of their invocations. It records what they see in `elements`.
 fn looks<'a>(
     calls: &[&'a Call<'a, SetOp>],
     elements: &mut Map<u32, Element<'a>>,

@@ -1,4 +1,4 @@
-//! A history as a file, for a run to be judged again:
+//! The text format of a history, with which a run can be checked again:
 //!
 //! ```text
 //! # cairn history 1: append
@@ -6,7 +6,8 @@
 //! 1 3 1904000 ok append 7 1; read 8 [1 2]
 //! ```
 //!
-//! Index, process, nanoseconds, kind, operation. Other lines that begin with `#` are remarks.
+//! The fields are the index, the process, the time in nanoseconds, the kind and the operation. Other lines that begin
+//! with `#` are comments.
 
 use std::io;
 
@@ -29,7 +30,7 @@ pub enum BadText {
     Line { line: usize, text: String },
 }
 
-/// The workload that a file tells of.
+/// The workload that a file's header names.
 pub(crate) fn workload(text: &str) -> Result<&str, BadText> {
     let first = text.lines().next().ok_or(BadText::NoHistory)?;
     Ok(first.strip_prefix(FIRST_LINE).ok_or(BadText::NoHistory)?.trim())
@@ -89,7 +90,7 @@ impl Kind {
     }
 }
 
-/// `[1 2 3]`
+/// Writes a list as `[1 2 3]`.
 pub(crate) fn write_list<T: std::fmt::Display>(out: &mut String, items: &[T]) {
     out.push('[');
     for (position, item) in items.iter().enumerate() {
@@ -101,7 +102,7 @@ pub(crate) fn write_list<T: std::fmt::Display>(out: &mut String, items: &[T]) {
     out.push(']');
 }
 
-/// The words of an operation, one after the other; lists in brackets as a whole.
+/// The tokens of an operation. A list in brackets is one token.
 pub(crate) struct Words<'a> {
     rest: &'a str,
 }
@@ -121,7 +122,7 @@ impl<'a> Words<'a> {
         self.word()?.parse().ok()
     }
 
-    /// `-` is nothing.
+    /// Parses a number, or `-` as `Some(None)`.
     pub fn maybe_number<T: std::str::FromStr>(&mut self) -> Option<Option<T>> {
         match self.word()? {
             "-" => Some(None),
@@ -143,7 +144,7 @@ impl<'a> Words<'a> {
         self.rest.is_empty()
     }
 
-    /// `op`, if nothing is left.
+    /// Returns `op` if all tokens are consumed.
     pub fn end<T>(self, op: T) -> Option<T> {
         self.is_over().then_some(op)
     }

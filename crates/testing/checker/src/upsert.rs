@@ -5,7 +5,7 @@ use crate::checked::Checked;
 use crate::text::{Words, maybe, write_list};
 use crate::{Call, Level, Map, Operation, Outcome, Verdict};
 
-/// A row of the key: its own id, and how many have counted it up since it was created with 1.
+/// A row of the key, with its id and its count, which starts at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     pub id: u32,
@@ -14,7 +14,7 @@ pub struct Row {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpsertOp {
-    /// `id`: of the row if it is created; `created`: was it this one?
+    /// `id` is for the row if this operation creates it, and `created` says whether it has.
     Upsert {
         key: u32,
         id: u32,
@@ -66,13 +66,13 @@ impl Operation for UpsertOp {
     }
 }
 
-/// Those who counted one key up.
+/// The upserts of one key.
 #[derive(Default)]
 struct Key<'a> {
     created_by: Option<&'a Call<'a, UpsertOp>>,
-    /// Ends of those who were acknowledged, sorted.
+    /// The completions of the acknowledged upserts, sorted.
     ends: Vec<u32>,
-    /// Begins of those who may have succeeded, sorted.
+    /// The invocations of the upserts that may have succeeded, sorted.
     begins: Vec<u32>,
 }
 

@@ -1,11 +1,11 @@
-//! What a checker says of a history.
+//! The result of checking a history.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::{Call, Outcome};
 
-/// What a database may promise of its transactions, from weak to strong. What one forbids, all after it forbid too.
+/// Consistency levels, from weak to strong. Each forbids all anomalies that the earlier ones forbid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     ReadUncommitted,
@@ -58,17 +58,17 @@ pub struct Counts {
 pub struct Verdict {
     pub workload: &'static str,
     pub counts: Counts,
-    /// The first few of each name, explained.
+    /// The first few anomalies of each name, with explanations.
     pub anomalies: Vec<Anomaly>,
-    /// How many of each name there are.
+    /// The count of anomalies of each name.
     pub found: BTreeMap<&'static str, u64>,
-    /// The weakest level that is broken.
+    /// The weakest level that is violated.
     pub breaks: Option<Level>,
-    /// Why nothing can be said, or not all.
+    /// Why the check is incomplete, if it is.
     pub unknown: Option<String>,
 }
 
-/// Explanations of one name that are kept.
+/// The most explanations that are kept for one name.
 const EXPLAINED: u64 = 3;
 
 impl Verdict {
@@ -98,23 +98,23 @@ impl Verdict {
         self.breaks = Some(self.breaks.map_or(level, |weakest| weakest.min(level)));
     }
 
-    /// Nothing is wrong, and that is known.
+    /// True if the check is complete and has found no anomaly.
     pub fn is_valid(&self) -> bool {
         self.holds(Level::StrictSerializable)
     }
 
-    /// Does the history keep what `level` promises?
+    /// True if the history satisfies `level`.
     pub fn holds(&self, level: Level) -> bool {
         self.unknown.is_none() && self.breaks.is_none_or(|weakest| weakest > level)
     }
 
-    /// Operations whose result was looked at.
+    /// The count of operations that were checked.
     pub fn judged(&self) -> u64 {
         self.counts.ok + self.counts.fail + self.counts.info
     }
 }
 
-/// A line, and an explanation of what is wrong.
+/// One line, followed by the explanations of the anomalies.
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Counts { ok, fail, info } = self.counts;

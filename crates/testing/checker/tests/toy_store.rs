@@ -1,5 +1,5 @@
-//! The checker of list-append against a store that can be broken: each breakage is seen within 10,000 transactions, and
-//! without one nothing is. `CAIRN_CHECKER_TXNS=1000000` makes the clean run longer.
+//! The list-append checker against a store with injected bugs. Each bug is detected within 10,000 transactions, and the
+//! correct store shows no anomaly. `CAIRN_CHECKER_TXNS=1000000` makes the clean run longer.
 
 mod toy;
 
@@ -21,7 +21,7 @@ fn nothing_is_wrong_while_nothing_is_broken() {
     assert!(counts.ok > txns as u64 / 4 && counts.fail > 1_000 && counts.info > 500, "much happens: {counts:?}");
 }
 
-/// For some seeds; what is found first is the same class each time.
+/// Checks that the bug is reported under the expected names, for several seeds.
 #[track_caller]
 fn assert_seen(switch: Switch, expected: &[&str], holds: Option<Level>) {
     for seed in 1..4 {

@@ -1,4 +1,4 @@
-//! The weakest kind of cycle in each tangle of transactions.
+//! Finds the weakest kind of cycle in each strongly connected component of the dependency graph.
 
 use super::versions::Versions;
 use super::{edges, explain};
@@ -12,8 +12,8 @@ struct Shape {
     rule: Rule,
 }
 
-/// Of one line, each is looked for only where none of those before it is: then a cycle that fits must have what makes
-/// its name.
+/// The anomalies, in the order of the search. Each is searched for only if none before it was found, so a cycle that
+/// fits its rule has the edges that its name implies.
 const NAMES: [[&str; 5]; 3] = [
     ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"],
     ["G0-process", "G1c-process", "G-single-process", "G-nonadjacent-process", "G2-item-process"],
@@ -51,7 +51,7 @@ pub(super) fn check(versions: &Versions, verdict: &mut Verdict) {
     }
 }
 
-/// `tangle`: the transactions behind the nodes of `graph`.
+/// Checks one component. `tangle` has the transaction of each node of `graph`.
 fn check_tangle(versions: &Versions, graph: &Graph, tangle: &[u32], verdict: &mut Verdict) {
     for shape in shapes() {
         let cycles = find(graph, shape.rule);
@@ -71,9 +71,9 @@ fn check_tangle(versions: &Versions, graph: &Graph, tangle: &[u32], verdict: &mu
     unreachable!("a tangle has a cycle, and the last shape is every cycle");
 }
 
-/// A short cycle of each part of the graph in which there is one.
+/// A short cycle from each part of the graph that has one under `rule`.
 fn find(graph: &Graph, rule: Rule) -> Vec<Vec<u32>> {
-    // "Once" is no shape that components have. But where it is, "not adjacent" is too.
+    // Components cannot count edges, so they are found for `NotAdjacent`, which includes every cycle of `Once`.
     let wide = Rule { anti: if rule.anti == Anti::Once { Anti::NotAdjacent } else { rule.anti }, ..rule };
     let filtered = Filtered { graph, rule: wide };
     let parts = components(&filtered);

@@ -1,16 +1,16 @@
-//! What is wrong by itself, without any order of transactions:
+//! The anomalies that need no dependency graph:
 //!
-//! * `internal`: a transaction contradicts itself;
-//! * `future-read`: it reads what it appends only later;
-//! * `G1a`: a transaction read an element that a failed transaction appended;
-//! * `G1b`: a transaction read another's state between two of its appends to one key;
-//! * `duplicate-elements`: an element is there twice;
-//! * `incompatible-order`: two reads of a key of which neither begins with the other;
-//! * `dirty-update`: an acknowledged append went on top of a failed one;
+//! * `internal`: a transaction's read contradicts its own earlier steps;
+//! * `future-read`: it reads an element that it appends only later;
+//! * `G1a`: it reads an element that a failed transaction appended;
+//! * `G1b`: it reads another transaction's state between two of its appends to one key;
+//! * `duplicate-elements`: a list has an element twice;
+//! * `incompatible-order`: of two reads of a key, neither is a prefix of the other;
+//! * `dirty-update`: an acknowledged append follows a failed one;
 //! * `lost-update`: two transactions read the same version of a key, and both appended to it;
-//! * `garbage-read`: an element that no transaction appended;
-//! * `lost-append`: acknowledged, and not in the longest list that anybody read, by a read that began later. (The cycles that
-//!   follow from it are reported too, and say less.)
+//! * `garbage-read`: a list has an element that no transaction appended;
+//! * `lost-append`: an acknowledged append is missing from the longest read, although that began later. The cycles that
+//!   result from it are reported too.
 
 use super::txn::{Step, Txn};
 use super::versions::{KeyVersions, Versions, Writer};
@@ -37,10 +37,10 @@ pub(super) fn check(versions: &Versions, verdict: &mut Verdict) {
 /// What a transaction knows of one key after some of its steps.
 #[derive(Default)]
 struct Known<'a> {
-    /// What it read last, if it did, and what it appended then.
+    /// The result of its last read, if there was one. `since` has its appends after that.
     read: Option<&'a [u32]>,
     since: Vec<u32>,
-    /// All that it appended.
+    /// All its appends.
     own: Vec<u32>,
 }
 
@@ -90,7 +90,7 @@ impl Known<'_> {
     }
 }
 
-/// Each element of a read by itself.
+/// Checks each element of a read on its own.
 fn check_elements(versions: &Versions, key: &KeyVersions, seen: &[u32], reader: u32, verdict: &mut Verdict) {
     let call = versions.txns[reader as usize];
     let mut before: Set<u32> = Set::default();
@@ -128,7 +128,7 @@ fn check_order(versions: &Versions, key: &KeyVersions, verdict: &mut Verdict) {
     }
 }
 
-/// An element of a failed transaction below one of an acknowledged one.
+/// Checks for an element of a failed transaction that precedes one of an acknowledged transaction.
 fn check_dirty_update(versions: &Versions, key: &KeyVersions, verdict: &mut Verdict) {
     let mut dirty = None;
     for value in &key.order {
@@ -157,7 +157,7 @@ fn check_lost_appends(versions: &Versions, key: &KeyVersions, verdict: &mut Verd
     }
 }
 
-/// Only the last element counts: the others are final in a later version.
+/// Checks for an intermediate read (G1b). Only the last element can show one, because later appends follow the others.
 fn check_intermediate(versions: &Versions, txn: u32, key: u32, seen: &[u32], verdict: &mut Verdict) {
     let Some(last) = seen.last() else { return };
     let Some(write) = versions.write(key, *last) else { return };

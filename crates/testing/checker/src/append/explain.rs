@@ -1,4 +1,4 @@
-//! Why a cycle is one, for a human.
+//! Explains a cycle in words.
 
 use std::fmt::Write;
 
@@ -6,7 +6,7 @@ use super::txn::Step;
 use super::versions::Versions;
 use crate::graph::{Anti, Kinds, Rule};
 
-/// `kinds` answers with the reasons for the edge from the transaction at this place of the cycle to the next.
+/// `kinds` returns the kinds of the edge from the transaction at this position of the cycle to the next.
 pub(super) fn cycle(versions: &Versions, txns: &[u32], rule: Rule, kinds: impl Fn(usize) -> Kinds) -> String {
     let mut text =
         format!("{} transactions, each of which must come before the next, and the last before the first", txns.len());
@@ -23,7 +23,7 @@ pub(super) fn cycle(versions: &Versions, txns: &[u32], rule: Rule, kinds: impl F
     text
 }
 
-/// The first of the edge's reasons that the rule allows.
+/// Explains an edge by the first of its kinds that the rule allows.
 fn reason(versions: &Versions, from: u32, to: u32, kinds: Kinds, rule: Rule) -> (&'static str, String) {
     let has = |kind: Kinds| kinds.meets(kind) && (rule.plain.meets(kind));
     let dependency = if has(Kinds::WW) {

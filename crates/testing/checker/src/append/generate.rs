@@ -1,10 +1,10 @@
-//! Transactions to run: few keys at a time, some of them hot, each replaced by a fresh one when its list has become
-//! long. Short lists keep reads cheap, and fresh keys show what happens at the begin of a list.
+//! Generates transactions. Few keys are in use at a time, some of them hot, and each is replaced when its list gets
+//! long. Short lists keep reads cheap, and fresh keys exercise the first append to a list.
 
 use super::txn::{Step, Txn};
 use crate::load::{Below, Load};
 
-/// Shape of a load.
+/// The parameters of the generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sizes {
     /// Keys in use at one time. The first is used twice as often as the second, and so on.
@@ -23,7 +23,7 @@ impl Default for Sizes {
 #[derive(Clone, Debug)]
 pub struct Generator {
     sizes: Sizes,
-    /// Keys in use, with what was appended last.
+    /// The keys in use, each with its last appended value.
     active: Vec<(u32, u32)>,
     next_key: u32,
 }
@@ -49,7 +49,7 @@ impl Generator {
         step
     }
 
-    /// Half of the time the first, else half of the time the second, …
+    /// Chooses the first slot with probability 1/2, the second with 1/4, and so on.
     fn draw_slot(&self, below: Below<'_>) -> usize {
         let last = self.active.len() - 1;
         (0..last).find(|_| below(2) == 0).unwrap_or(last)

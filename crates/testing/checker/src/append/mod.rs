@@ -1,9 +1,8 @@
-//! # Lists that are appended to: what order were the transactions in?
+//! # The list-append checker
 //!
-//! Each key is a list, empty at first. Transactions read lists and append to them; no value is ever appended twice to a
-//! key. That makes a read tell a lot: `[3 1 7]` says who appended, and in which order. From all reads together the
-//! checker knows for each key the order of its versions, and from that, without guessing, why one transaction
-//! must come before another:
+//! Each key is a list, which is empty at first. Transactions read lists and append to them, and no value is appended to
+//! a key twice. So a read of `[3 1 7]` shows which transactions have appended, and in which order. All reads together
+//! give the order of each key's versions, and from that follow the dependencies between transactions:
 //!
 //! ```text
 //!   ww   A's append is the element before B's append
@@ -12,8 +11,8 @@
 //!   process, realtime    A was acknowledged before B began
 //! ```
 //!
-//! A cycle of such edges is a contradiction, and its edges say how bad: Adya's phenomena, as Kingsbury and
-//! Alvaro's paper on Elle (2020) finds them. Found here, each with the weakest level that forbids it:
+//! A cycle of these edges is an anomaly, and the kinds of its edges classify it. The classes are Adya's phenomena,
+//! detected as in Kingsbury and Alvaro's paper on Elle (2020). The table gives the weakest level that forbids each:
 //!
 //! | name | cycle | forbidden by |
 //! | --- | --- | --- |
@@ -22,14 +21,14 @@
 //! | `G-single` | exactly one rw | snapshot isolation |
 //! | `G-nonadjacent` | several rw, no two in a row | snapshot isolation |
 //! | `G2-item` | several rw | serializability |
-//! | `…-process` | and what one process did in order | strong session serializability |
-//! | `…-realtime` | and what was over before | strict serializability |
+//! | `…-process` | also process edges | strong session serializability |
+//! | `…-realtime` | also real-time edges | strict serializability |
 //!
-//! Of each tangle of transactions the weakest of these is reported, by a short cycle. What is wrong without any
-//! cycle (`internal`, `G1a`, `lost-update`, …) is in `direct.rs`.
+//! For each strongly connected component, the weakest of these is reported with a short cycle. The anomalies that need
+//! no cycle (`internal`, `G1a`, `lost-update`, …) are in `direct.rs`.
 //!
-//! Cost: linear in the events and the elements read, times the number of transactions under way at one time for the
-//! real-time edges.
+//! The cost is linear in the events and the elements read. The real-time edges multiply it by the number of concurrent
+//! transactions.
 
 mod cycles;
 mod direct;

@@ -1,4 +1,4 @@
-//! One history by hand for each name, and what must not be taken for wrong.
+//! One small history for each anomaly, and valid histories that must not be reported.
 
 use crate::{History, Level, Verdict, judge_text};
 
@@ -16,7 +16,7 @@ fn judge(events: &[&str]) -> Verdict {
     judge_text(&text).unwrap()
 }
 
-/// All at the same time: no real-time order between them, and none of processes.
+/// Checks transactions that are all concurrent, so that they have no real-time or process edges.
 fn at_once(txns: &[&str]) -> Verdict {
     let begins = txns.iter().enumerate().map(|(process, txn)| format!("{process} invoke {}", ask(txn)));
     let ends = txns.iter().enumerate().map(|(process, txn)| format!("{process} ok {txn}"));
@@ -24,7 +24,7 @@ fn at_once(txns: &[&str]) -> Verdict {
     judge(&events.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// One after the other, each by a process of its own, or all by one.
+/// Checks transactions that run one after the other, in separate processes or all in one.
 fn in_order(txns: &[&str], one_process: bool) -> Verdict {
     let events: Vec<String> = txns
         .iter()
@@ -37,7 +37,7 @@ fn in_order(txns: &[&str], one_process: bool) -> Verdict {
     judge(&events.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// What is read is not known at the begin.
+/// The invocation of a transaction, which lacks the results of its reads.
 fn ask(txn: &str) -> String {
     let steps = txn.split("; ").map(|step| step.split(" [").next().unwrap());
     steps.collect::<Vec<_>>().join("; ")
@@ -137,7 +137,7 @@ fn process_and_real_time_make_cycles() {
 
 #[test]
 fn real_time_reaches_over_others() {
-    // Between the append and the stale read much happens, part of it at the same time.
+    // Many transactions run between the append and the stale read, some of them concurrently.
     let txns = ["append 1 1", "append 2 1", "read 2 [1]", "append 3 1", "read 1 []", "read 1 [1]"];
     assert_found(&in_order(&txns, false), &["G-single-realtime"], Some(Level::StrongSession));
 }
@@ -204,7 +204,7 @@ fn a_lost_append_contradicts_real_time() {
 
 #[test]
 fn read_committed_allows_what_it_allows() {
-    // A read, then another's append, then one's own on top.
+    // A transaction reads, another one appends, and then the first one appends too.
     let verdict = at_once(&["read 1 []; append 1 2; read 1 [1 2]", "append 1 1"]);
     assert!(verdict.holds(Level::ReadCommitted) && !verdict.holds(Level::SnapshotIsolation), "{verdict}");
 }

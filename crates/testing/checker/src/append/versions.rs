@@ -1,11 +1,11 @@
-//! What the reads say together: for each key the order of its elements, who appended each, and who read
-//! which version.
+//! The version order of each key, inferred from all reads, with the writer of each element and the readers of each
+//! version.
 
 use super::txn::{Step, Txn};
 use crate::{Call, Map, Outcome};
 
-/// Everything known of a history. Transactions that failed are no nodes of the graph, only what they
-/// appended is known; all others have a number each, in the order of their begin.
+/// The facts that a history gives. Failed transactions are not nodes of the graph, and only their appends are kept. The
+/// others are numbered in the order of their invocations.
 pub(super) struct Versions<'a> {
     pub txns: Vec<&'a Call<'a, Txn>>,
     pub keys: Vec<KeyVersions>,
@@ -17,16 +17,16 @@ pub(super) struct Versions<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
     pub writer: Writer,
-    /// The last of its transaction's appends to this key?
+    /// True if it is its transaction's last append to this key.
     pub is_last: bool,
-    /// Was it in any read?
+    /// True if it is in the longest read of its key.
     pub seen: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Writer {
     Txn(u32),
-    /// Place in `Versions::failed`.
+    /// An index into `Versions::failed`.
     Failed(u32),
 }
 
@@ -36,16 +36,16 @@ pub(super) struct KeyVersions {
     pub order: Vec<u32>,
     /// The transaction that read it.
     pub longest_by: u32,
-    /// Reads that are a version: (version, transaction), sorted.
+    /// The reads that are a prefix of `order`, as sorted pairs of a version and a transaction.
     pub readers: Vec<(u32, u32)>,
-    /// Reads that are none: (transaction, step).
+    /// The other reads, as pairs of a transaction and a step.
     pub strangers: Vec<(u32, u32)>,
     /// Transactions with appends that were never read.
     pub unseen: Vec<u32>,
 }
 
 impl<'a> Versions<'a> {
-    /// The error says why nothing can be concluded.
+    /// The error says why the history cannot be checked.
     pub fn of(calls: &'a [Call<'a, Txn>]) -> Result<Versions<'a>, String> {
         let (failed, txns): (Vec<_>, Vec<_>) = calls.iter().partition(|call| call.outcome == Outcome::Fail);
         let mut versions = Versions { txns, failed, keys: Vec::new(), writes: Map::default() };
@@ -95,7 +95,7 @@ impl<'a> Versions<'a> {
         Ok(())
     }
 
-    /// The longest read of each key, and which versions the others are.
+    /// Finds the longest read of each key, and the version that each other read has seen.
     fn collect_reads(&mut self) {
         let mut numbers: Map<u32, usize> = Map::default();
         let mut keys: Vec<(u32, &[u32], u32)> = Vec::new();

@@ -1,13 +1,13 @@
-//! Strongly connected components: sets of nodes each of which can be reached from each. Tarjan's algorithm, with
-//! a stack of its own, as histories are longer than a thread's stack is deep.
+//! Strongly connected components, by Tarjan's algorithm. It uses an explicit stack, because a path through a history
+//! can exceed the depth of a thread's stack.
 
 use super::Graph;
 
-/// A graph to walk on.
+/// A graph whose edges can be enumerated.
 pub(crate) trait Walk {
     fn nodes(&self) -> usize;
 
-    /// The next successor of `node`; `cursor` begins at 0 and is moved on. `None` at the end.
+    /// The next successor of `node`, or `None` after the last. `cursor` starts at 0, and is advanced.
     fn next(&self, node: u32, cursor: &mut u32) -> Option<u32>;
 }
 
@@ -25,7 +25,7 @@ impl Walk for Graph {
 
 const UNSEEN: u32 = u32::MAX;
 
-/// The components of two nodes and more: those with a cycle in them. Nodes in increasing order.
+/// The components that have at least two nodes, and so a cycle. The nodes of each are in ascending order.
 pub(crate) fn components(graph: &impl Walk) -> Vec<Vec<u32>> {
     let nodes = graph.nodes();
     let mut tarjan = Tarjan {
@@ -45,9 +45,9 @@ pub(crate) fn components(graph: &impl Walk) -> Vec<Vec<u32>> {
 }
 
 struct Tarjan {
-    /// By first visit.
+    /// Each node's position in the order of first visits.
     order: Vec<u32>,
-    /// The earliest node on the stack that can be reached.
+    /// For each node, the earliest node on the stack that it reaches.
     low: Vec<u32>,
     on_stack: Vec<bool>,
     stack: Vec<u32>,
@@ -88,7 +88,7 @@ impl Tarjan {
         node
     }
 
-    /// `node` is the first of its component: it and all above it on the stack.
+    /// Pops the component whose root is `node`, which consists of that node and all above it on the stack.
     fn leave(&mut self, node: u32) {
         let at = self.stack.iter().rposition(|other| *other == node).expect("a node is left once");
         for member in &self.stack[at..] {

@@ -1,4 +1,4 @@
-//! Directed graphs whose edges have reasons, in flat arrays.
+//! Directed graphs with labelled edges, stored in flat arrays.
 
 mod components;
 mod search;
@@ -8,20 +8,20 @@ use std::ops::{BitOr, BitOrAssign};
 pub(crate) use components::components;
 pub(crate) use search::{Anti, Filtered, Rule, shortest_cycle};
 
-/// Reasons for one transaction to come before another.
+/// A set of the kinds of dependency by which one transaction precedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Kinds(pub u8);
 
 impl Kinds {
-    /// Its write was overwritten (appended to) by the other.
+    /// The second transaction has appended directly after the first.
     pub const WW: Kinds = Kinds(1);
-    /// Its write was read by the other.
+    /// The second has read the first one's write.
     pub const WR: Kinds = Kinds(2);
-    /// It read what was there before the other's write.
+    /// The first has read the version before the second one's write.
     pub const RW: Kinds = Kinds(4);
-    /// The same process did it before.
+    /// One process ran the first, and then the second.
     pub const PROCESS: Kinds = Kinds(8);
-    /// It was acknowledged before the other began.
+    /// The first was acknowledged before the second began.
     pub const REALTIME: Kinds = Kinds(16);
 
     pub fn meets(self, others: Kinds) -> bool {
@@ -56,7 +56,7 @@ pub(crate) struct Graph {
 }
 
 impl Graph {
-    /// Several edges between the same two nodes become one with all their reasons.
+    /// Parallel edges are merged into one that has all their kinds.
     pub fn new(nodes: usize, mut edges: Vec<Edge>) -> Graph {
         edges.sort_unstable_by_key(|edge| (edge.from, edge.to));
         let mut graph = Graph { starts: vec![0; nodes + 1], edges: Vec::with_capacity(edges.len()) };
@@ -92,7 +92,7 @@ impl Graph {
         Some(edges[at].1)
     }
 
-    /// Only these nodes (in increasing order), renumbered by their place, and the edges between them.
+    /// The subgraph of these nodes, which must ascend. They are renumbered by their positions.
     pub fn restrict(&self, nodes: &[u32]) -> Graph {
         let mut edges = Vec::new();
         for (from, node) in (0_u32..).zip(nodes) {

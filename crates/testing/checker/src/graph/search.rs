@@ -1,10 +1,10 @@
-//! Short cycles of a given shape. The shape is a small automaton that reads the edges of a path; the search
-//! goes over pairs of a node and the automaton's state.
+//! Finds short cycles of a given shape. The shape is a small automaton that reads the edges of a path, and the search
+//! visits pairs of a node and a state of the automaton.
 
 use super::components::Walk;
 use super::{Graph, Kinds};
 
-/// How often a path may go against the flow: over an edge that is an anti-dependency (rw) only.
+/// How often a cycle may use an edge as an anti-dependency (rw).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Anti {
     Never,
@@ -18,9 +18,9 @@ pub(crate) enum Anti {
 /// Which edges a cycle may consist of.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rule {
-    /// These any time.
+    /// The kinds that are allowed without a limit.
     pub plain: Kinds,
-    /// Anti-dependencies.
+    /// The limit on anti-dependencies.
     pub anti: Anti,
 }
 
@@ -37,7 +37,7 @@ impl Rule {
         u32::from(self.anti == Anti::Once)
     }
 
-    /// States after an edge, as a plain one and as an anti-dependency.
+    /// The states after an edge, if it is used as a plain one and as an anti-dependency.
     fn steps(self, state: u32, kinds: Kinds) -> [Option<u32>; 2] {
         let (plain, anti) = (kinds.meets(self.plain), kinds.meets(Kinds::RW));
         match self.anti {
@@ -49,14 +49,14 @@ impl Rule {
     }
 }
 
-/// A graph seen through a rule: a node for each node and state.
+/// The product of a graph and a rule's automaton, with one node for each node and state.
 pub(crate) struct Filtered<'a> {
     pub graph: &'a Graph,
     pub rule: Rule,
 }
 
 impl Filtered<'_> {
-    /// The node of `graph` behind a node of this one.
+    /// The node of `graph` that a node of the product belongs to.
     pub fn original(&self, node: u32) -> u32 {
         node / self.rule.states()
     }
@@ -81,7 +81,7 @@ impl Walk for Filtered<'_> {
     }
 }
 
-/// Edges that one search may look at: the shortest cycle of those found until then is good enough.
+/// After visiting this many edges, a search returns the shortest cycle that it has found so far.
 const STEPS_MAX: usize = 3_000_000;
 
 /// The shortest cycle that begins at one of `starts` and follows the rule, as the nodes on it.
@@ -110,7 +110,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Breadth first, up to `length_max` edges.
+    /// Searches breadth first for a cycle through `start` with up to `length_max` edges.
     fn from(&mut self, start: u32, length_max: usize) -> Option<Vec<u32>> {
         let begin = start * self.rule.states();
         let mut reached = vec![begin];
@@ -132,7 +132,7 @@ impl Search<'_> {
         cycle
     }
 
-    /// The node itself, if one of its edges closes the cycle.
+    /// Visits the successors of `node`. Returns `node` if one of its edges closes the cycle.
     fn expand(&mut self, node: u32, begin: u32, reached: &mut Vec<u32>) -> Option<u32> {
         let states = self.rule.states();
         for (target, kinds) in self.graph.edges(node / states) {

@@ -1,4 +1,4 @@
-//! A strictly serializable store of lists in memory, and what takes that from it, one switch each.
+//! A strictly serializable store of lists in memory, with switches that each introduce one bug.
 //!
 //! Transactions are interleaved step by step in a seeded order, under optimistic concurrency control. Each reads at its
 //! start timestamp, buffers its appends, and commits only if no key that it read or appended to has changed since.
@@ -10,23 +10,23 @@ use checker::{History, Load, Outcome, Process};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
-    /// As it should be.
+    /// No bug.
     Off,
     /// Occasionally a read-only transaction reads at an old timestamp.
     StaleRead,
-    /// Now and then one append of an acknowledged transaction is forgotten.
+    /// Occasionally one append of an acknowledged transaction is lost.
     LostAppend,
-    /// Reads see what others have not committed.
+    /// Reads see uncommitted appends.
     DirtyRead,
-    /// What a transaction only read is not looked at again: snapshot isolation.
+    /// Reads are not validated at commit, which gives snapshot isolation.
     UnprotectedReads,
-    /// Numbers are of clocks that go apart: begin and commit come from the client's.
+    /// Start and commit timestamps come from the clients' clocks, which are skewed.
     SkewedClocks,
-    /// Now and then an append happens twice.
+    /// Occasionally an append is applied twice.
     DoubleApply,
 }
 
-/// The simplest generator that does: xorshift.
+/// A xorshift generator.
 pub struct Dice(u64);
 
 impl Dice {
@@ -48,12 +48,12 @@ struct Client {
     open: Option<Open>,
 }
 
-/// A transaction under way.
+/// An open transaction.
 struct Open {
     asked: Txn,
     /// Its steps so far, with what was read.
     done: Vec<Step>,
-    /// It sees what has a smaller number.
+    /// It sees the versions with lower timestamps.
     at: u64,
 }
 
@@ -98,7 +98,7 @@ impl Toy {
         self.history
     }
 
-    /// Did a transaction end?
+    /// Returns true if a transaction has ended.
     fn step(&mut self, number: usize) -> bool {
         self.now += 1;
         let Some(mut open) = self.clients[number].open.take() else {
@@ -152,7 +152,7 @@ impl Toy {
 
     fn end(&mut self, client: usize, open: Open) {
         let at = self.number(client);
-        // One in fifty is never heard of again, whether it happened or not; one in fifty gives up.
+        // One transaction in fifty has an unknown outcome, whether or not it commits, and one in fifty aborts.
         let fate = self.dice.below(50);
         let conflict = open.done.iter().any(|step| self.is_in_conflict(&open, step));
         let outcome = match (conflict || fate == 0, fate) {
@@ -179,7 +179,7 @@ impl Toy {
             return false;
         }
         let only_reads = appends(&open.done).next().is_none();
-        // A reader that writes nothing happens at the number of its begin.
+        // A read-only transaction is serialized at its start timestamp.
         let newest = self.keys.get(key).and_then(|key| key.list.iter().map(|element| element.at).max());
         !only_reads && newest.is_some_and(|newest| newest >= open.at)
     }
