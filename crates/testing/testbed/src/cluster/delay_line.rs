@@ -22,7 +22,7 @@ const WIRE: &str = "eth0";
 pub fn run(delay: Duration, peers: &[Ipv4Addr]) -> Result<()> {
     let mut tun = open_tun().context("cannot create a TUN device")?;
     let wire = open_raw_socket().context("cannot open a raw socket")?;
-    // Responses arrive on another device than the route to their sender names.
+    // Responses arrive on a different device than the route to their sender uses.
     for device in ["all", WIRE] {
         std::fs::write(format!("/proc/sys/net/ipv4/conf/{device}/rp_filter"), "0")?;
     }
@@ -67,7 +67,7 @@ fn open_tun() -> std::io::Result<File> {
 
 /// It sends whole IP packets. `UdpSocket` only lends its `send_to`.
 fn open_raw_socket() -> std::io::Result<UdpSocket> {
-    // SAFETY: it takes numbers.
+    // SAFETY: the call takes no pointers.
     let descriptor = checked(unsafe { libc::socket(libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_RAW) })?;
     // SAFETY: the descriptor is new, and has no other owner.
     let socket = unsafe { UdpSocket::from_raw_fd(descriptor) };

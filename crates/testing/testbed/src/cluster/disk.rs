@@ -48,7 +48,7 @@ impl Disk {
         if !self.image().exists() {
             let blank = self.mount_point.with_extension("new");
             File::create(&blank)?.set_len(mib << 20)?;
-            // No blocks are reserved for root, as whom the nodes run.
+            // No blocks are reserved for root, because the nodes run as root.
             job::run(job::command("mkfs.ext4 -q -m 0").arg(&blank)).or_unsupported(NEEDS)?;
             std::fs::rename(blank, self.image())?;
         }
@@ -68,7 +68,7 @@ impl Disk {
         Ok(())
     }
 
-    /// What has not been synced is lost. The disk must be unmounted afterwards.
+    /// Discards everything that has not been synced. The disk must be unmounted afterwards.
     pub fn cut_power(&self) -> Result<()> {
         // The call would shut down whichever file system holds the directory.
         let (root, how) = (self.mounted_root()?, NO_LOG_FLUSH);
@@ -77,7 +77,7 @@ impl Disk {
         checked(code).map(drop).or_unsupported("cannot shut down ext4")
     }
 
-    /// Takes all free space but `mib_left`.
+    /// Fills the disk, so that only `mib_left` stays free.
     pub fn fill(&self, mib_left: u64) -> Result<()> {
         self.mounted_root()?;
         self.free()?;
@@ -87,7 +87,7 @@ impl Disk {
         // SAFETY: the call fills in a valid `statvfs`.
         checked(unsafe { libc::fstatvfs(ballast.as_raw_fd(), &raw mut space) })?;
         let length = (space.f_bavail * space.f_frsize).saturating_sub(mib_left << 20).max(1);
-        // SAFETY: it takes numbers.
+        // SAFETY: the call takes no pointers.
         match checked(unsafe { libc::fallocate(ballast.as_raw_fd(), 0, 0, length.cast_signed()) }) {
             // The node has written meanwhile. All that was left has been taken.
             Err(error) if error.kind() == std::io::ErrorKind::StorageFull => Ok(()),

@@ -12,7 +12,7 @@ use crate::system::wait;
 
 const START_TIMEOUT_SECONDS: u64 = 60;
 
-/// A node gives itself 30 seconds.
+/// A node's own limit for a graceful stop is 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(35);
 
 impl Cluster {
@@ -35,7 +35,7 @@ impl Cluster {
         lines[lines.len().saturating_sub(5)..].iter().map(|line| format!("\n  {line:.400}")).collect()
     }
 
-    /// Starts those that do not run, and waits until all take clients.
+    /// Starts the nodes that are not running, and waits until all accept clients.
     pub fn start(&self, nodes: &[Node]) -> Result<()> {
         nodes.iter().try_for_each(|node| self.launch(*node, |_| {}))?;
         nodes.iter().try_for_each(|node| self.until_started(*node))
@@ -82,7 +82,8 @@ impl Cluster {
         outcome.ok_or_else(|| Error::Failed(late()))
     }
 
-    /// SIGTERM, which lets a node transfer its leaders first. One that does not stop is killed, which is an error.
+    /// Sends SIGTERM, which lets a node transfer its leaders first. A node that does not stop is killed, which is an
+    /// error.
     pub fn stop(&self, nodes: &[Node]) -> Result<()> {
         self.signal(nodes, libc::SIGCONT);
         self.signal(nodes, libc::SIGTERM);
@@ -97,7 +98,7 @@ impl Cluster {
         self.start(nodes)
     }
 
-    /// SIGKILL, for all at the same moment.
+    /// Sends SIGKILL to all of the nodes at the same moment.
     pub fn kill(&self, nodes: &[Node]) -> Result<()> {
         self.signal(nodes, libc::SIGKILL);
         nodes.iter().try_for_each(|node| self.end_sync_fault(*node).and(self.process(*node).kill()))

@@ -76,7 +76,7 @@ pub fn run(arguments: &Arguments, options: &Options, binary: Option<PathBuf>, ba
         });
         match reports.collect::<Result<Vec<_>>>() {
             Ok(reports) => {
-                // A missed bar is published with its figures. To drop such rounds would flatter the results.
+                // A missed bar is published with its figures, because dropping such rounds would bias the results.
                 if reports.iter().any(|report| !report.failures.is_empty()) {
                     failed.push(format!("{} (published with its failures)", group.name));
                 }

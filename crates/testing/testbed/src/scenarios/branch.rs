@@ -70,7 +70,7 @@ fn compare(bed: &Bed, state: &str, [parent, branch]: &[String; 2], seconds: u32)
     let rate = |url: &str| Pgbench::new(url, &format!("-S -M prepared -c 4 -T {seconds}")).run().map(|run| run.tps);
     // The two share their caches, so a first run fills them.
     rate(parent)?;
-    // A large table is still entering them then, so the runs of the parent enclose that of the branch.
+    // A large table is still being cached then, so the parent is measured before and after the branch.
     let (before, own, after) = (rate(parent)?, rate(branch)?, rate(parent)?);
     let mut speeds = vec![("point reads", 2.0 * own / (before + after))];
     for (what, query) in SCANS {

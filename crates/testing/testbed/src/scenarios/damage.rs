@@ -109,7 +109,7 @@ fn restart_damaged(cluster: &Cluster, bank: &Bank, node: Node, id: u64) -> Resul
     let log_start = cluster.log(node).len();
     cluster.launch(node, |_| {})?;
     if cluster.starts(node)? {
-        // Results are to come from the damaged files, if the node can still lead.
+        // Wait until the node can lead, so that the results come from its damaged files.
         wait::seconds(1.5)?;
         cluster.try_anywhere(&format!("CALL cairn.move_leader(2, {id})"));
         bank.audit(cluster)?;
@@ -125,7 +125,7 @@ fn restart_damaged(cluster: &Cluster, bank: &Bank, node: Node, id: u64) -> Resul
     }
 }
 
-/// Returns what it has done.
+/// Corrupts one file, and returns a description of the damage.
 fn corrupt_a_file(bed: &Bed, data: &Path) -> Result<String> {
     let mut candidates = Vec::new();
     find_data_files(data, &mut candidates)?;

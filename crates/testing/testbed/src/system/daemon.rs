@@ -84,7 +84,7 @@ impl Daemon {
     /// Does nothing if it has ended.
     pub fn signal(&self, signal: libc::c_int) {
         if let Some(pid) = self.pid() {
-            // SAFETY: it takes two numbers.
+            // SAFETY: the call takes no pointers.
             unsafe { libc::kill(pid, signal) };
         }
     }

@@ -15,7 +15,7 @@ pub fn checked(code: libc::c_int) -> std::io::Result<libc::c_int> {
 }
 
 pub fn is_root() -> bool {
-    // SAFETY: it takes nothing and cannot fail.
+    // SAFETY: the call takes no arguments, and cannot fail.
     unsafe { libc::geteuid() == 0 }
 }
 

@@ -17,7 +17,7 @@ const NAMED: &str = "/run/netns";
 /// namespace and mount of a scenario when its processes end, even after SIGKILL. No other thread may exist yet.
 pub fn isolate_self() -> Result<()> {
     let has_ip = job::run(&mut job::command("ip -V")).is_ok();
-    // SAFETY: it takes flags.
+    // SAFETY: the call takes no pointers.
     if !has_ip || unsafe { libc::unshare(libc::CLONE_NEWNET | libc::CLONE_NEWNS) } != 0 {
         return Ok(());
     }

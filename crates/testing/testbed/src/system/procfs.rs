@@ -20,7 +20,7 @@ impl Stat {
         // The second field is the program's name in parentheses, and may contain anything.
         let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
         let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-        // SAFETY: it takes a number.
+        // SAFETY: the call takes no pointers.
         let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as f64;
         Some(Stat {
             pid,
