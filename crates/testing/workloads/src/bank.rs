@@ -1,4 +1,4 @@
-//! Money moves between accounts; none is made or lost.
+//! The bank workload: transfers between accounts, which must preserve the total.
 //!
 //! Each transfer debits one account, credits another and writes a ledger row with a client-generated id, in one
 //! transaction. Every attempt is logged as `ok` (COMMIT was acknowledged), `fail` (the server reported a failure, or
@@ -118,7 +118,7 @@ struct Run<'a> {
     began_ms: u64,
     log: RefCell<Log>,
     recorder: RefCell<Recorder<'a>>,
-    /// Those of acknowledged transfers.
+    /// The latencies of the acknowledged transfers.
     latencies: RefCell<Vec<Duration>>,
 }
 

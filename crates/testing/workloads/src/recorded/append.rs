@@ -1,5 +1,6 @@
-//! Lists as text with commas, in rows of two tables: read by primary key, by a secondary index or by a scan; appended to
-//! with ON CONFLICT, or with UPDATE and, where nothing was there, INSERT.
+//! The list-append workload. Each list is a comma-separated text in a row of one of two tables. It is read by primary
+//! key, by a secondary index or by a scan. An append uses ON CONFLICT, or an UPDATE followed by an INSERT if there was
+//! no row.
 
 use checker::Level;
 use checker::append::{Generator, Sizes, Step, Txn};

@@ -1,4 +1,4 @@
-//! Comments in four tables, each in a range of its own.
+//! The causal workload, with comments in four tables, each in a range of its own.
 
 use checker::causal::CausalOp;
 use checker::load::Comments;

@@ -1,4 +1,4 @@
-//! Groups whose keys are in several ranges.
+//! The long-fork workload, with groups whose keys are in several ranges.
 
 use checker::load::Forks;
 use checker::long_fork::ForkOp;

@@ -1,4 +1,4 @@
-//! Single values in a table of several ranges.
+//! The register workload, with single values in a table of several ranges.
 
 use checker::load::Registers;
 use checker::register::RegisterOp;

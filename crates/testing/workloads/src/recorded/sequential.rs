@@ -37,7 +37,7 @@ impl Workload for Sequential {
                     let written = session.single(&format!("INSERT INTO parts_{part} VALUES ({key})")).await;
                     match written {
                         Ok(_) => {}
-                        // The parts before it are there.
+                        // The earlier parts are written, so the operation has not failed as a whole.
                         Err(Ended::Failed(why)) if part > 0 => return Err(Ended::Unknown(why)),
                         Err(ended) => return Err(ended),
                     }

@@ -1,4 +1,4 @@
-//! Sets whose elements are in several ranges.
+//! The set workload, with sets whose elements are in several ranges.
 
 use checker::load::Sets;
 use checker::set::SetOp;

@@ -181,7 +181,7 @@ impl Terminal {
         self.row(sql, &[&home, &district, &(next - 20), &next, &threshold]).await.map(drop)
     }
 
-    /// Of the customers with one last name, the one in the middle by first name is meant.
+    /// Of the customers with one last name, the specification selects the middle one by first name.
     async fn customer_id(&mut self, customer: &Customer) -> Result<i32, Abort> {
         let name = match &customer.by {
             Lookup::Id(id) => return Ok(*id),
