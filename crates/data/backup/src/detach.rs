@@ -132,7 +132,7 @@ impl DetachJob {
     }
 }
 
-/// What corresponds in each base to `rest`, which is not empty and reaches to the end of the linked storage.
+/// The span in each base that corresponds to `rest`, which is not empty and reaches to the end of the linked storage.
 fn spans_in_bases(link: &Link, rest: &Span) -> Vec<Span> {
     let suffix = &rest.start[table_span(TableId(link.storage)).start.len()..];
     let bases = link.bases.iter().map(|base| table_span(TableId(base.storage)));

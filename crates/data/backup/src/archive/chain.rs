@@ -159,14 +159,15 @@ impl Backups {
         Ok(chain)
     }
 
-    /// Times are shown in milliseconds, so the millisecond in which a backup begins or ends stands for that bound.
+    /// Times are shown in milliseconds, so a time in the millisecond in which a backup begins or ends means that bound.
     fn covering(&self, as_of: Timestamp) -> SqlResult<RestorePoint> {
         let point = |(name, manifest): Link<'_>| {
             let is_shown_as = |bound: &u64| as_of == Timestamp::new(Timestamp(*bound).unix_ms(), 0);
             let at = [manifest.at, manifest.since].into_iter().find(is_shown_as).unwrap_or(as_of.0);
             (manifest.since..=manifest.at).contains(&at).then(|| RestorePoint { backup: name.to_owned(), at })
         };
-        // An original and its copy may cover the same time. The later owner counts, also after it has been replaced.
+        // An original and its copy may cover the same time. Prefer the cluster that owned the archive later, even if it
+        // has been replaced since.
         let latest: BTreeMap<u64, u64> = self.complete().map(|(_, it)| (it.cluster, it.at)).collect();
         let points = self.complete().filter_map(|link| Some((latest[&link.1.cluster], point(link)?)));
         if let Some((_, point)) = points.min_by_key(|(owned_until, _)| Reverse(*owned_until)) {

@@ -5,11 +5,13 @@
 //! archives of earlier releases have one too.
 //!
 //! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
-//! so the original gets them back with its next backup. That right ends, lest a forgotten original displace its successor.
+//! so the original gets them back with its next backup. That right expires, so that a forgotten original cannot displace its
+//! successor.
 //!
-//! If the original is seen to run on, only the user knows which of the two has the real data. Until a backup with `take_over` says
-//! so, they are *rivals*, and a restore of a time after they diverged must name one, unless a cluster reads its own backup.
-//! An original that stays silent counts as replaced, so a recovery needs no option. Its result then names both clusters.
+//! If the original turns out to be still running, only the user knows which of the two has the real data. Until a backup with
+//! `take_over` says so, they are *rivals*, and a restore of a time after they diverged must name one, unless a cluster reads its
+//! own backup. An original that stays silent counts as replaced, so a recovery needs no option. Its result then names both
+//! clusters.
 
 use std::collections::BTreeMap;
 

@@ -43,7 +43,8 @@ impl Driver<'_> {
     }
 
     async fn run_backup(&self, options: &BackupOptions) -> SqlResult<Job> {
-        // In this order, a backup that has just started is not taken for abandoned.
+        // List the backups before the jobs, so that a backup that has just started is not mistaken for an abandoned
+        // one.
         let mut backups = self.archive.backups().await?;
         let active: ActiveJobs = self.call(Call::ListJobs(())).await?;
         let completed = backups.complete().find(|(_, manifest)| self.is_own(manifest, &active));

@@ -98,8 +98,9 @@ pub(crate) fn foreign_oids(place: &str) -> SqlError {
         )
 }
 
-/// A row may hold the OID of a dropped object, and in another cluster a restored object may get that OID. Such a value gets
-/// one that has become free, so that it still names nothing, and different keys stay different.
+/// Extends the mapping to a permutation. A row may hold the OID of a dropped object, and in another cluster a restored object may
+/// get that OID. Such a value is mapped to an OID that has become free, so that it still names nothing and distinct keys stay
+/// distinct.
 fn permutation(mut objects: BTreeMap<u32, u32>) -> BTreeMap<u32, u32> {
     let old: BTreeSet<u32> = objects.keys().copied().collect();
     let new: BTreeSet<u32> = objects.values().copied().collect();

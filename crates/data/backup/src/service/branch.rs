@@ -83,7 +83,7 @@ impl Service {
             }
         }
         ahead.commit().await?;
-        // It is granted only if no GC threshold has passed the snapshot.
+        // This checks the GC threshold: the protection is granted only if no threshold has passed the snapshot.
         self.protections.protect("a new branch", at, Duration::ZERO).await
     }
 

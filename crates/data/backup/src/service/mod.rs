@@ -125,7 +125,8 @@ impl Service {
         }
     }
 
-    /// The lease ends with the job, so a request that is repeated after that fails although all went well.
+    /// Ignores the error if the job has succeeded. The lease ends with the job, so a request that is repeated
+    /// afterwards fails.
     async fn unless_succeeded(&self, lease: Lease, outcome: SqlResult<Job>) -> SqlResult<Bytes> {
         let Err(error) = outcome else { return encoded(outcome) };
         let job = self.jobs.get(lease.job).await?;

@@ -80,7 +80,7 @@ impl Service {
         }
     }
 
-    /// The timestamp in the job's checkpoint. It becomes `wanted` unless it is above `lost`.
+    /// Returns the timestamp in the job's checkpoint, after replacing it with `wanted` if it is at or below `lost`.
     async fn agree_on_floor(&self, lease: Lease, wanted: Timestamp, lost: Timestamp) -> SqlResult<Timestamp> {
         let floor_of = |job: &Job| protocol::decode(job.checkpoint.clone()).map(Timestamp);
         let record = |update: &mut JobUpdate| {
