@@ -74,7 +74,7 @@ impl Feed {
         let _until_the_job_protects_it = service.txn.protect_reads(Timestamp(self.start));
         let then = service.catalog_at(Timestamp(self.start)).await?;
         self.projections(&then)?;
-        // The statement has found the tables in today's schemas.
+        // The statement has checked today's schemas. The tables may have been in other ones at the start timestamp.
         for table in self.tables.iter().filter_map(|followed| then.table(Oid(followed.oid))) {
             let principal = then.principal(table.database, Oid(self.owner));
             principal.require(&Securable::Schema(table.schema), Privileges::USAGE)?;
@@ -85,7 +85,7 @@ impl Feed {
         let id = service.jobs.create(&new).await?.id;
         match self.protect(service, id, Timestamp(self.start)).await {
             Err(error) if !jobs::is_transient(&error) => Err(error),
-            // The job protects its history too, and a client's retry would create a second feed.
+            // A failure is ignored: the job protects its history too, and a client's retry would create a second feed.
             Ok(()) | Err(_) => Ok(id),
         }
     }

@@ -95,7 +95,7 @@ impl PgOutput {
                 }
                 "binary" => is_binary = is_on()?,
                 "messages" => sends_messages = is_on()?,
-                // They permit messages that are never needed, because transactions are sent after their commit.
+                // These options are accepted and ignored, because transactions are sent only after their commit.
                 "streaming" | "two_phase" => is_on().map(drop)?,
                 _ => return Err(invalid(&format!("unrecognized pgoutput option: {name}"))),
             }

@@ -21,7 +21,7 @@ use crate::Lsn;
 
 const SPACING: u64 = Timestamp::SPACING as u64;
 
-/// It fits between the commits of transactions that ran one after the other.
+/// The gap between the last change and the commit timestamp. It fits between the commits of consecutive transactions.
 const MARGIN: u64 = Timestamp::IDLE_SPACING as u64 / 2;
 
 /// The most long messages that are remembered until they are confirmed.
@@ -53,7 +53,7 @@ pub(super) fn announced(resolved: Timestamp) -> Lsn {
     Lsn(resolved.0.saturating_sub(SPACING / 2))
 }
 
-/// For the messages that are too long for their margin, their LSN by that LSN plus their length.
+/// Maps the LSN plus the length of each message that is too long for its margin to the LSN of that message.
 #[derive(Default)]
 pub(super) struct Overshoots(BTreeMap<Lsn, Lsn>);
 

@@ -26,7 +26,8 @@ pub(super) fn settled(now: Timestamp) -> Timestamp {
     Timestamp::new(now.unix_ms().saturating_sub(SETTLE_MS), 0)
 }
 
-/// Moves the slot if it is halfway to being reported, and returns it as it is then. That may scan its tables.
+/// Advances the slot once its lag is half of that at which it is reported, and returns the resulting slot. This may
+/// scan its tables.
 pub(super) async fn advance(
     service: &Arc<Service>,
     slot: &Slot,

@@ -43,7 +43,7 @@ impl TestDecoding {
             match name.as_str() {
                 "include-xids" => plugin.includes_xids = is_on()?,
                 "include-timestamp" => plugin.includes_timestamp = is_on()?,
-                // A stream has no empty transactions.
+                // The option has no effect, because a stream has no empty transactions.
                 "skip-empty-xacts" => is_on().map(drop)?,
                 _ => return Err(invalid(format!("option \"{name}\" = \"{text}\" is unknown"))),
             }

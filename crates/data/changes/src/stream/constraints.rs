@@ -14,16 +14,16 @@ use super::source::TableSource;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effect {
-    /// On a unique key.
+    /// The change frees a unique key. `Takes` and `Keeps` concern unique keys too.
     Frees,
     Takes,
     Keeps,
     /// The row's interim version has the key.
     Borrows,
-    /// Of a parent row, on a key that may be referenced.
+    /// A parent row gives up a key that may be referenced. `Provides` is the opposite.
     Removes,
     Provides,
-    /// Of a child row, on the key of its parent.
+    /// A child row stops referencing the key of its parent. `References` is the opposite.
     Releases,
     References,
 }

@@ -50,7 +50,8 @@ pub(super) enum Placement {
         from: u64,
         until: u64,
     },
-    /// A transient row that shares a unique key with an updated one, so that there may be no moment for it.
+    /// A transient row that shares a unique key with an updated one, so that there may be no point at which it can be
+    /// inserted.
     Omitted,
 }
 

@@ -22,7 +22,7 @@ use super::sorter::{Entry, Record, Sorted, Sorter};
 use super::source::TableSource;
 use super::view::{Copies, View};
 
-/// In place of a moment, it marks a row that the storage's last phase is known to have written.
+/// A marker in place of a moment, for a row that the storage's last phase is known to have written.
 const NOTED: usize = usize::MAX;
 
 /// One transaction that has changed the catalog.
@@ -31,7 +31,7 @@ pub(super) struct Phases<'a> {
     pub at: Timestamp,
     whole: Versions,
     pub all: Vec<Versions>,
-    /// The storage that some phase both finds and follows. It is empty if there is one phase.
+    /// The storage that exists at the start of some phase and is followed in that phase. It is empty if there is one phase.
     kept: BTreeMap<TableId, Storage>,
 }
 

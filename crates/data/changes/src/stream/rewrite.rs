@@ -7,7 +7,7 @@
 //! If the old rows have the new primary key, they are converted to the new columns. Otherwise a consumer can identify them only
 //! as they were, so updates and deletes keep the old columns, unless a new value does not fit them.
 //!
-//! A migration often deletes or mends the rows that do not fit a new type, and then changes the type. Those writes went to the
+//! A migration often deletes or fixes the rows that do not fit a new type, and then changes the type. Those writes went to the
 //! old storage, so reading that at the commit timestamp tells such rows from the ones that USING has converted.
 
 use bytes::Bytes;

@@ -51,7 +51,7 @@ impl<'s> RoundBuilder<'s> {
             spans.extend(phases.all.iter().flat_map(Versions::sources).map(|it| (it.storage, it.span())));
             schema_changes.insert(phases.at, phases);
         }
-        // The notes follow ordinary tables, but precede those of a branch.
+        // The spans must be sorted, because the notes follow the keys of ordinary tables but precede those of a branch.
         let mut spans: Vec<Span> = spans.into_values().chain(self.notes.clone()).collect();
         spans.sort_by(|a, b| a.start.cmp(&b.start));
         let groups = txn.by_range(&spans).await?;

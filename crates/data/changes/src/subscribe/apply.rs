@@ -127,7 +127,8 @@ impl<'a> Applier<'a> {
 
     async fn end_transaction(&mut self, end: Lsn) -> SqlResult<()> {
         self.run_inserts().await?;
-        // The stored position shows that the transaction has been skipped.
+        // The skipped transaction still needs a local commit, because only the stored position records that it was
+        // skipped.
         if self.current.map(|commit| commit.0) == self.subscription.skip_lsn {
             self.open().await?;
         }

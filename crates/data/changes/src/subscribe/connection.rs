@@ -141,7 +141,7 @@ impl Connection {
         self.send(|out| frontend::CopyData::new(data).map(|message| message.write(out))).await
     }
 
-    /// Spares the server's log a complaint about a lost connection.
+    /// Sends Terminate, so that the server does not log a lost connection.
     pub async fn close(mut self) {
         let terminate = |out: &mut BytesMut| {
             frontend::terminate(out);

@@ -14,7 +14,7 @@ use crate::Lsn;
 
 const TABLE: TableId = TableId(35);
 
-/// Stands for the whole subscription in the position of a table.
+/// The table OID under which the progress of the whole subscription is stored.
 const NO_TABLE: Oid = Oid(0);
 
 #[derive(Clone, Debug, Default)]

@@ -147,7 +147,7 @@ impl Target {
         let (fixed, free): (Vec<_>, Vec<_>) = self.assigned(kept).partition(|(_, column)| column.is_fixed);
         let equation = |(position, column): &(usize, &Column)| format!("{} = ${}", column.name, position + 1);
         let mut assignments: Vec<String> = free.iter().map(equation).collect();
-        // Triggers fire even for an update that changes nothing.
+        // An update that assigns nothing becomes `column = column`, because it must still fire the triggers.
         let unchanged = self.columns.iter().find(|column| !column.is_fixed).filter(|_| assignments.is_empty());
         assignments.extend(unchanged.map(|column| format!("{0} = {0}", column.name)));
         if assignments.is_empty() {

@@ -59,7 +59,7 @@ pub(super) async fn probe(env: &Env, sink: &mut dyn Sink) -> SqlResult<()> {
 }
 
 pub(super) async fn send(env: &Env, sink: &mut dyn Sink, first: u64, batch: &[Message]) -> Result<(), SendError> {
-    // This may take longer than the timeout.
+    // The pause that the destination has requested may be longer than the timeout, so it is not covered by it.
     if let Some(pause) = sink.throttle() {
         env.sleep(pause).await;
     }

@@ -9,7 +9,7 @@ use futures::stream::FuturesUnordered;
 
 use super::connection::Address;
 
-/// A broker that has not accepted within this time keeps its chance, but the next one is tried too.
+/// If a broker has not accepted within this time, the next one is tried too, while the first attempt continues.
 const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Brokers {
