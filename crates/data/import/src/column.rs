@@ -113,7 +113,8 @@ impl Column {
             _ if text.is_empty() => return Ok(None),
             (Kind::Json, _) => return Ok(Some(cell.text)),
             (Kind::Array | Kind::Boolean, _) => Some(text.to_owned()),
-            // An export has the symbol. The server would ignore every comma after it, also a decimal one.
+            // An exported amount has the currency symbol. After that symbol the server would ignore every comma, even a
+            // decimal one.
             (Kind::Money, origin) => match number::without_symbol(text) {
                 Some(amount) => number::parse(&amount, self.mark),
                 None => self.number(text, origin),

@@ -12,7 +12,7 @@ use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record,
 
 const SAMPLE_RECORDS: usize = 200;
 
-/// More lines than these are likelier a table than titles: directly above the header, and above an empty line.
+/// The most lines that count as titles and not as a table: directly above the header, and above an empty line.
 const ADJOINING_TITLES_MAX: usize = 4;
 const SEPARATE_TITLES_MAX: usize = 10;
 

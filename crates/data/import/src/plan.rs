@@ -69,7 +69,7 @@ impl Plan {
             return Ok(plan);
         }
         let profiles = match &plan.format {
-            // Its strings are interpreted only for the columns of an existing table.
+            // The strings of a Parquet file are interpreted only for the columns of an existing table.
             Format::Parquet { names, .. } if table.is_none() => {
                 names.iter().map(|_| Profile::of_typed_values()).collect()
             }

@@ -70,7 +70,7 @@ pub(crate) struct Profile {
     has_document: bool,
     has_json_string: bool,
     has_code: bool,
-    /// A column in which all values have brackets more likely holds pairs than debts.
+    /// The values in brackets. If all values have them, the column more likely holds pairs than negative amounts.
     bracketed: u64,
     /// A number is not a 64-bit integer.
     needs_numeric: [bool; 2],

@@ -15,7 +15,7 @@ pub enum Shape {
     Bytes,
     Json,
     Hstore,
-    /// A scalar, between which an array has semicolons.
+    /// The type `box`, a scalar whose arrays separate their elements with semicolons.
     Box,
     Array(Box<Shape>),
     Composite(Vec<(String, Shape)>),

@@ -83,7 +83,7 @@ impl<'a> Spelling<'a> {
         match (own, &self.marks[..]) {
             _ if profile.marks.is_contradictory() => None,
             (Some(mark), _) => {
-                // A value that has separators itself counts twice.
+                // A value that also has thousands separators counts twice.
                 let votes = profile.marks.only[mark as usize] + profile.grouped[mark as usize].count;
                 (votes > multiplied(mark) || profile.grouped[mark as usize].count > 1).then_some(mark)
             }

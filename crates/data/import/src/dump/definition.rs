@@ -259,7 +259,8 @@ impl Definition {
             ColumnOption::DialectSpecific(tokens) => {
                 column.auto_increment |= tokens.iter().any(|token| is_word(token, &["auto_increment"]));
             }
-            // Every text column of MySQL has one, and the manual explains the difference.
+            // Collations are dropped without a note: every text column of MySQL has one, and the manual explains the
+            // difference.
             ColumnOption::Collation(_) if self.dialect == Dialect::MySql => {}
             ColumnOption::Null | ColumnOption::CharacterSet(_) => {}
             other => table.left_out.push(format!("{other} of column {}", column.name)),

@@ -220,7 +220,8 @@ impl FirstPass<'_> {
         understood.ok_or_else(|| unsupported(statement))
     }
 
-    /// A dump drops each object before it creates it, which needs no action. `None` if the statement would take back rows.
+    /// A dump drops each object before it creates it, which needs no action. `None` if the statement would remove rows
+    /// that the dump has loaded.
     fn drop_objects(&mut self, statement: &Statement, kind: &str) -> Option<()> {
         let text = self.decode(statement);
         let definition = Definition::tokenize(&text, self.dump.dialect).ok()?;
