@@ -111,7 +111,7 @@ impl<'a> ExprWriter<'a> {
             }
             Expr::Cast { arg, explicit: false, .. } if !show_implicit && !is_untyped(arg) => self.expr(arg, false),
             Expr::Cast { arg, ty, .. } => self.cast(arg, *ty),
-            // An assignment checks a value again that has the domain already.
+            // An assignment repeats the check of a value that already has the domain. That check is not printed.
             Expr::CheckDomain { arg, .. } if arg.argument_type().oid == expr.argument_type().oid => {
                 self.expr(arg, show_implicit)
             }
@@ -123,7 +123,7 @@ impl<'a> ExprWriter<'a> {
                     writer.deparser.collation_name(ty.collation.oid()).unwrap_or_default()
                 ));
             }),
-            // These are tests of a row without fields.
+            // An empty AND or OR results from testing a row without fields.
             Expr::And(list) if list.is_empty() => self.push("true"),
             Expr::Or(list) if list.is_empty() => self.push("false"),
             Expr::And(list) => self.junction(list, " AND ", Parent::And),

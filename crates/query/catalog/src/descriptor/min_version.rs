@@ -18,7 +18,8 @@ pub(crate) const SUPPORTED: u32 = V8;
 /// A build that knows only earlier versions would take a sharded index for a plain one, and miss its rows.
 pub const SHARDED_SINCE: u32 = 2;
 
-/// Routines, user types, triggers and all else that [`Descriptor::required_version`] looks for.
+/// The cluster version for routines, user types, triggers and the other objects that [`Descriptor::required_version`]
+/// looks for.
 const USER_OBJECTS_SINCE: u32 = 4;
 
 impl Descriptor {

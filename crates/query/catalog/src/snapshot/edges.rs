@@ -105,7 +105,7 @@ impl Edges {
 
     fn column(&mut self, table: &TableDescriptor, column: &ColumnDescriptor) {
         let this = ObjectId::Column { table: table.oid, column: column.id };
-        // A view cannot lose a single column.
+        // A view cannot lose a single column, so the whole view depends on the column's type.
         let holder = if table.query().is_some() { ObjectId::Relation(table.oid) } else { this };
         self.add_types(holder, [column.declared_type().oid]);
         self.add(holder, Normal, column.collation.and_then(ObjectId::of_collation));

@@ -82,7 +82,7 @@ impl Catalog {
         let mut differs = |node: &Expr| {
             let needed = match (node, node.builtin_function().map(operators::by_function)) {
                 (_, Some(Some(operator))) if matches!(operator.name, "=" | "<>") => KeyFidelity::Equality,
-                // Its body may put such a string into a row.
+                // The body of a routine may put such a string into a row.
                 (Expr::Routine { args, .. }, _) if args.iter().any(|it| it.ty().as_part() != SqlType::UNKNOWN) => {
                     return true;
                 }

@@ -36,7 +36,7 @@ pub(super) struct Naming {
     pub targets: BTreeSet<Oid>,
     /// The table of a policy, which can have no alias at all.
     pub fixed: Option<Range>,
-    /// The FROM items that only their schema tells from a namesake. They get names of their own.
+    /// The FROM items that differ from another of the same name only by their schema. They get names of their own.
     pub ambiguous: BTreeSet<Range>,
     /// The qualifiers that stand for joins without a name. These joins get one.
     pub unnamed_joins: BTreeSet<String>,
