@@ -196,7 +196,7 @@ fn erase_index(index: &IndexDescriptor, how: TableUse) -> IndexDescriptor {
 fn erase_definition(mut descriptor: Descriptor) -> Descriptor {
     let anonymous = (Oid(0), String::new(), Oid(0), Acl::default());
     match &mut descriptor {
-        // It serves as a row type.
+        // The relation is used only as a row type, so only its columns are compared.
         Descriptor::Relation(table) => {
             let field = |column: &ColumnDescriptor| ColumnDescriptor {
                 domain: column.domain,
