@@ -24,9 +24,9 @@ const ACCESS_EXCLUSIVE: LockMode = LockMode::Exclusive;
 /// How a statement waits for its table locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Locking {
-    /// For one after the other, as PostgreSQL does.
+    /// It waits for one lock after the other, as PostgreSQL does.
     InOrder,
-    /// For one at a time, without holding the others. Writers reach these tables in no particular order.
+    /// It waits for one lock at a time, without holding the others, because writers reach these tables in no particular order.
     Together,
     /// Like `Together`, and new writers proceed while it waits for open ones.
     Concurrently,

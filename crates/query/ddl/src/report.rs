@@ -32,7 +32,7 @@ impl Baseline {
         let on_kind = |kind: String| vec![ReportedCommand { tag: tag.clone(), subject: Subject::Kind(kind) }];
         let commands = match statement {
             Ddl::Drop(_) | Ddl::DropRoutines(_) | Ddl::Access(Access::DropOwned { .. }) => Vec::new(),
-            // It reports each index as it rebuilds it.
+            // REINDEX reports each index itself, as it rebuilds it.
             Ddl::Reindex(_) => Vec::new(),
             Ddl::Access(Access::Grant { objects, .. }) => on_kind(granted_kind(objects).to_owned()),
             Ddl::Access(Access::DefaultPrivileges { kind, .. }) => on_kind(format!("{}S", command::keywords(*kind))),
@@ -94,7 +94,7 @@ impl Baseline {
         indexes
     }
 
-    /// The objects that go without a search for dependents: defaults, and the index of DROP INDEX CONCURRENTLY.
+    /// The objects that are dropped without a search for dependents: defaults, and the index of DROP INDEX CONCURRENTLY.
     fn removed_parts(&self, editor: &Editor<'_>, statement: &Ddl) -> Vec<ObjectId> {
         if let Ddl::Drop(_) = statement {
             return editor.unfinished.iter().filter_map(|index| self.catalog.object(*index)).collect();

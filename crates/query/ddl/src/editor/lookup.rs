@@ -150,7 +150,7 @@ impl Editor<'_> {
     /// Fails with 42710 if the schema has a type with this name.
     pub fn check_type_free(&self, schema: Oid, name: &str) -> SqlResult<()> {
         match self.catalog.any_type_in(self.database(), schema, name).map(SqlType::from) {
-            // The name of an array type is generated, and gives way.
+            // The generated name of an array type does not conflict with a new type.
             Some(ty) if ty.element().is_none() => {
                 Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("type \"{name}\" already exists")))
             }

@@ -65,7 +65,7 @@ pub fn on_column(table: &TableDescriptor, column: ColumnId) -> Option<&CheckDesc
     table.checks.iter().find(|check| check.not_null_column() == Some(column))
 }
 
-/// The column whose flag has this name. An unnamed NOT NULL answers to the name that PostgreSQL 18 would have chosen.
+/// The NOT NULL column whose constraint has this name. An unnamed constraint matches the name that PostgreSQL 18 would choose.
 pub fn column_flagged_by<'t>(table: &'t TableDescriptor, constraint: &str) -> Option<&'t ColumnDescriptor> {
     table.visible_columns().filter(|column| column.not_null).find(|column| match on_column(table, column.id) {
         Some(check) => check.name == constraint,

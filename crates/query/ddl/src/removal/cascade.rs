@@ -46,7 +46,8 @@ pub fn drop_silently(editor: &mut Editor<'_>, roots: &[ObjectId]) -> SqlResult<(
     remove::all(editor, &closure.order)
 }
 
-/// Everything that goes with the roots. A trigger, check or index that reads a whole row stays, and the row loses the columns.
+/// All objects that are dropped with the roots. A trigger, check or index that reads a whole row stays, and the row loses the
+/// columns.
 fn closure_to_drop(editor: &mut Editor<'_>, roots: &[ObjectId], spares_foreign_keys: bool) -> SqlResult<Closure> {
     let empty = || Closure { spares_foreign_keys, ..Closure::default() };
     let closure = empty().with_roots(editor, roots)?;
@@ -88,7 +89,7 @@ struct Closure {
     roots: BTreeSet<ObjectId>,
     /// The objects to which a normal dependency leads.
     normal: BTreeSet<ObjectId>,
-    /// The extension whose script is running, and which therefore lets its members go.
+    /// The extension whose script is running. Its members may therefore be dropped.
     updated: Option<Oid>,
     /// A foreign key outlives the index that it relies on. The statement checks at its end that it has another.
     spares_foreign_keys: bool,
@@ -118,7 +119,7 @@ impl Closure {
         if self.causes.contains_key(&object) {
             return;
         }
-        // An object cannot go without its owner. A partition's index or trigger can go with the partition.
+        // An object cannot be dropped without its owner, but a partition's index or trigger can be dropped with the partition.
         let is_inherited =
             |owner: &ObjectId| !matches!(object, ObjectId::Relation(_)) && owner.descriptor() != object.descriptor();
         let owner = owners(catalog, object).into_iter().find(|owner| !is_inherited(owner) && !self.contains(*owner));
@@ -165,7 +166,8 @@ impl Closure {
     }
 }
 
-/// True for a partition's copy of a foreign key. It goes with the key of the partitioned table, which is reported instead.
+/// True for a partition's copy of a foreign key. It is dropped with the key of the partitioned table, which is reported
+/// instead.
 fn is_copied_key(catalog: &Catalog, object: ObjectId) -> bool {
     let ObjectId::Constraint { table, constraint } = object else { return false };
     let is_copy = |table: &Table| Some(table.declared_key(table.foreign_key(constraint)?).parent.is_some());

@@ -176,7 +176,8 @@ pub(super) fn drop_inherited_defaults(editor: &mut Editor<'_>, root: &Table, act
     }
 }
 
-/// Makes what ONLY the parent has dropped the children's own. `parent` is the descriptor from before the statement.
+/// Marks the columns and constraints that were dropped from ONLY the parent as local to its children. `parent` is the
+/// descriptor from before the statement.
 pub(super) fn leave_to_children(editor: &mut Editor<'_>, parent: &TableDescriptor, actions: &[AlterTableAction]) {
     let children = editor.catalog.child_tables(parent).into_iter().filter(|child| !child.inherits.is_empty());
     for old in children.cloned().collect::<Vec<Table>>() {
