@@ -1,4 +1,4 @@
-//! What a LIMIT and the vector searches below it agree on.
+//! The state that a LIMIT shares with the vector searches below it.
 //!
 //! A search whose rows are discarded above it, as by a join, runs in rounds. It can find a row after it has returned a farther one,
 //! and must then omit the row to keep the order. While other rows take its place, that only lowers the recall. If the search runs

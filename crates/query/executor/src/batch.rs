@@ -8,7 +8,7 @@ use types::{Datum, Row};
 /// The number of rows at which an operator stops filling a batch.
 pub const BATCH_ROWS: usize = 1024;
 
-/// The size at which an operator stops filling a batch with rows from a temporary file, which nothing is charged for.
+/// The size at which an operator stops filling a batch with rows from a temporary file, which no budget covers.
 pub const BATCH_BYTES: usize = 1 << 20;
 
 /// The size at which an operator stops filling a batch with values that it computes or is about to encode.

@@ -56,7 +56,7 @@ impl CancelToken {
         })
     }
 
-    /// The running statement ends with 57014 at its next await or check; no effect between statements.
+    /// Makes the running statement fail with 57014 at its next await or check. It has no effect between statements.
     pub fn cancel(&self) {
         self.request(Request::Cancel);
     }

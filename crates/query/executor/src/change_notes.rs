@@ -31,7 +31,7 @@ mod proto {
 /// It follows all user tables, because the system range could not split as the notes grow.
 const TABLE: TableId = catalog::LAST_RESERVED_STORAGE;
 
-/// No sequence reaches these.
+/// Tags that take the position of the sequence number in a key. No sequence number is this high.
 const REWRITES: u64 = u64::MAX - 3;
 const REPEATS: u64 = u64::MAX - 2;
 const PHASE_ENDS: u64 = u64::MAX - 1;

@@ -148,7 +148,8 @@ impl Operator for Instrumented {
             let began = Measurement::begin(ctx);
             let skipped = skip.await?;
             recorder.record(skipped as u64, Duration::ZERO);
-            // Beside other runs, the time and the reads since then are also theirs.
+            // If runs share requests, the time and the reads since `began` include those of the other runs, so they are
+            // not added.
             if !ctx.txn().shares_requests() {
                 recorder.add_since(ctx, began);
             }

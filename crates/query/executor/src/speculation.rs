@@ -13,7 +13,7 @@ use crate::Context;
 /// The spans, outer rows or subquery runs that share a request.
 pub const WIDTH_MAX: usize = 256;
 
-/// The bytes that the futures may read and hold together, and their most as a fraction of the statement's free memory.
+/// The most bytes that the futures may read and hold together. They are also limited to a fraction of the free memory.
 const BYTES_MAX: usize = 16 << 20;
 const MEMORY_DIVISOR: usize = 4;
 

@@ -1,4 +1,4 @@
-//! Keeps batches from showing when settings change while a plan runs.
+//! Keeps batching invisible when settings change while a plan runs.
 //!
 //! PostgreSQL takes a row through all streaming nodes, and to the client, before it computes the next. Two rules have that effect:
 //!
@@ -137,7 +137,7 @@ impl Stepping {
         self.plan.calls_set_config
     }
 
-    /// Whether rows may arrive singly for the sake of a change that is unlikely, and for no other reason.
+    /// Whether batches are split only as a precaution, against a change of settings that is unlikely.
     pub fn splits_as_precaution(&self) -> bool {
         self.splits_batches() && !self.plan.calls_set_config && !self.plan.locks_rows
     }

@@ -1,4 +1,4 @@
-//! The state of one aggregate in one group, from which values can be removed without a trace.
+//! The state of one aggregate in one group, from which values can be removed exactly.
 //!
 //! Sums are exact, those of floating-point numbers too. The values are also counted by *class*, because a sum shows as many
 //! decimal places as the most precise of its present values, and because NaN and the infinities cannot be subtracted.
@@ -147,7 +147,7 @@ fn classify(value: &Datum) -> SqlResult<(i64, Vec<Numeric>)> {
     })
 }
 
-/// A number with n binary places has n decimal places.
+/// Converts a float without rounding. A number with n binary places has n decimal places.
 fn exactly(value: f64) -> SqlResult<Numeric> {
     if !value.is_finite() {
         return Ok(Numeric::from_f64(value));
@@ -160,7 +160,7 @@ fn exactly(value: f64) -> SqlResult<Numeric> {
 mod tests {
     use super::*;
 
-    /// The sum of `kept`, after `removed` has come and gone.
+    /// The sum after `removed` has been added and removed again, which must equal `kept`.
     fn sum_after(kept: &Datum, removed: &Datum, ty: SqlType) -> Datum {
         let mut state = FoldState::default();
         for (value, weight) in [(removed, 2), (kept, 1), (removed, -2)] {

@@ -36,8 +36,8 @@ use crate::plan_ref::node_part;
 use crate::spill::{Meter, Partition, WorkMemory};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
-/// Memory is checked between batches. If little is left, they are cut so that each row may add this much, but not below
-/// [`ROWS_MIN`].
+/// Memory is checked between batches. If little is left, a batch is shortened so that each row may add this many bytes, but not
+/// to fewer than [`ROWS_MIN`] rows.
 const ROW_BYTES: usize = 1 << 10;
 const ROWS_MIN: usize = 64;
 

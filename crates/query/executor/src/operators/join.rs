@@ -257,7 +257,7 @@ impl Join {
                 continue;
             }
             probe.failure.take().map_or(Ok(()), Err)?;
-            // No budget covers the rows that have been joined, and a plan may have thousands of joins.
+            // Free the left rows that have been joined: no budget covers them, and a plan may have thousands of joins.
             *probe = Probe::default();
             if output.len() >= self.demand.rows() || self.step.ends_with_batch && !output.is_empty() {
                 break;

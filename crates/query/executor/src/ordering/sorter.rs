@@ -8,7 +8,8 @@ use crate::batch::BATCH_BYTES;
 use crate::spill::{Meter, Run, SpillFile, WorkMemory};
 use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator};
 
-/// The limits of the number of runs that are merged at once. Each has a block in memory, so between them the memory decides.
+/// The bounds on the number of runs that are merged at once. Each run needs a block in memory, so the free memory decides
+/// within them.
 const FAN_IN_MIN: usize = 64;
 const FAN_IN_MAX: usize = 1024;
 
@@ -17,7 +18,7 @@ const UNCHARGED_BYTES_MAX: usize = 8 << 20;
 
 pub struct Sorter {
     order: RowOrder,
-    /// Only so many rows are wanted. No row that sorts at or after `cutoff` is among them.
+    /// The number of rows wanted. No row that sorts at or after `cutoff` is among them.
     limit: usize,
     cutoff: Option<Row>,
     rows: Batch,

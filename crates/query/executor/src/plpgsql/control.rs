@@ -146,7 +146,8 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         }
     }
 
-    /// Runs a loop's body as far as that needs no future. Now and then it runs nothing, so that the statement can yield.
+    /// Runs a loop's body as far as it can synchronously. Every [`ITERATIONS_PER_CHECK`] iterations it suspends at once
+    /// instead, so that the statement can yield.
     #[inline]
     fn begin_iteration(&mut self, the_loop: &'a Loop) -> SqlResult<Progress<'a>> {
         self.iterations = self.iterations.wrapping_add(1);
@@ -205,7 +206,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let (mut next, mut outcome) = (Some(first), Continue(()));
         while let (Some(value), Continue(())) = (next.filter(is_in_range), &outcome) {
             *self.frame.datum_mut(range.variable) = Datum::Int4(value);
-            // `iterate`, without its future.
+            // This is `iterate` inlined, which avoids its future.
             outcome = match self.begin_iteration(the_loop)? {
                 Progress::Ended(flow) => flow.in_loop(the_loop),
                 Progress::Suspended(rest) => self.finish_iteration(the_loop, rest).await?,

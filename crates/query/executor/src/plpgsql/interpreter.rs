@@ -57,7 +57,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 }
 
-/// What a call knows about an expression.
+/// Whether an expression is simple, cached for one call.
 #[derive(Clone, Default)]
 pub(super) struct CheckedExpression {
     /// The epoch of the frame in which `simple` is valid.
@@ -71,7 +71,7 @@ pub(super) struct SimpleExpression {
     pub ty: SqlType,
     /// Only made within a loop.
     pub integer: Option<IntegerExpression>,
-    /// Likewise.
+    /// Like `integer`, only made within a loop.
     pub update: Option<Update>,
 }
 

@@ -82,7 +82,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 }
 
-/// An error with the given fields. Without a message it has its condition, as written, for one.
+/// Builds an error with the given fields. Without a message, the condition as it was written becomes the message.
 fn error_with(fields: Vec<(RaiseOption, String)>, default_state: &'static str) -> SqlResult<SqlError> {
     let mut error = SqlError::new(default_state, "");
     let (failure, mut message, mut condition) = (&mut *error.0, None, None);

@@ -13,7 +13,7 @@ use types::{Collation, Datum, Row, SqlType};
 use super::{CallStack, RowShape};
 use crate::{Context, PlanRef};
 
-/// What the parameters of a statement are.
+/// The source of a statement's parameters.
 pub enum Parameters {
     Variables(Arc<dyn Variables + Send + Sync>),
     /// `$1`, `$2` … of EXECUTE.

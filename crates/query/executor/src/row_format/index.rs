@@ -174,7 +174,7 @@ impl IndexFormat {
         Ok(true)
     }
 
-    /// Replaces `out` with the start of a key, without its shard, and leaves room for the usual rest.
+    /// Replaces `out` with the start of a key, without its shard, and reserves space for a typical remainder.
     fn put_prefix(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
         out.clear();
         out.reserve(self.prefix.len() + 16 * self.key.len());

@@ -1,7 +1,7 @@
 //! Lists the rows of a table by their distance from a value, through a spatial index.
 //!
 //! It is a best-first search (Hjaltason and Samet, 1999) with three queues. Unread spans and unmeasured rows are ranked by a
-//! distance that they have at least. A measured row is returned when nothing in those two can be nearer.
+//! lower bound on their distance. A measured row is returned when nothing in those two can be nearer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use super::reader::{KeyedRow, Reader};
 use crate::large_values::{group_len, is_unread, unread_bytes};
 use crate::{Context, PlanRef};
 
-/// The write that consumes a scan, and the function that finds the positions whose values it never looks at.
+/// The write that consumes a scan, and the function that finds the positions whose values it never reads.
 pub struct Consumer {
     pub node: PlanRef<Modify>,
     pub unused_columns: fn(&Context, &Modify) -> SqlResult<BTreeSet<usize>>,

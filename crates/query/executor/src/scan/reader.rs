@@ -85,7 +85,8 @@ impl Reader {
         }
     }
 
-    /// The program for `spans`. Ranges cannot see buffered writes.
+    /// The program for `spans`. `None` if the transaction has written in one of them, because ranges cannot see buffered
+    /// writes.
     pub fn program(&self, ctx: &Context, spans: &[Span]) -> Option<Bytes> {
         let program =
             self.program.clone().filter(|_| !spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)));

@@ -9,7 +9,7 @@ use planner::plan::Conversion;
 
 const DAY: i64 = 86_400_000_000;
 
-/// More than the offset from UTC of any zone that changes it.
+/// An upper bound, in microseconds, on the UTC offset of any zone whose offset changes.
 const OFFSET_MAX: i64 = 26 * 3_600_000_000;
 
 /// Above every key.

@@ -10,7 +10,7 @@ use txn::{KeyValue, ScanSpec};
 use crate::speculation::{WIDTH_MAX, run_ahead};
 use crate::{BATCH_ROWS, Context, large_values};
 
-/// So many spans cost less than a further request.
+/// Reading this many spans ahead costs less than another request.
 const WIDTH_MIN: usize = 8;
 
 pub struct SpanScans {

@@ -15,7 +15,7 @@ use types::{Datum, SqlType};
 use crate::Context;
 use crate::row_format::malformed;
 
-/// Pages stay short while halving helps, and otherwise grow.
+/// The size of a span's first page. Pages stay short while bisecting the span helps, and otherwise grow.
 const FIRST_PAGE: usize = 16;
 const PAGE_GROWTH: usize = 4;
 const PAGE_MAX: usize = 4096;
@@ -94,7 +94,7 @@ impl SpatialSpan {
         let is_wanted = |(_, entry): &(KeyValue, Option<Entry>)| entry.is_none_or(|it| self.search.region.has(&it));
         let rest = match &read[..] {
             [(_, first), .., (found, last)] if read.len() >= self.limit => {
-                // A search for neighbours has no region, and must halve to get near its target.
+                // A search for neighbours has no region, and must bisect to get near its target.
                 let is_fruitful = self.search.region != Region::ALL
                     && 2 * read.iter().filter(|it| is_wanted(it)).count() > read.len();
                 self.rest_after(&found.key, first.zip(*last), is_fruitful)

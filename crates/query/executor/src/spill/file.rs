@@ -87,7 +87,7 @@ impl RunWriter {
     #[inline]
     pub fn push_parts(&mut self, parts: &[&[Datum]]) -> SqlResult<()> {
         if self.block.capacity() == 0 {
-            // Doubling from here reaches a power of two.
+            // Start at a power of two, so that the capacity remains one as it doubles.
             self.block.reserve_exact(256);
         }
         spilled::put_row(&mut self.block, parts.iter().flat_map(|part| part.iter()));

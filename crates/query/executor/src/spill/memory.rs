@@ -46,7 +46,8 @@ impl WorkMemory {
         WorkMemory { budget: resources.memory().clone(), held: resources.memory().reservation(), meter: meter.clone() }
     }
 
-    /// The operator may take half of what others have left to the statement and the node, so that those which start later still find some.
+    /// The memory that the operator may use: half of what other operators have left of the statement's and the node's budgets, so
+    /// that those which start later still get some.
     pub fn share(&self) -> usize {
         (self.budget.available_bytes() + self.held.bytes()) / 2
     }
@@ -59,7 +60,7 @@ impl WorkMemory {
     /// Like [`WorkMemory::fits`], for an operator that has also `reserved` some bytes by itself.
     pub fn fits_beside(&mut self, bytes: usize, reserved: usize) -> bool {
         self.meter.note_memory(bytes + reserved);
-        // The share is already smaller by half of them.
+        // The reservation has already reduced `share` by half of `reserved`, so only the other half is added.
         bytes + reserved / 2 <= self.share() && self.require(bytes).is_ok()
     }
 

@@ -10,7 +10,7 @@ use super::file::BLOCK_BYTES;
 use super::{Meter, Run, RunWriter, SpillFile, WorkMemory};
 use crate::Context;
 
-/// The limits of the number of partitions. Each has a block in memory, so between them the memory decides.
+/// The bounds on the number of partitions. Each needs a block in memory, so the free memory decides within them.
 const PARTITIONS_MIN: usize = 32;
 const PARTITIONS_MAX: usize = 256;
 

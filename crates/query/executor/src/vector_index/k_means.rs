@@ -27,7 +27,7 @@ pub async fn clusters<'p>(ctx: &Context, points: &'p [Point], count: usize) -> S
     if clusters.iter().all(|cluster| 8 * cluster.len() <= 7 * points.len()) {
         return Ok(clusters);
     }
-    // Duplicates or outliers have defeated it. Slices along one axis are at least even.
+    // Duplicates or outliers have made the clusters too uneven. Fall back to equal slices along one axis.
     let mut sorted: Vec<&Point> = points.iter().collect();
     sorted.sort_by(|a, b| a.at[0].total_cmp(&b.at[0]));
     Ok(sorted.chunks(points.len().div_ceil(count)).map(|slice| slice.to_vec()).collect())

@@ -20,7 +20,7 @@ enum Effort {
         rows_max: usize,
         bytes_max: usize,
     },
-    /// In shares of all leaves.
+    /// The limits are fractions of all leaves.
     IvfFlat {
         share_min: f64,
         share_max: f64,

@@ -13,8 +13,22 @@
 //!   the transaction  deferred checks ──► commit
 //! ```
 //!
-//! For example, one INSERT may add an employee before the manager whom the row references. The foreign key is checked only
-//! when both rows are in the buffer.
+//! # Example
+//!
+//! `employee` has the primary key `id`, a unique index on `email`, and a foreign key from `manager` to `id`.
+//!
+//! ```text
+//! UPDATE employee SET email = 'b@x', manager = 7 WHERE id = 1
+//!
+//!   input        lock row 1                      old (1, 'a@x', 2), new (1, 'b@x', 7)
+//!   row          NOT NULL and CHECK
+//!   batch        lock and read /email/'a@x' and /email/'b@x'; 23505 if the second is taken
+//!                buffer: delete /email/'a@x', put /primary/1, put /email/'b@x'
+//!   statement    lock row 7 FOR KEY SHARE; 23503 if it does not exist
+//! ```
+//!
+//! These three writes reach the ranges only at the commit. Since the foreign key is checked after the last batch, one
+//! INSERT may add an employee before the manager whom the row references.
 
 mod after;
 mod backfill;

@@ -93,7 +93,8 @@ pub fn copy_batch<'a>(
         ctx.txn().set_lock_timeout((links.len() > 1).then_some(LOCK_TIMEOUT));
         let found = latest::get(ctx, &links, Some(CLAIM)).await?;
         ctx.txn().set_lock_timeout(Some(LOCK_TIMEOUT));
-        // The rows may have changed since the scan, but cannot any more.
+        // The rows may have changed since the scan, so they are read again. The locks on their links now prevent further
+        // changes.
         let unlinked: Vec<Key> =
             keys.into_iter().zip(found).filter(|(_, link)| link.is_none()).map(|(key, _)| key).collect();
         let rows = latest::rows(ctx, &rewrite.source, &unlinked, None, ALL).await?;
@@ -180,7 +181,8 @@ impl RewritePlan {
                 linked.push(LinkedChange { old, new, copy: None });
             }
             self.find_copies(ctx, &mut linked).await?;
-            // The job is still to pass a row without a copy, unless the row is new or has moved.
+            // A row without a copy is left to the job, which has yet to reach it, unless the row is new or has a new
+            // key.
             linked.retain(|change| change.copy.is_some() || change.new.is_some() && !change.keeps_key());
             let applied = self.apply(ctx, snapshot, linked).await;
             applied.map_err(|error| {
@@ -327,7 +329,8 @@ fn write_links(ctx: &Context, snapshot: Snapshot, links: &BTreeMap<Key, Option<K
     Ok(ctx.txn().put_batch(snapshot, writes)?)
 }
 
-/// A link outlives its copy only once the new storage has become the table's own, after the statement's snapshot.
+/// The error for a link whose copy is missing. That happens only if the rewrite has finished since the statement's
+/// snapshot.
 fn has_ended() -> SqlError {
     SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_hint(TRY_AGAIN).retryable(Retry::Statement)
 }

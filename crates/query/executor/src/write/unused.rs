@@ -35,7 +35,7 @@ pub(super) fn unused_columns(ctx: &Context, node: &Modify) -> SqlResult<BTreeSet
     }
     let mut written = node.operation.assigned_columns();
     written.extend(plan.generated.iter().map(|(position, _)| *position));
-    // A generated value is mostly the same again, and is then not rewritten.
+    // A generated column usually gets the same value again. Reading the old one avoids rewriting it in that case.
     used.extend(plan.generated.iter().map(|(position, _)| *position).filter(|_| !deletes));
     for index in &plan.indexes {
         if deletes || index.descriptor().unique || index.columns.iter().any(|column| written.contains(column)) {

@@ -33,7 +33,7 @@ pub struct Groups {
     states: Vec<AggregateState>,
     /// What the states have allocated.
     held: Reservation,
-    /// The part of that which the last spill of arguments has left.
+    /// The part of `held` that the last spill of arguments could not free.
     unspillable_bytes: usize,
     suspended: Option<Box<Suspended>>,
 }

@@ -35,7 +35,7 @@ pub struct MergeAppend {
     /// The size of the batches of all inputs.
     bytes: usize,
     bytes_max: usize,
-    /// All remaining rows, once the merge has given up.
+    /// All remaining rows, once the merge has fallen back to a sort.
     sorted: Option<Sorted>,
     meter: Meter,
 }

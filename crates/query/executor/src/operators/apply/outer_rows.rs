@@ -75,7 +75,7 @@ impl OuterRows {
         self.position == self.rows.len()
     }
 
-    /// Whether to go on after `produced` output rows: the consumer needs more, or the work for the next row is done.
+    /// Whether to continue after `produced` output rows: the consumer needs more, or the next row's subquery has already run.
     pub fn is_next_due(&self, produced: usize) -> bool {
         if produced >= self.step.rows() || produced > 0 && self.step.ends_with_batch && self.is_drained() {
             return false;
@@ -235,7 +235,7 @@ async fn run_all(
     }
     let kind = &subquery.node.kind;
     let needed = kind.rows_needed().map(|rows| rows as usize);
-    // One row more shows whether a run has ended.
+    // Requesting one extra row shows whether a run has ended.
     let limit = needed.or(demanded.checked_add(1).filter(|_| matches!(kind, ApplyKind::Lateral { .. })));
     let lead = Lead { rows: limit.unwrap_or(BATCH_ROWS).min(BATCH_ROWS), is_final: needed.is_some() };
     let mut scope = subquery.scope.clone();

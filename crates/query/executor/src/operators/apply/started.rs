@@ -13,11 +13,11 @@ pub struct StartedRun {
     rest: Option<BoxOperator>,
 }
 
-/// How far a run goes ahead.
+/// How many rows a run computes ahead of its consumer.
 #[derive(Clone, Copy)]
 pub struct Lead {
     pub rows: usize,
-    /// So many rows decide the subquery's value.
+    /// These rows are enough to decide the subquery's value.
     pub is_final: bool,
 }
 

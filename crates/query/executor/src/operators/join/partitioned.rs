@@ -36,7 +36,7 @@ pub async fn join(
         divide(ctx, spec, &spec.right_keys, &batch, &mut partitioner).await?;
     }
     let rights = partitioner.take_runs()?;
-    // Other joins may stand for a subquery, which leaves any order as it is.
+    // A join other than an inner one may have replaced a subquery, which would preserve any order of the outer rows.
     let has_order = if spec.node.kind == JoinKind::Inner { may_be_sorted } else { may_be_ordered };
     let restores_order = spec.level == 0 && !spec.returns_unmatched() && has_order(&spec.node.left);
     let mut numbers = 0..;

@@ -19,7 +19,7 @@ const NONE: usize = usize::MAX;
 /// Integer keys index an array if that has at most this many slots for each row.
 const SLOTS_PER_ROW_MAX: u64 = 4;
 
-/// What finding a row by an integer key takes: its entry in the list, and then its slots.
+/// The memory for each row with an integer key: its entry in the list of words, and later its slots in the index.
 const WORD_BYTES: usize = 48;
 
 pub struct JoinTable {
@@ -41,8 +41,8 @@ enum Index {
         keys: KeyIndex,
         chains: Vec<(usize, usize)>,
     },
-    /// The key is one [word](KeyFilter::word). These are the keys and their rows, until [`JoinTable::finish`] makes one of the
-    /// following of them.
+    /// The key is one [word](KeyFilter::word). The keys and their rows are listed here until [`JoinTable::finish`] converts
+    /// the list to `Dense` or `Sparse`.
     Words(Vec<(i64, usize)>),
     Dense {
         min: i64,
@@ -117,7 +117,7 @@ impl JoinTable {
             }
             _ => Index::Sparse(HashTable::with_capacity(words.len())),
         };
-        // Each row goes before those that follow it in the input.
+        // Rows are prepended in reverse order, so each chain is in the order of the input.
         for chunk in words.rchunks(16 * BATCH_ROWS) {
             for (word, row) in chunk.iter().rev() {
                 self.next[*row] = std::mem::replace(self.index.first_of(*word), *row);

@@ -44,7 +44,7 @@ pub struct Lookups {
 #[derive(Clone, Copy)]
 pub enum Quota {
     ForEach(usize),
-    /// For the first input rows.
+    /// This many rows in total, starting with the first input row.
     InAll(usize),
 }
 

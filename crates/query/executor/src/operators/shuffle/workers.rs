@@ -19,7 +19,7 @@ use super::proto::{Pending, Request, Response, Task};
 use super::{LocalTasks, POLL_TIME, task};
 use crate::SpillSpace;
 
-/// The gateway of a task that has had no request for this long is taken for dead.
+/// A task that has had no request for this long assumes that its gateway has died.
 const IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// Gives a task of another node its priority and its budget, by its resource group and the bytes that it requests.

@@ -79,7 +79,7 @@ impl Partition {
         }
         self.is_complete = self.batch.is_empty() || self.unread < self.batch.len();
         if self.needs_input() {
-            // No budget covers the emptied batch, and a statement has one for each window function.
+            // Free the consumed batch: no budget covers it, and a statement has one for each window function.
             (self.batch, self.unread) = (Batch::default(), 0);
         }
         Ok(())

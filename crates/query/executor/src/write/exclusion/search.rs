@@ -21,7 +21,7 @@ use crate::{BATCH_ROWS, Context};
 const ROUND_SPANS: usize = 1024;
 const ROUND_ENTRIES: usize = 16_384;
 
-/// For so many rows it pays to ask first which length classes are in use.
+/// From this many rows on, it pays to look up first which length classes are in use.
 const CLASS_LOOKUP_ROWS_MIN: usize = 8;
 
 /// A row that is checked.
@@ -52,7 +52,7 @@ pub(super) struct Conflict {
     pub other: Row,
 }
 
-/// Entries to compare with some rows that have one prefix.
+/// A span of entries to compare with the rows that share its prefix.
 struct Stretch<'s> {
     probes: &'s [Probe],
     span: Span,
@@ -106,7 +106,7 @@ impl<'s> Search<'s> {
                     return Ok(Some(conflict));
                 }
             }
-            // A neighbour that has gone says nothing about the entries beyond it.
+            // If a neighbour has been removed, the entries beyond it may conflict, so the whole prefix is searched.
             if has_changed && scope == ExclusionScope::Neighbours {
                 scope = ExclusionScope::Prefix;
                 pending = self.stretches(scope).await?;

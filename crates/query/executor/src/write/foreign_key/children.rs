@@ -109,7 +109,7 @@ impl<'k> Children<'k> {
             let is_wanted = |position: usize| {
                 lock.is_some_and(is_for_change) || columns.columns.contains(&position) || period == Some(position)
             };
-            // A key whose row has left is locked too, so that the row cannot return unseen.
+            // Keys without a row are locked too, so that a row that has moved away cannot return unnoticed.
             let spec = lock.map(|mode| LockSpec { absent_too: true, ..row_lock(mode) });
             let values = match read_rows(ctx, &row_keys, spec, self.searched_at).await {
                 // The other rows are locked first, so that one restart is enough.

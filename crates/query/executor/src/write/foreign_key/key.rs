@@ -136,7 +136,8 @@ impl ForeignKey {
 
     /// 23503 unless those of these child rows that still exist have their parents.
     pub async fn check_children(&self, ctx: &Context, row_keys: &[Key]) -> SqlResult<()> {
-        // A rewrite of the table has given its rows other keys, so any of them may be meant.
+        // The table has been rewritten, and its rows have new keys. These keys no longer identify them, so all rows are
+        // checked.
         if row_keys.iter().any(|key| !key.starts_with(self.child.format.primary().prefix())) {
             return Box::pin(self.check_all_children(ctx)).await;
         }

@@ -37,7 +37,7 @@ fn suppress_redundant_update(call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
         return Err(misused(name, "must be called on update"));
     }
     let (new, old) = (new_row(call, name)?, call.old.unwrap_or_default());
-    // The generated columns of the new row have not been computed yet.
+    // Generated columns are skipped, because those of the new row have not been computed yet.
     let mut values = call.table.visible_columns().zip(old.iter().zip(new));
     let differs = values.any(|(column, (old, new))| column.generated.is_none() && !old.is_identical(new));
     Ok(differs.then(|| new.to_vec()))

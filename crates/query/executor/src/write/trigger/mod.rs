@@ -52,7 +52,7 @@ impl<'a> Firing<'a> {
         let is_assigned = |id: &ColumnId| self.plan.is_updated(*id, assigned);
         let is_affected = |trigger: &TriggerDescriptor| {
             let texts = builtin::text_columns(trigger);
-            // The function reports a column that does not exist.
+            // A column that does not exist counts as changed, so that the function runs and reports the error.
             let may_change = |name: &String| table.column_named(name).is_none_or(|it| is_assigned(&it.id));
             (trigger.columns.is_empty() || trigger.columns.iter().any(is_assigned))
                 && (texts.is_empty() || texts.iter().any(may_change))
