@@ -137,7 +137,7 @@ impl Binder<'_> {
 
     /// An aggregate without DISTINCT, ORDER BY and FILTER.
     pub(super) fn plain_aggregate(&mut self, mut call: FunctionCall, at: ast::At) -> SqlResult<Aggregate> {
-        // These compare an oidvector as any other array, and not by its length first.
+        // `min` and `max` compare an oidvector like any other array, and not by its length first.
         if call.ty == SqlType::OIDVECTOR
             && matches!(call.found.function, Function::BuiltIn(entry) if matches!(entry.name, "min" | "max"))
         {
@@ -233,7 +233,7 @@ impl Binder<'_> {
         }
         let bindings = &mut self.scopes.levels[depth].bindings;
         args.iter_mut().for_each(|arg| fill_slots(arg, bindings));
-        // The remaining slots served only the arguments.
+        // The later slots were needed only by the arguments, which have moved to that level.
         bindings.truncate(known_slots[depth]);
         if any_placeholder(&args, |placeholder| {
             matches!(placeholder, Placeholder::Aggregate(_) | Placeholder::Grouping(_))

@@ -14,7 +14,8 @@ use super::literal::settled_type;
 use super::row::is_star;
 
 impl Binder<'_> {
-    /// The clauses of a call that is a construct. What looks like an ordinary call is one if a function has that name.
+    /// The clauses of a call that is an SQL/JSON construct. A call without special syntax is an ordinary one if a function of
+    /// that name exists.
     pub(super) fn json_clauses<'c>(&self, call: &'c ast::Call, at: At) -> Option<&'c JsonClauses> {
         let is_taken =
             |name: &ast::Name| self.referent(at).is_some() || !self.overloads(name.as_str().into(), at).is_empty();
@@ -76,7 +77,7 @@ impl Binder<'_> {
                 .error_at(at, sqlstate::DATATYPE_MISMATCH, message)
                 .with_hint("Try returning a string type or bytea."));
         }
-        // A cast that is still to be applied can change.
+        // A user-defined cast to `json` is applied later and may change, so a call that needs one is not immutable.
         let is_immutable =
             args.iter().map(Expr::ty).all(|ty| converts_immutably(ty, SqlType::TEXT) && !self.needs_json_cast(ty));
         let made = if clauses.returning.is_none() || holds_json(ty) { ty } else { SqlType::JSON };

@@ -100,7 +100,7 @@ impl Binder<'_> {
             let Some(written) = written else { continue };
             let mut default = self.json_default(written, ty)?;
             if !matches!(default, Expr::Const { .. }) {
-                // The guard repeats the operands.
+                // The guard repeats the operands, so a volatile one is evaluated once into a slot.
                 for arg in args.iter_mut().filter(|arg| is_volatile(arg)) {
                     let (slot, ty) = (self.slots.for_let(shared.len()), arg.ty());
                     shared.push((slot, std::mem::replace(arg, Expr::Param { index: slot, ty })));

@@ -33,7 +33,7 @@ struct LateColumn {
 
 #[derive(Clone, Copy)]
 enum Source {
-    /// The scan that defines the anchor.
+    /// A system column of the scan that defines the anchor.
     System(SystemColumn),
     /// A constant, computed where the anchor has passed through this many joins.
     Witness { joins: usize },

@@ -252,7 +252,7 @@ impl<'a> Binder<'a> {
                 return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
             }
             ty = ty.with_typmod(types::typmod_in(ty.oid, &modifiers).map_err(self.placed(at))?);
-            // A stored query of an earlier release may have more.
+            // A stored query of an earlier release may have more dimensions.
             if ty.oid == SqlType::VECTOR.oid && ty.typmod > VECTOR_DIMENSIONS_MAX && self.expansion.stored.is_none() {
                 let message = format!("dimensions for type vector cannot exceed {VECTOR_DIMENSIONS_MAX}");
                 return Err(self.error_at(at, sqlstate::INVALID_PARAMETER_VALUE, message));

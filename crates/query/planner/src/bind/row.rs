@@ -69,7 +69,7 @@ impl Binder<'_> {
         if relation.is_scalar {
             return Ok(self.reach(depth, relation.columns[0].expr(), at));
         }
-        // The name of a schema can come to mean another one.
+        // Record the relation, because the schema's name may later refer to another schema.
         if names.len() > 1 {
             let row =
                 || ColumnUse { qualifier: Some(relation.name.clone()), name: String::new(), relation: relation.table };

@@ -68,7 +68,7 @@ impl IndexCandidate {
                 }
                 Node::Sort { input, keys, limit: Some(_), presorted: 0 } => {
                     if let Some(candidate) = IndexCandidate::of_order(input, keys) {
-                        // It serves the filter of the scan too.
+                        // This candidate covers the scan's filter too, so the scan needs no candidate of its own.
                         found.push(candidate);
                         continue;
                     }

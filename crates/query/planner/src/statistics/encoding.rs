@@ -126,7 +126,7 @@ impl TermStatistics {
         ])
     }
 
-    /// A type is counted by only one class.
+    /// The class is not stored, because it follows from the type.
     fn from_record(record: &Datum, ty: SqlType) -> Option<TermStatistics> {
         let [rare, terms, fractions, ..] = fields(record)? else { return None };
         let terms = list(terms, |term| Some(bytea(term)?.to_vec()))?;

@@ -40,7 +40,7 @@ impl TermStatistics {
     }
 
     pub fn of(class: OperatorClass, ty: SqlType, sample: &[Datum], target: usize) -> TermStatistics {
-        // Any beginning of this order is a fair sample.
+        // The order is pseudo-random, so any prefix of it is a fair sample.
         let mut order: Vec<usize> = (0..sample.len()).collect();
         order.sort_unstable_by_key(|at| scrambled(*at));
         let mut counts: HashMap<Vec<u8>, usize, FixedState> = HashMap::default();

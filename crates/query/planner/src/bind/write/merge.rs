@@ -160,7 +160,7 @@ impl Binder<'_> {
         let matches = joined.test(clause.matched);
         let Some(written) = &clause.condition else { return Ok(matches) };
         let condition = self.in_clause(Clause::MergeWhen, |binder| binder.expr(written))?;
-        // As in a filter, a term that is NULL spares the later ones.
+        // As in a filter, the terms after one that is NULL are not evaluated.
         let is_true = |term: Expr| Expr::IsBool { arg: Box::new(term), value: Some(true), negated: false };
         let condition = match self.condition(condition, "WHEN", written.at)? {
             Expr::And(terms) => Expr::And(terms.into_iter().map(is_true).collect()),

@@ -156,7 +156,7 @@ impl Comparison<'_> {
         };
         self.accepts.iter().all(|to_own| match (*to_own, between_values) {
             (outcome, Ordering::Equal) | (Ordering::Equal, outcome) => other.accepts.contains(&outcome),
-            // Otherwise the operand may be on either side of the other value.
+            // For any other outcome the operand may be on either side of the other value, so nothing is implied.
             (outcome, _) => outcome == between_values && other.accepts.contains(&outcome),
         })
     }

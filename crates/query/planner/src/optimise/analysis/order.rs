@@ -34,7 +34,7 @@ pub fn has_observable_order(plan: &Plan) -> bool {
             has_observable_order(&apply.outer)
                 || matches!(apply.kind, ApplyKind::Lateral { .. }) && has_observable_order(&apply.inner)
         }
-        // Subqueries become such joins.
+        // Subqueries are turned into joins of these kinds, which must therefore keep the order.
         Node::Join(join) => {
             matches!(join.kind, JoinKind::Left | JoinKind::Semi | JoinKind::Anti) && has_observable_order(&join.left)
         }

@@ -61,7 +61,7 @@ impl Estimator<'_> {
             fraction *= of_dependent_columns(scan, &analysed);
             let windows = match range.bounds.first() {
                 Some(KeyBound::Range { .. }) => range_keys::CLASSES,
-                // One for each length of an IPv4 prefix.
+                // One key range for each possible length of an IPv4 prefix.
                 Some(KeyBound::Supernets { .. }) => 33,
                 _ => 1,
             };

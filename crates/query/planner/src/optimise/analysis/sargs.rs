@@ -103,7 +103,7 @@ impl<'t> Keys<'t> {
         self
     }
 
-    /// Whether the keys of a part preserve that much of its values.
+    /// Whether the keys of a part preserve its values with at least the fidelity `needed`.
     pub fn preserves(&self, part: ColumnId, needed: KeyFidelity) -> bool {
         self.limits.is_none_or(|limits| limits.fidelity(part) >= needed)
             && (needed < KeyFidelity::Order || !self.range_parts.contains(&part))

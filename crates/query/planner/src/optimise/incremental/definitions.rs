@@ -112,7 +112,7 @@ fn definition_of(descriptor: &Descriptor) -> Option<String> {
             let query = if let RelationKind::View { query } = &row.kind { text_of(query) } else { String::new() };
             format!("{fields:?}{query}")
         }
-        // Only their functions matter.
+        // Only the functions of operators and casts matter, and those are listed separately.
         Descriptor::Operator(_) | Descriptor::Cast(_) => String::new(),
         _ => return None,
     })

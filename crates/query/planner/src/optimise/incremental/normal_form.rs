@@ -23,7 +23,7 @@ pub(super) fn normalise(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<
 fn prepare(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, prepare)?;
     match &mut plan.node {
-        // The rewrites would remove it, and a circuit evaluates conditions in an order of its own.
+        // The rewrites would remove the barrier, and a circuit evaluates conditions in an order of its own.
         Node::Barrier { .. } => return Err(refuse("row-level security or a security barrier")),
         Node::Sort { input, limit: None, .. } => *plan = input.take(),
         Node::With { ctes, .. } => ctes.iter_mut().for_each(|cte| cte.materialized = Some(false)),

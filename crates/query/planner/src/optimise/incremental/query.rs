@@ -18,7 +18,7 @@ use crate::plan::{Field, JoinKind, Node, Plan};
 pub struct Query {
     plan: Plan,
     slots: usize,
-    /// Its cost must follow the given keys, however wrong the statistics are.
+    /// The query's cost must be proportional to the given keys, however wrong the statistics are.
     prefers_indexes: bool,
 }
 

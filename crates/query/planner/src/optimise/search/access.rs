@@ -154,7 +154,8 @@ impl Accesses {
         cx: &PassContext<'_>,
     ) -> Accesses {
         let list = Generator { table, conditions, cx }.all();
-        // Key ranges know of unique keys. The size of a partial index is too rough a guess.
+        // The size of the key ranges bounds the estimate, and is exact for unique keys. That of a partial index is too
+        // rough a guess to use.
         let is_reliable = |it: &&Access| {
             it.is_points || table.scan.table.index(it.index).is_none_or(|index| index.predicate.is_none())
         };

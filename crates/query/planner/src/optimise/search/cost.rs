@@ -55,7 +55,7 @@ pub struct Cost {
     pub startup: f64,
     /// The work for all rows, with `startup`.
     pub total: f64,
-    /// The requests that follow one another before the first row. They are apart because a batch of runs shares them.
+    /// The sequential round trips before the first row. They are counted separately, because a batch of runs shares them.
     pub trips: f64,
 }
 
@@ -90,7 +90,7 @@ impl Cost {
     }
 
     /// For an operator that discards rows. Those that pass may all be at the far end, so `fraction` of the work is charged
-    /// before the first. The charge grows only with the root of a large input, or it would exceed a scan in columns.
+    /// before the first. The charge grows only with the square root of a large input, or it would exceed a scan in columns.
     pub fn hedged(self, fraction: f64) -> Cost {
         Cost { startup: self.startup.max((self.total * fraction).min(self.total.sqrt() * HEDGE_PER_ROOT)), ..self }
     }

@@ -11,8 +11,8 @@ use super::path::{Path, Paths, Step};
 use crate::optimise::logical::PassContext;
 use crate::plan::deeper;
 
-/// Each level of a query can multiply the goals of the level below. A group that has had so many passes no further
-/// orders or conditions on, which keeps the search linear in the number of groups.
+/// Each level of a query can multiply the goals of the level below. A group that has had this many goals passes no
+/// further orders or conditions to its inputs, which keeps the search linear in the number of groups.
 const GOALS_MAX: usize = 32;
 
 /// The pairs of relation sets that one statement may try beyond greedy searches.

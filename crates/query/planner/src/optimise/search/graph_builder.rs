@@ -42,7 +42,8 @@ impl GraphBuilder {
         if predicate.key.as_ref().is_some_and(|(key, left, right)| self.add_to_class(key, *left, *right)) {
             return;
         }
-        // The rewrites have left such a condition in its join on purpose.
+        // A condition on fewer than two relations, or a volatile one, was left in its join by the rewrites and must stay
+        // there.
         if predicate.needs.len() < 2 || is_volatile(&predicate.condition) {
             predicate.needs = joined;
         }
@@ -145,7 +146,7 @@ impl GraphBuilder {
     fn selectivity_on(&self, relation: usize, numbers: impl Iterator<Item = usize>, equalities: Equalities<'_>) -> f64 {
         let is_outer = |id| !self.graph.relations[relation].columns.contains(id);
         let condition = |number: usize| match &self.graph.predicates[number].condition {
-            // Its terms may each concern another relation.
+            // The terms of an OR may each concern a different relation, so it is estimated without parameters.
             or @ Expr::Or(_) => or.clone(),
             other => parameterise(other, is_outer, &mut Vec::new()),
         };

@@ -209,7 +209,8 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
             JoinKind::Left | JoinKind::Anti => (is_turned, !is_turned),
             JoinKind::Right | JoinKind::Full => (false, false),
         };
-        // A view gets no keys if they turn out to be many, which a join that runs for each outer row cannot afford.
+        // The executor passes no keys to a view if there turn out to be many. A join that runs for each outer row cannot risk
+        // that.
         let may_hint = self.goal.conditions.is_empty();
         let hints_outer = filters_outer && matches!(outer.step, Step::View { .. });
         let outer_hinted = self.search.hinted_cost(outer, keys().map(|it| it.0), inner.rows);
@@ -252,7 +253,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         };
         let inner = self.ascending_by(inner, right, false)?.cheapest().clone();
         for outer in outers.iter() {
-            // The first outer row may match the last inner one.
+            // The first outer row may match only the last inner one, so the whole inner input counts as start-up cost.
             let cost = outer.cost.after(inner.cost).upfront(inner.rows * MERGE).streaming(outer.rows * PROBE);
             self.offer(
                 sides,
@@ -301,14 +302,14 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let runs = if is_capped { outer.rows.min(LIST_ROWS_MAX) } else { outer.rows };
         let mut cost = outer.cost.repeating(probe.cost, runs);
         if probe.is_by_bounds {
-            // It reads the rows with other join keys too, so it may test more pairs than a hash join does.
+            // A search by bounds reads the rows with other join keys too, so it may test more pairs than a hash join does.
             cost = cost.streaming(self.pair_tests(sides).min(runs * sides.inner.rows * WIDE_RANGE_FRACTION));
         }
         self.offer(sides, probe.method, [outer, &probe.path], cost, paths);
     }
 
-    /// `None` unless the parameters narrow what is read. Reading everything again for each outer row may look cheap for
-    /// the one row that is estimated, and is ruinous for the thousand that come.
+    /// `None` unless the parameters narrow what is read. Reading everything again for each outer row may look cheap if one
+    /// outer row is estimated, but is ruinous if there turn out to be a thousand.
     fn probe(&mut self, sides: &Sides<'_, 'm>, relation: usize) -> Option<Probe> {
         let (input, memo) = (&self.inputs[relation], self.search.memo);
         let (conditions, bindings) = self.graph.parameterised(&sides.link.terms, sides.outer.set, relation);

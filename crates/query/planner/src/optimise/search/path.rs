@@ -12,7 +12,8 @@ use super::memo::GroupId;
 use super::relation_set::RelationSet;
 use crate::plan::deeper;
 
-/// Of more paths than these fractions, only those stay that are the cheapest for reading one of them.
+/// If there are more paths than fractions here, a path is kept only if it is the cheapest for reading one of these
+/// fractions.
 const FRACTIONS: [f64; 6] = [0.0, 1e-4, 1e-3, 1e-2, 0.1, 1.0];
 
 /// Costs that differ by rounding only are equal, and the path that was offered first stays.

@@ -119,7 +119,7 @@ impl Registrar<'_, '_> {
         rows: f64,
         columns: ColumnSet,
     ) -> GroupId {
-        // Only joins ask for these.
+        // Only the planning of joins needs these properties.
         let is_repeatable =
             self.has_joins && inputs.iter().all(|input| self.memo.groups[*input].is_repeatable) && node.is_repeatable();
         if self.has_joins {
@@ -181,7 +181,7 @@ impl Registrar<'_, '_> {
     fn estimate(&mut self, plan: &Plan) -> f64 {
         match &plan.node {
             Node::CteScan { id } if self.cte_rows.contains_key(id) => return self.cte_rows[id],
-            // A value of a row has few elements, unlike a list that the client sends.
+            // An array that comes from an outer row usually has few elements, unlike a list that the client sends.
             Node::FunctionScan { calls, .. } if plan.node.any_expr(|arg| has_slot(arg, &self.outer_slots)) => {
                 return self.cx.estimator().rows_of_calls(calls, ROWS_IN_SELECT);
             }

@@ -64,7 +64,8 @@ impl<'m> Search<'m> {
         }
         if !goal.is_ordered() {
             let avoided = if self.cx.hints.avoids_seq_scans { AVOIDED_COST } else { 0.0 };
-            // The search for a match must not rely on the table being small, or on matches being common.
+            // Under a join's conditions the whole scan counts as start-up cost: finding a match must not rely on a
+            // small table or on common matches.
             let first = if goal.conditions.is_empty() { 0.0 } else { 1.0 };
             return access.cost.streaming(access.surcharge).delayed(first).upfront(avoided);
         }

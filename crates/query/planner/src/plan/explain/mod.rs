@@ -60,7 +60,8 @@ impl Actual {
         self.time.as_secs_f64() * 1000.0 / self.loops.max(1) as f64
     }
 
-    /// The sizes in kB that are to be shown. With TIMING OFF, which is for output that repeats, memory is left out.
+    /// The sizes in kB that are to be shown. With TIMING OFF, which is meant to give reproducible output, memory is
+    /// left out.
     fn sizes(&self, style: &ExplainStyle<'_>) -> impl Iterator<Item = (&'static str, u64)> {
         let memory = if style.timing { self.memory_bytes } else { 0 };
         let sizes = [("Peak Memory Usage", memory), ("Disk Usage", self.disk_bytes)].into_iter();

@@ -25,7 +25,7 @@ const CHEAP_FUNCTIONS: &str = "abs array_length btrim cardinality ceil char_leng
 const EXAMPLES_MIN: f64 = 10.0;
 const NEGLIGIBLE: f64 = 0.05;
 
-/// If no example matches, or all do, this part of one example is assumed to differ.
+/// If no example matches, or all do, this fraction of one example is assumed to differ.
 const UNSEEN: f64 = 0.1;
 
 impl<'e> Estimator<'e> {

@@ -1,7 +1,7 @@
 //! The selectivity of join keys, after PostgreSQL's `eqjoinsel`.
 //!
-//! NULLs match nothing. The common values of the two sides are matched exactly. Of the other values, the side with fewer is
-//! assumed to have only such as the other side has too.
+//! NULLs match nothing. The common values of the two sides are matched exactly. Of the other values, those of the side with
+//! fewer are assumed to occur on the other side too.
 
 use std::cmp::Ordering;
 

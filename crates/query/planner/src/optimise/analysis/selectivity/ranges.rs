@@ -53,7 +53,8 @@ fn interpolated(relation: RangeRelation, extents: &[Extent], operand: Extent) ->
         RangeRelation::Before => ended(operand.lower),
         RangeRelation::After => 1.0 - begun(operand.upper),
     };
-    // Containment is underestimated where the lengths vary. One matching bound may be chance.
+    // The estimate is too low for containment where lengths vary, so the matching bounds are counted too. One match is
+    // discounted, because it may be chance.
     let matches = extents.iter().filter(|own| holds(relation, **own, operand)).count().saturating_sub(1);
     estimate.max(matches as f64 / extents.len().max(1) as f64)
 }

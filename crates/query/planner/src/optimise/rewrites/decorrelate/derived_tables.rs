@@ -1,7 +1,8 @@
 //! Recognises a subquery that filters a derived table, as in `EXISTS (SELECT FROM totals WHERE id = o.id)`.
 //!
 //! The condition can move down into the derived table, but not back up through a set operation or a step that can fail. The
-//! subquery would then run for each outer row. PostgreSQL computes such a table whole, so a join raises no error that it spares.
+//! subquery would then run for each outer row. PostgreSQL computes such a table whole, so a join raises no error that PostgreSQL
+//! would avoid.
 
 use crate::optimise::analysis::slots::{bound_by, refers_to_slots};
 use crate::plan::{Apply, ApplyKind, Node, Plan, SetKind};
