@@ -45,7 +45,7 @@ pub enum TokenKind {
     Decimal,
     /// `$n`
     Param,
-    /// Any operator, also of one character; its text is the source's.
+    /// Any operator, including one of a single character. Its text is read from the source.
     Operator,
     LeftParen,
     RightParen,
@@ -153,7 +153,7 @@ fn truncated(mut name: String) -> String {
     name
 }
 
-/// The insides of `'a'`, or of `'a' newline 'b'`, quotes still doubled.
+/// The contents of each piece of `'a'` or of `'a' newline 'b'`, with quotes still doubled.
 pub(crate) fn pieces(text: &str, backslash: bool) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -180,7 +180,7 @@ fn continuation(rest: &[u8]) -> Option<usize> {
     }
 }
 
-/// The offset after the closing `quote`, doubled ones skipped (and escaped ones, where `backslash`).
+/// The offset after the closing `quote`. Doubled quotes are skipped, and with `backslash` escaped ones too.
 fn quoted_end(bytes: &[u8], mut at: usize, quote: u8, backslash: bool) -> Option<usize> {
     loop {
         match *bytes.get(at)? {
@@ -356,7 +356,8 @@ impl<'a> Lexer<'a> {
         syntax_error(format!("unterminated {what} at or near \"{text}\""), start as u32, self.source)
     }
 
-    /// A literal in single quotes after a prefix of some letters; continues after a line break (`'a' newline 'b'`).
+    /// Scans a literal in single quotes that follows `prefix` letters. It may continue after a line break: `'a' newline
+    /// 'b'`.
     fn quoted(&mut self, start: usize, prefix: usize, kind: TokenKind) -> SyntaxResult<TokenKind> {
         let backslash = kind == TokenKind::EscapeText;
         let mut open = start + prefix;
@@ -504,8 +505,8 @@ impl<'a> Lexer<'a> {
         keyword::lookup(&self.source[start..self.at]).map_or(TokenKind::Word, TokenKind::Keyword)
     }
 
-    /// The longest run of operator characters that holds no comment start; a trailing `+` or `-` belongs to it
-    /// only when it also has a character that SQL's own operators do not use.
+    /// Scans the longest run of operator characters that contains no start of a comment. A trailing `+` or `-` belongs
+    /// to the operator only if that also has a character that SQL's own operators do not use.
     fn operator(&mut self) -> TokenKind {
         let start = self.at;
         let mut end = start;

@@ -2,10 +2,10 @@
 
 use crate::ast::At;
 
-/// The 1-based character that PostgreSQL's errors count in, for a byte offset.
+/// Converts a byte offset to the 1-based character position that PostgreSQL's errors report.
 pub fn position(source: &str, at: At) -> u32 {
     let end = (at as usize).min(source.len());
     let bytes = &source.as_bytes()[..end];
-    // Characters begin with every byte that is no continuation byte.
+    // Every byte other than a UTF-8 continuation byte begins a character.
     bytes.iter().filter(|&&byte| byte & 0xc0 != 0x80).count() as u32 + 1
 }

@@ -5,8 +5,8 @@ use super::{At, JsonBehavior, JsonConstruct, JsonFormat, JsonWrapper, Name, Oper
 #[derive(Clone, Debug)]
 pub struct Expr {
     pub kind: ExprKind,
-    /// Where PostgreSQL's errors about it point: the operator of an operation, the name of a function, else
-    /// its first character.
+    /// The position that errors report, as in PostgreSQL: the operator of an operation, the name of a function, or else
+    /// the expression's first character.
     pub at: At,
 }
 
@@ -320,7 +320,7 @@ impl Expr {
         Expr { kind, at }
     }
 
-    /// Where its text begins (`at` of an operation is its operator).
+    /// The position at which its text begins. For an operation this differs from `at`, which is the operator.
     pub fn start(&self) -> At {
         let mut expr = self;
         loop {

@@ -44,8 +44,8 @@ impl SettingValue {
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetVariable {
     pub local: bool,
-    /// Lower case, dots included; `SET TIME ZONE`, `SET NAMES`, … already have their variable's name.
-    /// Of RESET: `None` in `value`; RESET ALL has the name `all`.
+    /// The name in lower case, including dots. `SET TIME ZONE`, `SET NAMES` and the like have their variable's name.
+    /// RESET has `None` in `value`, and RESET ALL has the name `all`.
     pub name: String,
     /// `None`: DEFAULT, or FROM CURRENT.
     pub value: Option<Vec<SettingValue>>,

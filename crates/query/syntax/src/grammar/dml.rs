@@ -150,7 +150,7 @@ impl Parser<'_> {
         Ok(Returning { targets, aliases, mentions_versions })
     }
 
-    /// The alias of an UPDATE's or DELETE's table; SET is none.
+    /// Parses the alias of the table of an UPDATE or DELETE. A bare SET is not an alias.
     pub(crate) fn target_alias(&mut self) -> SyntaxResult<Option<Name>> {
         if self.take_kw(Kw::As) || self.could_be_name() && !self.is(Kw::Set) {
             return self.name().map(Some);

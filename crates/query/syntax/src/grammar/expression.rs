@@ -166,7 +166,8 @@ impl Parser<'_> {
             Kw::Operator if self.peek_at(1) == TokenKind::LeftParen => Some(OPERATOR),
             Kw::At => self.is_one_of_at(1, &[Kw::Time, Kw::Local]).then_some(AT_TIME_ZONE),
             Kw::Collate => Some(COLLATE),
-            // It joins two rows, and no operator can take one of them.
+            // OVERLAPS binds most tightly, because its operands are two rows, and no other operator may take one of
+            // them.
             Kw::Overlaps => Some(SIGN + 1),
             _ => None,
         }

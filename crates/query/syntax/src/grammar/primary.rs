@@ -56,7 +56,8 @@ impl Parser<'_> {
         self.indirection(expr)
     }
 
-    /// Takes `(…)`. `((SELECT 1) + 1)` shows only after the inner parenthesis that it is no query.
+    /// Parses `(…)`. In `((SELECT 1) + 1)` it becomes clear only after the inner parenthesis that the content is not a
+    /// query.
     pub(crate) fn parentheses(&mut self) -> SyntaxResult<Parenthesized> {
         self.nested(|parser| {
             parser.expect(TokenKind::LeftParen)?;
