@@ -101,7 +101,7 @@ impl Address {
         Address::new(class::RELATION, relation)
     }
 
-    /// The objects that PostgreSQL keeps apart, and that are one with `object` here: row and array types, multiranges, the
+    /// The objects that are separate in PostgreSQL but part of `object` here: row and array types, multiranges, the
     /// relation of a composite type, and the rule of a view.
     pub fn companions(catalog: &Catalog, object: ObjectId) -> Vec<Address> {
         let (mut addresses, mut types) = (Vec::new(), Vec::new());

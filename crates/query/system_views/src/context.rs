@@ -64,7 +64,7 @@ impl<'a> VirtualContext<'a> {
         self.unshadowed(self.catalog.relations_in(schema))
     }
 
-    /// Leaves one relation for each name: the one that the name means.
+    /// Keeps one relation for each name: the one to which the name resolves.
     fn unshadowed(&self, mut relations: Vec<&'a Table>) -> Vec<&'a Table> {
         relations.retain(|table| !self.catalog.is_shadowed(table));
         relations
