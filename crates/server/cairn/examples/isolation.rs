@@ -1,7 +1,7 @@
 //! Runs isolation specs against a server: `isolation URL LEVEL FOLDER OUT [NAME…]` (see scripts/isolation).
 //!
-//! FOLDER holds specs/NAME.spec and expected/NAME.out; OUT takes NAME.out and, where it differs, NAME.expected. A spec counts
-//! when every permutation of it is as expected, but for the points of waiting and for which step gets the 40001.
+//! FOLDER holds specs/NAME.spec and expected/NAME.out; OUT receives NAME.out and, where it differs, NAME.expected. A spec
+//! passes if every permutation has the expected output, apart from where steps wait and which step gets the 40001.
 #![expect(clippy::disallowed_methods, reason = "a test program is its own host")]
 
 #[path = "../tests/isolation_runner/mod.rs"]

@@ -127,7 +127,7 @@ impl Config {
             }
             match outcome {
                 Ok(opened) => return Ok(opened),
-                // A wrong name or password is wrong everywhere.
+                // A rejected user name or password would be rejected by every node, so the others are not tried.
                 Err(refusal) if refusal.is_about_login() => return Err(self.explain(endpoint, refusal)),
                 Err(refusal) => failure = self.explain(endpoint, refusal),
             }

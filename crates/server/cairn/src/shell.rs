@@ -260,7 +260,7 @@ impl Shell {
         Ok(())
     }
 
-    /// A person has seen any failure and decides how to go on. A script may have to stop.
+    /// Prepares to read a line. After a failure an interactive user decides how to go on, but a script may have to stop.
     fn prepare_for_line(&mut self, input: &mut Input) -> Result<(), Failure> {
         if !input.is_terminal() {
             return self.check_script();

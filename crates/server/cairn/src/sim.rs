@@ -318,7 +318,7 @@ fn stop_when_interrupted(stop: Arc<AtomicBool>) {
     });
 }
 
-/// A bar on a terminal, a line every tenth elsewhere.
+/// Shows progress: as a bar on a terminal, and otherwise as a line for each tenth of the seeds.
 struct Progress {
     bar: ProgressBar,
     seeds: u64,

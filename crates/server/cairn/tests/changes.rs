@@ -53,7 +53,7 @@ fn an_incremental_view_of_the_guide_has_a_feed_and_works_in_a_copy() {
     );
 }
 
-/// Answers one request, and returns its head and its body.
+/// Serves one request, and returns its head and its body.
 fn serve(listener: &TcpListener, status: &str) -> (String, Value) {
     let (mut stream, mut head) = (BufReader::new(listener.accept().unwrap().0), String::new());
     while !head.ends_with("\r\n\r\n") {

@@ -297,7 +297,7 @@ fn leadership_can_be_moved() {
     };
     until("SELECT cardinality(voters) = 3 AS whole FROM cairn.ranges WHERE range_id = 2", " t\n");
     for to in [3, 1, 2] {
-        // Leaders are spread over the nodes by themselves, too: it may not stay there for long.
+        // Leaders are also rebalanced automatically, so this one may not stay there for long.
         let is_there = || {
             ask("SELECT 'node ' || leader AS leader FROM cairn.ranges WHERE range_id = 2")
                 .0
@@ -319,7 +319,7 @@ fn leadership_can_be_moved() {
     refused("BEGIN; ALTER RANGE 2 MOVE LEADER TO 1", "cannot run inside a transaction block");
 }
 
-/// What a command says that goes well.
+/// The standard output of a command that must succeed.
 fn stdout_of(arguments: &[&str]) -> String {
     let output = output(arguments);
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -327,7 +327,7 @@ fn stdout_of(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Asks again until the answer has `part`.
+/// Repeats the command until its output contains `part`.
 fn eventually_prints(arguments: &[&str], part: &str) {
     let begin = std::time::Instant::now();
     loop {
@@ -398,7 +398,7 @@ fn nodes_and_ranges_can_be_listed_and_moved() {
     fails_with(&["range", "split", "77", url], 1, "r77 does not exist");
     fails_with(&["range", "move", "2", "1", "3", url], 1, "n3 has a replica of r2 already");
     fails_with(&["range", "move", "2", "9", "3", url], 1, "n9 has no replica of r2 that votes");
-    // One of the two is a move, wherever it was led from.
+    // At least one of the two moves the leader, wherever it was before.
     stdout_of(&["range", "move-leader", "2", "1", url]);
     stdout_of(&["range", "move-leader", "2", "3", url]);
     let leader = ["sql", url, "-c", "select leader from cairn.ranges where range_id = 2"];
@@ -430,7 +430,7 @@ fn decommission_waits_for_ranges_that_lack_voters() {
     stdout_of(&["node", "decommission", "2", "--timeout", "30", url]);
     assert!(stdout_of(&["node", "undrain", "2", url]).contains("n2 is decommissioned, and stays so"));
 
-    // Three nodes are to stay, and as one of them is dead the first goes on voting alone.
+    // Three nodes are to remain, but one of them is dead, so the first stays the only voter.
     drop(join("3"));
     eventually_prints(&["node", "ls", url], "| dead ");
     let _fourth = join("4");

@@ -40,7 +40,7 @@ fn begin(wire: &mut Wire, text: &str) {
     wire.message(b'Q', &[text.as_bytes(), &[0]].concat());
 }
 
-/// Asks again until the answer is right.
+/// Repeats the query until it returns the expected value.
 #[track_caller]
 fn until(wire: &mut Wire, question: &str, answer: &str) {
     let begun = Instant::now();
@@ -138,7 +138,7 @@ fn explain_analyze_shows_wait_times() {
     assert_eq!(ask(&mut holder, "select v from t"), "4");
 }
 
-/// All fields of the first error of an answer, as `code: text`.
+/// All fields of the first error of a response, as `code: text`.
 fn fields(wire: &mut Wire) -> Vec<String> {
     let mut found = Vec::new();
     loop {
@@ -191,7 +191,7 @@ fn a_conflict_names_key_table_and_transaction() {
     ask(&mut two, "select sum(balance) from account");
     is_conflict(&mut one, "commit", &row);
 
-    // The same, found when a statement has to move on.
+    // The same conflict, found when a statement has to move to a later timestamp.
     ask(&mut one, "begin isolation level serializable; select * from account where id = 1");
     ask(&mut two, "update account set balance = 93 where id = 1");
     ask(&mut two, "update account set balance = 93 where id = 2");
@@ -206,7 +206,7 @@ fn a_conflict_names_key_table_and_transaction() {
     ask(&mut two, "select sum(balance) from account");
     is_conflict(&mut one, "commit", &row);
 
-    // A schema that is another one by now.
+    // The schema has changed since the snapshot.
     ask(&mut one, "begin isolation level repeatable read; select * from account");
     ask(&mut two, "alter table account drop column owner");
     begin(&mut one, "insert into account values (9, 'eve', 1)");
@@ -221,7 +221,7 @@ fn a_conflict_names_key_table_and_transaction() {
     }
 }
 
-/// Two wait for each other: exactly one of them is told of the deadlock, and the other one goes on.
+/// Two sessions wait for each other. Exactly one must get the deadlock error, and the other must continue.
 #[track_caller]
 fn one_gives_way(one: &mut Wire, two: &mut Wire) {
     let begun = Instant::now();
@@ -236,7 +236,7 @@ fn one_gives_way(one: &mut Wire, two: &mut Wire) {
     };
     let said = first.until_ready();
     if said.errors.is_empty() {
-        // The other one's answer came later than what its end set free.
+        // The victim's error arrived after the result of the statement that its abort unblocked.
         assert_eq!(other.until_ready().state(), "40P01");
     } else {
         assert_eq!(said.state(), "40P01", "{said:?}");
@@ -282,7 +282,7 @@ fn deadlocks_of_advisory_and_row_locks_end() {
     std::thread::sleep(Duration::from_millis(500));
     ask(&mut one, "select pg_advisory_xact_lock(6), pg_advisory_xact_lock(5); update t set v = 9 where a = 2; commit");
     assert!(two.until_ready().errors.is_empty());
-    // Two advisory locks in two orders, as before.
+    // Two sessions take two advisory locks in opposite orders.
     for wire in [&mut one, &mut two] {
         ask(wire, "begin");
     }

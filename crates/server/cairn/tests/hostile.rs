@@ -395,7 +395,7 @@ fn a_hundred_thousand_messages_without_a_sync() {
     let mut wire = Wire::session(&node.sql);
     assert!(wire.query("create table t (a int)").errors.is_empty());
     let insert = [parse("select $1::int", &[]), bind(&[], &[Some(b"7")], &[]), execute()].concat();
-    // Answers are read meanwhile, or both sides would wait for the other to read.
+    // Responses are read concurrently, or each side would wait for the other to read.
     let mut sender = Wire::session(&node.sql);
     let thread = std::thread::spawn(move || {
         let mut reader = sender.reader();
@@ -431,7 +431,7 @@ fn a_client_that_never_reads_blocks_only_itself() {
     let before = resident(&node);
     let mut mute = Wire::session(&node.sql);
     mute.message(b'Q', b"select repeat('x', 10000) from generate_series(1, 10000000)\0");
-    // It sends on: what it sends is kept up to a limit, and then not taken.
+    // The client keeps sending. The server buffers that input up to a limit, and then stops reading.
     let mut timed = Wire::session(&node.sql);
     assert!(timed.query("set statement_timeout = '2s'").errors.is_empty());
     timed.message(b'Q', b"select repeat('x', 10000) from generate_series(1, 10000000)\0");
@@ -440,7 +440,7 @@ fn a_client_that_never_reads_blocks_only_itself() {
         assert!(resident(&node) < before + 100, "{before} MiB, then {} MiB", resident(&node));
     }
     assert_serves(&node);
-    // The time limit holds for the one that does not read too: when it reads at last, its statement is over.
+    // The timeout also applies to a client that does not read: when it finally reads, its statement has ended.
     let said = timed.until_ready();
     assert_eq!((said.state(), said.rows < 1_000_000), ("57014", true), "{} rows", said.rows);
     drop(mute);
@@ -564,7 +564,7 @@ fn a_full_disk_stops_the_node_and_loses_nothing() {
     assert!(acknowledged > 50, "{acknowledged} rows before {last:?}");
     let code = node.child.wait().expect("the process can be waited for").code();
     assert_eq!(code, Some(1), "a node without a disk ends; {last:?}");
-    // Still full: it comes back for those who only read, or says why it does not.
+    // The disk is still full. The node must either start, for reads, or report why it cannot.
     let (line, code, why) = ready_or_over(&data);
     match line.starts_with("ready: ") {
         true => assert!(matches!(code, Some(0 | 1)), "{code:?}: {why}"),
@@ -576,7 +576,7 @@ fn a_full_disk_stops_the_node_and_loses_nothing() {
     let mut wire = Wire::session(&node.sql);
     let count = wire.query(&format!("select count(*) from t where a <= {acknowledged} and length(filler) = 256000"));
     assert_eq!(count.first, Some(acknowledged.to_string()), "acknowledged rows are there");
-    // What was not acknowledged may be there or not, but not a part of it.
+    // An unacknowledged write may or may not be present, but never partially.
     assert_eq!(wire.query("select count(*) from t where length(filler) <> 256000").first.as_deref(), Some("0"));
     assert!(wire.query("insert into t values (1000000, 'there is room again')").errors.is_empty());
 }
@@ -632,7 +632,8 @@ fn a_damaged_log_stops_the_start() {
     assert!(wire.query("insert into t values (1000)").errors.is_empty());
 }
 
-/// Runs `cairn start` until it is ready, and stops it then, or until it ends by itself: its first line, exit code and last words.
+/// Runs `cairn start` until it exits, or until it is ready and then stops it. Returns its first line, its exit code and its error
+/// output.
 fn ready_or_over(data: &std::path::Path) -> (String, Option<i32>, String) {
     let mut child = process::command()
         .args(["start", "--data", data.to_str().expect("a plain path")])

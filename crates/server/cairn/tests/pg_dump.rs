@@ -10,7 +10,7 @@ use crate::process;
 const LIBRARY: &str = "tests/pg_dump/library.sql";
 const HARBOUR: &str = "tests/pg_dump/harbour.sql";
 
-/// Statements on the objects of [`HARBOUR`], with what PostgreSQL answers.
+/// Statements on the objects of [`HARBOUR`], with PostgreSQL's results.
 const HARBOUR_PROBES: [(&str, &str); 4] = [
     ("SELECT name, colours[1]::int, ballast FROM ships WHERE name = 'AURORA'", "Aurora|3|12.0500000000000000\n"),
     ("SELECT string_agg(name, ' ' ORDER BY pier), heaviest(load) FROM ships", "Boreas Aurora|120.5\n"),

@@ -14,7 +14,7 @@ fn node() -> (tempfile::TempDir, Node) {
     (folder, node)
 }
 
-/// What the shell prints, and what it complains of, with `input` on its standard input.
+/// The shell's standard output and standard error, given `input` on its standard input.
 fn shell(url: &str, arguments: &[&str], input: &str) -> (String, String) {
     let mut child = process::command()
         .args(["sql", url])
@@ -60,7 +60,7 @@ select count(*) from t
 
     let (said, wrong) = shell(&node.url, &["-c", "begin; copy t from stdin; commit; select count(*) from t"], "3\tx\n");
     assert!(said.ends_with("     3\n(1 row)\n") && wrong.is_empty(), "{said} {wrong}");
-    // Its end may be lost with the one who wrote it: nothing of it is kept without the other rows.
+    // A duplicate in the last line fails the whole COPY.
     let many: String = (10..50_000).map(|number| format!("{number}\tsome text\n")).collect();
     let (said, wrong) = shell(&node.url, &["-c", "copy t from stdin"], &(many + "3\tthere already\n"));
     assert!(said.is_empty() && wrong.contains("duplicate key"), "{said} {wrong}");

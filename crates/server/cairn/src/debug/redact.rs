@@ -16,7 +16,7 @@ pub fn key_name(text: &str) -> String {
     text.split_once(")=(").map_or_else(|| text.to_owned(), |(names, _)| format!("{names})=(…)"))
 }
 
-/// A sentence loses everything from its first stored key, which begins with a slash and a digit.
+/// Truncates a sentence at its first storage key, which begins with a slash and a digit.
 pub fn sentence(text: &str) -> String {
     let begins_key = |at: &usize| text[at + 1..].starts_with(|c: char| c.is_ascii_digit());
     let key = text.match_indices('/').map(|(at, _)| at).find(begins_key);

@@ -45,7 +45,7 @@ pub async fn load(client: &Client, nodes: u32) -> Result<(), Error> {
     while nodes >= 3 && Instant::now() < deadline && client.query_one(LACKING, &[]).await?.get::<_, i64>(0) > 0 {
         sleep(Duration::from_millis(100)).await;
     }
-    // Both sides of a split have the replicas of the whole.
+    // Both halves of a split keep the replicas of the original range.
     for statement in SPLITS.into_iter().chain(["ANALYZE"]) {
         client.batch_execute(statement).await?;
     }

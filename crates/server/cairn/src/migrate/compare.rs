@@ -16,7 +16,7 @@ use crate::verb::Failure;
 /// The source's writes are stopped only when Cairn is at most this far behind.
 pub const LAG_MAX: Duration = Duration::from_secs(1);
 
-/// They continue after this time, whether or not Cairn has caught up.
+/// The source's writes resume after this time, whether or not Cairn has caught up.
 pub const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 pub async fn while_source_runs(replication: &Replication<'_>, tables: &[Table]) -> Result<(), Failure> {

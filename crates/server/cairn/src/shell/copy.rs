@@ -11,7 +11,7 @@ use super::input::{Input, Line, path_of};
 use super::session::Session;
 use crate::verb::Failure;
 
-/// What is sent at once.
+/// The most bytes that are sent at once.
 const BLOCK: usize = 1 << 16;
 
 /// Gives the server all that `input` has, up to `\.` or its end.
@@ -53,7 +53,7 @@ pub async fn send(session: &mut Session, input: &mut Input, is_binary: bool, int
         .await
 }
 
-/// `None` at the end of the data; what is wrong with them otherwise.
+/// The next piece of data, or `None` at the end. The error says why the data could not be read.
 fn next_data(input: &mut Input, is_binary: bool) -> Result<Option<Vec<u8>>, String> {
     let line = if is_binary { input.block() } else { input.line(">> ") };
     match line {
@@ -125,7 +125,7 @@ impl FileCopy {
         Ok(FileCopy { statement, path, is_input })
     }
 
-    /// The file it reads; nothing if its data come from where the statements do.
+    /// Opens the file that the command reads. `None` if its data comes from the same input as the statements.
     pub fn input(&self) -> Result<Option<Input>, String> {
         if self.is_input && self.path.eq_ignore_ascii_case("pstdin") {
             return Ok(Some(Input::Standard));
@@ -137,7 +137,7 @@ impl FileCopy {
         Ok(Some(Input::Reader(Box::new(BufReader::new(file)))))
     }
 
-    /// The file it writes; nothing if any data go to standard output.
+    /// Opens the file that the command writes. `None` if any output goes to standard output.
     pub fn output(&self) -> Result<Option<BufWriter<File>>, String> {
         if self.is_input || self.is_standard() {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Where statements, and the data of COPY, come from: a terminal with line editing and history, or anything else.
+//! The source of statements and of COPY data: a terminal with line editing and history, or any other reader.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal, Read};
@@ -88,7 +88,7 @@ impl Input {
         }
     }
 
-    /// Bytes as they come.
+    /// Reads the next block of raw bytes.
     pub fn block(&mut self) -> Result<Line, Failure> {
         let mut block = Vec::new();
         match self {

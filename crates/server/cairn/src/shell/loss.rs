@@ -1,4 +1,4 @@
-//! What can be said about a statement whose connection broke before its result arrived.
+//! The outcome of a statement whose connection broke before its result arrived.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {

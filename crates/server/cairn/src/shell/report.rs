@@ -25,7 +25,7 @@ impl Report {
             let text = String::from_utf8_lossy(field.value_bytes()).into_owned();
             match field.type_() {
                 b'S' => report.severity = text,
-                // The same, in English.
+                // The severity again, but never translated.
                 b'V' => report.is_error = matches!(text.as_str(), "ERROR" | "FATAL" | "PANIC"),
                 b'C' => report.code = text,
                 b'M' => report.message = text,

@@ -18,7 +18,7 @@ pub struct Totals {
     recorded: BTreeMap<&'static str, (u64, u64)>,
 }
 
-/// One figure, over all seeds and its minimum in one seed.
+/// One statistic: its total over all seeds, and its minimum in one seed.
 struct Row {
     name: &'static str,
     total: u64,
@@ -109,7 +109,8 @@ impl Totals {
     }
 }
 
-/// The share of marks that were reached in all runs of this process, and which were not.
+/// Prints the share of coverage marks that the runs of this process have reached, and lists those that they have
+/// missed.
 fn print_coverage(what: &str, marks: &[(&str, u64)]) {
     let (reached, missed): (Vec<_>, Vec<_>) = marks.iter().partition(|(_, count)| *count > 0);
     let reached: Vec<String> = reached.iter().map(|(name, count)| format!("{name} {count}")).collect();

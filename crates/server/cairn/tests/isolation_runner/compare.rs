@@ -1,8 +1,8 @@
-//! Two outputs of one spec, permutation by permutation.
+//! Compares two outputs of one spec, permutation by permutation.
 //!
-//! A range that answers a little later changes where a step is seen to wait; a database that tells conflicts at another
-//! point than PostgreSQL fails another step of the same pair of transactions. Neither is a difference of meaning, so
-//! [`Likeness`] tells them from those that are.
+//! A range that responds a little later changes where a step is seen to wait. A database that detects a conflict at
+//! another point than PostgreSQL fails another step of the same pair of transactions. [`Likeness`] distinguishes these
+//! harmless differences from real ones.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::spec::Spec;
 pub enum Likeness {
     /// To the letter.
     Equal,
-    /// Every step says the same; some were seen to wait, or ended, at another point.
+    /// Every step has the same output, but some were seen to wait or to end at another point.
     Waits,
-    /// A transaction fails to serialize on both sides, in another step; sessions that failed on neither side say the
-    /// same.
+    /// Both sides have a serialization failure, but in different steps. The sessions that failed on neither side have
+    /// the same output.
     OtherStep,
     /// Expected to fail to serialize, and did not.
     NoFailure,
@@ -24,7 +24,7 @@ pub enum Likeness {
 }
 
 impl Likeness {
-    /// The two are the same but for the points of waiting and for which step gets the 40001.
+    /// True if the outputs differ only in where steps wait and in which step gets the 40001.
     pub fn is_alike(self) -> bool {
         self <= Likeness::OtherStep
     }
@@ -76,10 +76,10 @@ fn likeness(spec: &Spec, expected: &str, got: &str) -> Likeness {
     }
 }
 
-/// What each session's steps said, in their order, whenever it was.
+/// The outputs of each session's steps in their order, regardless of when they were reported.
 #[derive(Default, PartialEq, Eq)]
 struct Outcomes {
-    /// By session: the step and what it said.
+    /// By session: each step and its output.
     steps: BTreeMap<usize, Vec<(String, String)>>,
     /// Before the first step; notices.
     others: Vec<String>,
@@ -93,7 +93,7 @@ impl Outcomes {
         while !rest.is_empty() {
             if let Some((session, name, after)) = step_line(spec, rest) {
                 rest = after;
-                // A step that is seen to wait says nothing yet.
+                // A step that is reported as waiting has no output yet.
                 if let Some(after) = rest.strip_prefix(" <waiting ...>") {
                     rest = after;
                     current = None;

@@ -1,4 +1,4 @@
-//! One session of a spec: a connection, the step that runs on it, and what it has been told meanwhile.
+//! One session of a spec: a connection, the step that runs on it, and the messages that it has received meanwhile.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,11 @@ pub struct Connection {
     pub pid: i32,
     told: Arc<Mutex<Told>>,
     step: Option<JoinHandle<String>>,
-    /// What the step said that has ended.
+    /// The output of the step that has ended.
     said: Option<String>,
 }
 
-/// What came without having been asked for.
+/// The asynchronous messages that the server has sent.
 #[derive(Default)]
 struct Told {
     notices: Vec<String>,
@@ -49,13 +49,13 @@ impl Connection {
         Ok(Connection { client: Arc::new(client), pid, told, step: None, said: None })
     }
 
-    /// Runs `sql` to its end: the rows it gave as text, or its error.
+    /// Runs `sql` to its end, and returns its rows as text or its error.
     pub async fn run(&self, sql: &str) -> Result<String, String> {
         let (text, failed) = collect(&self.client, sql).await;
         if failed { Err(text) } else { Ok(text) }
     }
 
-    /// Is one of `others` in the way of `pid`? Asked of the server.
+    /// Asks the server whether one of `others` blocks `pid`.
     pub async fn is_blocked(&self, pid: i32, others: &str) -> Result<bool, String> {
         let question = format!("SELECT pg_catalog.pg_isolation_test_session_is_blocked({pid}, '{{{others}}}')");
         let answer = self.client.simple_query(&question).await.map_err(failure)?;
@@ -71,7 +71,7 @@ impl Connection {
         self.step = Some(tokio::spawn(async move { collect(&client, &sql).await.0 }));
     }
 
-    /// Has the step that was launched ended? Waits for it, but not longer than `limit`.
+    /// Waits at most `limit` for the launched step, and returns whether it has ended.
     pub async fn ends_within(&mut self, limit: Duration) -> bool {
         if let Some(step) = &mut self.step {
             let Ok(said) = tokio::time::timeout(limit, step).await else { return false };
@@ -81,13 +81,13 @@ impl Connection {
         true
     }
 
-    /// What the step said that has ended.
+    /// Takes the output of the step that has ended.
     pub fn take_output(&mut self) -> String {
         self.said.take().expect("a step was launched and has ended")
     }
 
     pub async fn cancel(&self) {
-        // Whether it helps is seen by the step's end.
+        // A failure is ignored, because the end of the step shows whether the request worked.
         let _sent = self.client.cancel_token().cancel_query(NoTls).await;
     }
 

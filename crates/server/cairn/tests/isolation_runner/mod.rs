@@ -22,7 +22,7 @@ use tokio_postgres::Config;
 use self::connection::Connection;
 use self::spec::{Blocker, Entry, Spec, StepId};
 
-/// A spec, what may be said to it, and what was.
+/// A spec and the output of running it.
 pub struct Run {
     pub spec: Spec,
     pub output: String,
@@ -30,7 +30,7 @@ pub struct Run {
     pub stopped: Option<String>,
 }
 
-/// Sessions look for the end of a step this often; between two looks the server is asked whether it is blocked.
+/// The interval at which a step is polled for its end. Between two polls the server is asked whether it is blocked.
 const LOOK: Duration = Duration::from_millis(10);
 
 /// Locks are released just after the response to COMMIT, so a blocked session is polled this many more times.
@@ -104,7 +104,7 @@ enum Look {
     First,
     /// It was blocked, and may still be.
     Again,
-    /// Nothing will unblock it but time: it is waited for.
+    /// Only time can unblock the step, so the runner waits for its end.
     ToTheEnd,
 }
 

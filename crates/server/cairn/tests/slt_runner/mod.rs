@@ -6,12 +6,12 @@ use std::time::Duration;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Record, Runner};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-/// What became of the records of one file.
+/// The results of the records of one file.
 #[derive(Default)]
 pub struct Count {
     pub passed: usize,
     pub failed: usize,
-    /// The first few, with their place.
+    /// The first few failures, with their locations.
     pub failures: Vec<String>,
 }
 
@@ -76,7 +76,7 @@ fn text(error: tokio_postgres::Error) -> String {
     Failure(error).to_string()
 }
 
-/// An error whose text is what the server said: what the files' patterns are about.
+/// An error that displays the server's message, which the patterns in the files are matched against.
 #[derive(Debug)]
 struct Failure(tokio_postgres::Error);
 

@@ -1,4 +1,4 @@
-//! A process on a terminal of its own, as a person has it.
+//! A process on a pseudo-terminal of its own, as an interactive user would run it.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -15,7 +15,7 @@ pub struct Terminal {
     pub child: Child,
     keyboard: File,
     screen: Receiver<Vec<u8>>,
-    /// What was shown and not asked for yet.
+    /// The output that the test has not consumed yet.
     shown: String,
     reader: JoinHandle<()>,
     is_closed: Arc<AtomicBool>,
@@ -80,7 +80,7 @@ impl Terminal {
         self.keyboard.write_all(keys.as_bytes()).expect("the terminal is open");
     }
 
-    /// Waits until `text` is shown; all that was shown up to it.
+    /// Waits until `text` is shown, and returns all output up to it.
     #[track_caller]
     pub fn wait_for(&mut self, text: &str) -> String {
         let deadline = Instant::now() + Duration::from_secs(60);

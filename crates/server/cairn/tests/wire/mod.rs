@@ -1,4 +1,4 @@
-//! PostgreSQL's protocol by hand: what no decent client would send, and what the server says to it.
+//! A raw client of PostgreSQL's protocol, which can send what no correct client would, and reads the server's response.
 #![expect(clippy::disallowed_types, reason = "a test is its own host")]
 #![allow(dead_code, reason = "each test uses a part")]
 
@@ -16,7 +16,7 @@ pub struct Wire {
     backend_key: Vec<u8>,
 }
 
-/// What came until the server was ready again, or closed the connection.
+/// The messages that arrived until the server was ready again, or closed the connection.
 #[derive(Debug, Default)]
 pub struct Said {
     /// SQLSTATE and message of each error.
@@ -34,7 +34,7 @@ impl Said {
 }
 
 impl Wire {
-    /// A connection on which nothing has been said.
+    /// A connection on which nothing has been sent.
     pub fn connect(address: &str) -> Wire {
         let stream = TcpStream::connect(address).expect("the port is open");
         stream.set_read_timeout(Some(TIMEOUT)).expect("a time-out can be set");
