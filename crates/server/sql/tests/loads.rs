@@ -1,4 +1,4 @@
-//! Loads that meet a bad block somewhere: what is reported as done is all there, and of the rest there is nothing.
+//! Bulk loads in which one request fails. A load that is acknowledged has all its rows, and one that fails has none.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use sql::session::Session;
 struct Load {
     prepare: &'static [&'static str],
     load: &'static str,
-    /// Rows before and after; `None`: there is no table.
+    /// The row counts before and after the load. `None` means that the table does not exist.
     before: Option<usize>,
     after: usize,
 }
 
 const LOADS: [Load; 3] = [
-    // More than fits into one request: rows go ahead of the table that they are in.
+    // The rows exceed one request, so they are written ahead of the commit that creates their table.
     Load {
         prepare: &[],
         load: "CREATE TABLE {t} AS SELECT g AS id, g AS code, repeat('x', 400) FROM generate_series(1, 1300) g",
@@ -50,7 +50,7 @@ fn split_keys() -> Vec<Key> {
     (FIRST_USER_TABLE.0..FIRST_USER_TABLE.0 + 200).map(cut).collect()
 }
 
-/// Rows of a table, and the same counted by the index on `code` if there is one.
+/// The table's row count by a full scan, and through the index on `code` if there is one.
 async fn count(session: &mut Session, table: &str) -> Option<[usize; 2]> {
     let mut counts = [0; 2];
     for (count, filter) in counts.iter_mut().zip(["id + 0 > 0", "code > 0"]) {
@@ -69,7 +69,7 @@ fn a_load_is_done_or_undone() {
     block_on(async {
         let (server, below) = cluster(split_keys()).await;
         let mut session = connect(&server).await;
-        // What nobody waits for is done then, too.
+        // Lets background work finish too.
         let settle = || below.env().sleep(Duration::from_millis(50));
         for (kind, Load { prepare, load, before, after }) in LOADS.iter().enumerate() {
             for request in 1.. {
@@ -88,7 +88,7 @@ fn a_load_is_done_or_undone() {
                 let (nothing, all) = (before.map(|rows| [rows; 2]), Some([*after; 2]));
                 match outcome {
                     Ok(()) => assert_eq!(found, all, "{load}: reported as done, without request {request}"),
-                    // Nobody knows, but it is one or the other.
+                    // The outcome is unknown, but the load must be atomic.
                     Err(error) if error.state() == "40003" => {
                         assert!(found == nothing || found == all, "{load}: {found:?} without request {request}");
                     }

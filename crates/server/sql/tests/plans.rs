@@ -32,7 +32,7 @@ const JOINED_ON: [&str; 6] = [
     "a.s = 'x' AND b.v = 1",
 ];
 
-/// Conditions drawn at random over the tables that a query reads.
+/// Random conditions over the tables that a query reads.
 struct Conditions<'e> {
     env: &'e Env,
     tables: &'static [&'static str],
@@ -82,8 +82,8 @@ impl Conditions<'_> {
     }
 }
 
-/// What passes a condition is what it is true of. As a column of the answer it stands above everything: no pass can
-/// move it into a join, to an index or into a subquery, or lose it on the way.
+/// A filter must return exactly the rows for which its condition is true. The reference computes the condition in the
+/// select list, where no rewrite can move it into a join, an index or a subquery, or lose it.
 #[test]
 fn a_filter_returns_the_rows_for_which_it_is_true() {
     block_on(async {
@@ -234,7 +234,8 @@ fn a_spilled_group_key_is_written_only_as_a_column_and_for_sorting() {
 
 // ---- prepared statements ----
 
-/// Queries, and for each of their parameters some values. What is not a number is quoted where it stands in the text.
+/// Queries, with some values for each of their parameters. A value that is not a number is quoted when it is put into
+/// the text.
 const PREPARED: [(&str, &[&[&str]]); 7] = [
     ("SELECT v, s FROM a WHERE id = $1", &[&["3", "4", "99"]]),
     ("SELECT id FROM a WHERE k = $1 AND v > $2 ORDER BY id", &[&["1", "2", "0"], &["0", "3", "1"]]),
@@ -251,7 +252,7 @@ const PREPARED: [(&str, &[&[&str]]); 7] = [
     ("SELECT id FROM a WHERE (v > $1) = $2 ORDER BY id", &[&["1", "3", "5"], &["true", "false", "true"]]),
 ];
 
-/// As a client sends it that speaks the types' binary forms; `None` for types of which this test has none.
+/// The value in binary format, as a client sends it. `None` for a type that this test cannot encode.
 fn binary(ty: Oid, text: &str) -> Option<Bytes> {
     let number = || text.parse::<i64>().expect("a number");
     Some(match ty.0 {

@@ -24,7 +24,7 @@ async fn ask(session: &mut Session, text: &str) -> Vec<String> {
     lines(&run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}")))
 }
 
-/// Commits what the session has open, once everybody else waits.
+/// Commits the session's transaction once all other sessions are waiting.
 async fn commit_later(session: &mut Session) {
     ask(session, "SELECT pg_sleep(1)").await;
     ask(session, "COMMIT").await;
@@ -34,7 +34,7 @@ fn restarts(plan: &[String]) -> u32 {
     plan.iter().find_map(|line| line.strip_prefix("Restarts: ")).map_or(0, |count| count.parse().unwrap())
 }
 
-/// Somebody changes a row in each batch that the statement has not locked yet, all the time.
+/// Another session keeps changing a row in each batch that the statement has not locked yet.
 #[test]
 fn a_long_statement_does_not_restart_for_each_batch() {
     let statements = [
@@ -84,8 +84,8 @@ fn a_long_statement_does_not_restart_for_each_batch() {
     }
 }
 
-/// Jobs are added and done all the time. Whatever number the statement runs at, one of its rows is new, and changed before it
-/// gets there.
+/// Jobs are added and completed continuously. At any read timestamp, one of the statement's rows is new, and changes before the
+/// statement reaches it.
 #[test]
 fn a_statement_ends_although_there_are_always_new_rows_that_change() {
     block_on(async {
@@ -181,7 +181,7 @@ fn copy_of_a_statement_that_writes_waits_for_others() {
     });
 }
 
-/// What PostgreSQL 15 answers, too.
+/// PostgreSQL 15 returns the same results.
 #[test]
 fn a_cursor_rechecks_rows_that_have_changed_since_it_was_opened() {
     block_on(async {

@@ -42,7 +42,7 @@ fn changes_since_the_snapshot_do_not_fail_ddl() {
         run(&mut one, "INSERT INTO v VALUES (1)").await.unwrap();
         run(&mut one, "ALTER TABLE t ADD COLUMN d int").await.unwrap();
         run(&mut one, "CREATE UNIQUE INDEX t_b ON t (b)").await.unwrap();
-        // Its queries see the rows of before, by no index that lacks them.
+        // The transaction's queries see the rows of its snapshot, and use no index that lacks them.
         assert_eq!(texts(&mut one, "SELECT * FROM t ORDER BY a").await, ["1 10 7 -", "2 20 7 -"]);
         assert_eq!(texts(&mut one, "SELECT a FROM t WHERE b = 20").await, ["2"]);
         assert_eq!(texts(&mut one, "SELECT a FROM t WHERE c = 7 ORDER BY a").await, ["1", "2"]);
@@ -78,7 +78,7 @@ fn a_savepoint_takes_a_schema_change_back() {
     });
 }
 
-/// Whoever reads at the snapshot would find such a table empty.
+/// A read at the snapshot would find such a table empty.
 #[test]
 fn a_table_rewritten_since_the_snapshot_is_refused() {
     block_on(async {

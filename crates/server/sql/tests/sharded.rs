@@ -1,4 +1,4 @@
-//! Hash-sharded indexes give the answers of others, and lie in ranges of their own.
+//! Hash-sharded indexes return the same results as other indexes, and are stored in ranges of their own.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ const QUERIES: [&str; 14] = [
     "SELECT max(a), min(c) FROM {t}",
 ];
 
-/// Whether a key is taken by a row that the same statement moves away depends on which comes first: none of these does that.
+/// None of these statements takes a key that it also frees, because the outcome would depend on the order of the rows.
 const CHANGES: [&str; 9] = [
     "UPDATE {t} SET a = a + 6 WHERE a = {n}",
     "UPDATE {t} SET b = b + 10 WHERE a > {n} AND b < 6",
@@ -94,7 +94,7 @@ proptest! {
     }
 }
 
-/// More than is read of each shard at once, both ways.
+/// Scans in both directions, with more rows than one request reads from each shard.
 #[test]
 fn many_rows_come_in_order() {
     block_on(async {
@@ -114,7 +114,7 @@ fn many_rows_come_in_order() {
     });
 }
 
-/// A prepared query for one row, alone in its transaction, takes a short way of its own.
+/// A prepared query for one row, alone in its transaction, takes a fast path.
 #[test]
 fn a_row_is_found_by_its_whole_key() {
     block_on(async {
@@ -136,7 +136,7 @@ fn a_row_is_found_by_its_whole_key() {
     });
 }
 
-/// So many live nodes, and what the cluster works at.
+/// A cluster view with this many live nodes and this cluster version.
 struct View {
     nodes: u64,
     version: u32,
@@ -183,7 +183,7 @@ async fn ranges(cluster: &Arc<Fake>) -> usize {
 
 #[test]
 fn shards_are_ranges_where_several_nodes_can_serve_them() {
-    // With more shards than ranges are of use, some lie together. One more range has what comes behind.
+    // If there are more shards than useful ranges, some shards share a range. One more range holds the keys after the index.
     for (nodes, shards, more) in [(1, 8, 0), (2, 4, 5), (2, 256, 9), (3, 8, 9)] {
         block_on(async {
             let (server, cluster) = cluster(Vec::new()).await;

@@ -32,7 +32,7 @@ fn an_exported_snapshot_can_be_imported_on_any_node() {
             let import = format!("BEGIN ISOLATION LEVEL {level}; SET TRANSACTION SNAPSHOT '{id}'");
             run(&mut one, "UPDATE t SET b = 'mine' WHERE a = 2").await.unwrap();
             run(&mut near, "UPDATE t SET b = 'new' WHERE a = 1").await.unwrap();
-            // What nobody has touched since can be written.
+            // A row that no other transaction has changed since the snapshot can be written.
             run(&mut far, &format!("{import}; INSERT INTO t VALUES (3, 'more'); COMMIT")).await.unwrap();
             for session in [&mut near, &mut far] {
                 run(session, &import).await.unwrap();
@@ -107,7 +107,7 @@ fn postgresqls_rules() {
     });
 }
 
-/// Until the reader's node has told the cluster of him, that of the exporter answers for the snapshot.
+/// The exporter's node protects the snapshot until the importer's node has reported its reader.
 #[test]
 fn garbage_collection_stays_below_an_imported_snapshot() {
     block_on(async {

@@ -31,7 +31,7 @@ fn a_session_can_cancel_or_terminate_another() {
         assert_eq!((error.state(), error.0.severity), ("57P01", sql::Severity::Fatal));
         assert_eq!(state(run(&mut one, "SELECT 1").await), "57P01");
 
-        // It is still there, and then it is not.
+        // The session still exists when the first call times out, and is gone afterwards.
         let patient = format!("SELECT pg_terminate_backend({}, 250)", one.id());
         let stays = ask(&mut two, &patient).await;
         assert_eq!(stays.rows[0][0].as_deref(), Some("f"));

@@ -81,7 +81,7 @@ fn column_type(ty: types::SqlType) -> DefaultColumnType {
     }
 }
 
-/// Range borders that cut the tables of a script, and some of them in the middle.
+/// Split keys between the tables of a script, and in the middle of some of them.
 fn many_ranges() -> Vec<Key> {
     let mut keys = Vec::new();
     for table in 1000..1100 {

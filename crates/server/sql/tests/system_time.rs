@@ -26,7 +26,8 @@ async fn refused(session: &mut Session, text: &str) -> String {
     run(session, text).await.err().unwrap_or_else(|| panic!("{text} is refused")).state().to_owned()
 }
 
-/// 4:00 a table with a row, 4:10 the row changes, 4:20 another column, 4:30 the table goes.
+/// At 4:00 a table is created with a row, at 4:10 its rows change, at 4:20 a column is added, and at 4:30 it is
+/// dropped.
 async fn history(cluster: &Fake, session: &mut Session) {
     let steps = [
         "CREATE TABLE t (a int PRIMARY KEY, b text); INSERT INTO t VALUES (1, 'old')",

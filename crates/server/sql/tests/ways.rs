@@ -8,9 +8,9 @@ use crate::support::{Answer, block_on, connect, run, server};
 #[derive(Clone, Copy, Debug)]
 enum Way {
     Simple,
-    /// Execute with a limit of so many rows; asyncpg's `fetchval` says 1.
+    /// Execute with this row limit. asyncpg's `fetchval` sends 1.
     Execute(u32),
-    /// Statements around it, which stands for `{}`.
+    /// SQL that encloses the statement, which replaces `{}`.
     Within(&'static str),
 }
 
@@ -21,7 +21,7 @@ const WAYS: [Way; 11] = [
     Way::Execute(2),
     Way::Within("PREPARE p AS {}; EXECUTE p; DEALLOCATE p"),
     Way::Within("DECLARE c CURSOR FOR {}; FETCH c"),
-    // Nobody fetches it: it runs before the next statement that writes, or at the commit.
+    // The cursor is never fetched, so its query runs before the next statement that writes, or at the commit.
     Way::Within("DECLARE c CURSOR WITH HOLD FOR {}"),
     Way::Within("EXPLAIN ANALYZE {}"),
     Way::Within("COPY ({}) TO STDOUT"),
@@ -50,7 +50,7 @@ async fn ask(session: &mut Session, text: &str) -> Vec<String> {
     answer.rows.into_iter().flatten().flatten().collect()
 }
 
-/// Commits what the session has open, once everybody else waits.
+/// Commits the session's transaction once all other sessions are waiting.
 async fn commit_later(session: &mut Session) {
     ask(session, "SELECT pg_sleep(1)").await;
     ask(session, "COMMIT").await;
@@ -119,7 +119,7 @@ fn a_notification_leaves_with_the_commit_of_its_transaction_and_no_other() {
     assert!(failed.is_empty(), "{failed:?}");
 }
 
-/// The transaction has done nothing else, so nobody can tell that it took another snapshot.
+/// The transaction has done nothing else, so the client cannot tell that it has taken another snapshot.
 #[test]
 fn a_first_statement_starts_its_transaction_over() {
     for way in [Way::Simple, Way::Execute(0), Way::Execute(1)] {

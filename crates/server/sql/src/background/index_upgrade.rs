@@ -19,7 +19,7 @@ use crate::services::Server;
 
 pub const KIND: &str = "index upgrade";
 
-/// How often a node looks whether the catalog has changed. A restore can bring such indexes at any time.
+/// How often a node checks whether the catalog has changed. A restore can bring such indexes at any time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct IndexUpgrades {
@@ -28,7 +28,8 @@ pub struct IndexUpgrades {
 }
 
 impl IndexUpgrades {
-    /// The leader of the system range always has the newest catalog loaded.
+    /// Creates the jobs whenever the catalog changes. The leader of the system range always has the newest catalog
+    /// loaded.
     pub async fn maintain(&self) {
         let mut checked = None;
         loop {

@@ -48,7 +48,7 @@ impl JobKind for InOwnTask {
     }
 }
 
-/// It is a transient error, so the job does not fail.
+/// The error for work that was stopped on this node. It is transient, so the job does not fail.
 fn stopped() -> SqlError {
     SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the job has stopped running on this node")
 }

@@ -34,7 +34,8 @@ impl JobKind for Rewrites {
         })
     }
 
-    /// It never gives up, because writers would maintain the second storage permanently.
+    /// Every error is made transient: if the revert were abandoned, writers would maintain the second storage
+    /// permanently.
     fn revert<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let abandoned = self.abandon(job.id, decode(details)?.database).await;
@@ -77,7 +78,7 @@ fn decode(details: Bytes) -> SqlResult<RewriteDetails> {
         .map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "the arguments of a rewrite cannot be decoded"))
 }
 
-/// An error after which the runner repeats its call.
+/// A transient error, after which the job runner retries its call.
 fn try_again(message: String) -> SqlError {
     SqlError::new(sqlstate::CANNOT_CONNECT_NOW, message)
 }

@@ -69,7 +69,7 @@ async fn pause_row_ttl(
     Ok(())
 }
 
-/// Waits for the job. That goes on if the statement is cancelled.
+/// Starts the job that detaches a branch, and waits for it. The job continues if the statement is cancelled.
 pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) -> SqlResult<Execution> {
     transaction::forbid_block(cx, DETACH_TAG)?;
     // The transaction ends before the wait, so that it does not hold back garbage collection.

@@ -39,7 +39,7 @@ impl Events {
         self.fire(cx, DatabaseEvent::CommandStart, EventData::default()).await
     }
 
-    /// The reasons for which the statement may rewrite its table, if it has any and a trigger waits for that.
+    /// The reasons for which the statement may rewrite its table, if it has any and a trigger fires on that event.
     pub fn rewrite_reasons(&self, cx: &StatementContext, statement: &Ddl) -> Option<i32> {
         let Ddl::AlterTable(alter) = statement else { return None };
         let reason = |action: &AlterTableAction| match action {

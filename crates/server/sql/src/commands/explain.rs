@@ -122,7 +122,7 @@ struct Summary {
     fragments: Vec<Fragment>,
     fast_paths: Option<BTreeSet<FastPath>>,
     reads: Option<ReadCounts>,
-    /// For locks, and for in-flight writes.
+    /// The time spent waiting for locks, and for in-flight writes.
     waits: Option<(f64, f64)>,
     restarts: u64,
     planning: Option<f64>,

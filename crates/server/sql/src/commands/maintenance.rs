@@ -39,7 +39,7 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
             check_tables(cx, names).await?;
             Ok("CHECK TABLE")
         }
-        // What is acknowledged is on the disks of a quorum already.
+        // CHECKPOINT has nothing to do, because every acknowledged write is already durable on a quorum.
         Utility::Checkpoint => check_checkpoint_privilege(cx).await.map(|()| "CHECKPOINT"),
         Utility::Load(_) => cx.require_superuser("LOAD").await.map(|()| "LOAD"),
         Utility::Listen(channel) => {

@@ -49,7 +49,7 @@ use crate::routines;
 use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
 use crate::statement::{audit, newer_relations, transaction, two_phase};
 
-/// Leads the statement runner to commands and routines.
+/// Implements the statement runner's calls to commands and routines.
 pub struct Dispatcher;
 
 impl Dispatch for Dispatcher {

@@ -50,7 +50,8 @@ pub async fn create(cx: &StatementContext, statement: &Ddl, command: Command<'_>
 /// REINDEX.
 pub async fn rebuild(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
     let Changed { tag, unfinished, .. } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
-    // The further steps go by OID. If a rename stopped them, they would leave an invalid index behind.
+    // The remaining steps find the indexes by OID, so the names are unpinned. If a rename stopped these steps, they would
+    // leave an invalid index behind.
     cx.state().pinned_names.lock().clear();
     for index in unfinished {
         for copy in commit_step(cx, IndexStep::Copy(index)).await? {

@@ -142,7 +142,7 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
             let from = position.next_key.clone().filter(|_| position.table == table.oid.0).map(Key::from);
             let mut step = CopyStep { table: table.oid, job: job.id, batch: CopyBatch { from, rows_max } };
             let copied = Box::pin(retry(cx, Unit::Transaction, &mut step)).await;
-            // The next run would otherwise wait for the writers of rows that have their copies.
+            // Save the position, or the next run would wait for the writers of rows that are already copied.
             if copied.as_ref().is_err_and(jobs::is_transient) {
                 save(cx, job, &position, fraction(cx, &tables, position.rows).await?).await?;
             }
@@ -162,7 +162,7 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
     save(cx, job, &position, 1.0).await
 }
 
-/// The share of `copied` in the rows of the tables, by their statistics.
+/// The fraction of the tables' rows that has been copied, estimated from their statistics.
 async fn fraction(cx: &StatementContext, tables: &[Table], copied: u64) -> SqlResult<f64> {
     let mut rows = 0.0;
     for table in tables {

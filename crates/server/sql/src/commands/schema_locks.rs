@@ -18,7 +18,7 @@ use crate::statement::two_phase;
 
 type Lock = (Table, LockMode);
 
-/// How long a concurrent change blocks new writers at its first attempt. The time doubles until they leave it a gap.
+/// How long a concurrent change blocks new writers at its first attempt. The time doubles until the lock is granted.
 const FIRST_TURN: Duration = Duration::from_millis(50);
 
 /// The pauses between the requests for a lock while others are held. They outlast a writer that is about to step back.
@@ -131,7 +131,7 @@ async fn with_descriptors(cx: &StatementContext, open: &Open, wanted: &[Lock], l
         open.used.rollback_modes_to(modes.clone());
         cx.guard(open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used))).await?;
         cx.guard(open.txn.reserve(&[busy], BLOCK)).await?;
-        // It is not kept, because a writer that the table lock has to wait for may want it too.
+        // The descriptor is released again, because a writer that blocks the table lock may need it too.
         cx.guard(open.txn.rollback_to(savepoint)).await?;
         has_waited |= lock_tables(cx, open, wanted, locking).await?;
     }

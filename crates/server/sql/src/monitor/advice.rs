@@ -16,7 +16,7 @@ pub(super) fn judge(
     statistics: &TableStatistics,
 ) -> Option<IndexAdvice> {
     let (rows_read, estimated) = candidate.estimate(statistics);
-    // The rows that calls have returned correct an estimate that is too low.
+    // If calls have returned more rows on average than were estimated, use that count.
     let rows_needed = estimated.max(statement.rows as f64 / statement.calls.max(1) as f64).max(1.0);
     (rows_read >= ROWS_READ_MIN.max(GAIN_MIN * rows_needed)).then(|| IndexAdvice {
         columns: candidate.columns().map(|column| column.0).collect(),

@@ -20,7 +20,7 @@ const SHARDS: usize = 16;
 /// A shard with more entries than this looks for those of dropped relations, each time that it has doubled.
 const PRUNED_ENTRIES_MIN: usize = 1024;
 
-/// In the place of an index: the table itself.
+/// The index OID under which the counts of the table itself are kept.
 const NO_INDEX: Oid = Oid(0);
 
 #[derive(Default)]

@@ -112,7 +112,7 @@ impl PlanStatistics {
         self.entries.iter().all(|(entry, generation)| entry.generation() == *generation)
     }
 
-    /// Marks the tables as in use. Returns whether that is news for one of them.
+    /// Marks the tables as in use. Returns true if one of them was not marked yet.
     pub fn note_use(&self) -> bool {
         self.entries.iter().filter(|(entry, _)| entry.note_use()).count() > 0
     }

@@ -81,7 +81,7 @@ impl Server {
             .with_hint("Start nodes with --locality region=NAME. The view cairn.nodes shows their localities."))
     }
 
-    /// A limit that comes too late would let the operator believe that there is a way back.
+    /// Rejects a limit below the active version, which would let the operator believe that a downgrade is still possible.
     fn check_version_limit(&self, limit: u32) -> SqlResult<()> {
         let active = self.views().cluster.as_ref().and_then(|cluster| cluster.version());
         let Some(active) = active.filter(|active| *active > limit) else { return Ok(()) };

@@ -11,7 +11,7 @@ use types::Oid;
 
 /// Whether a role that is no superuser may see and control the job.
 pub(crate) fn is_own_job(job: &Job, catalog: &Catalog, role: Oid) -> bool {
-    // A job with a subject goes with that object, which may have had another owner.
+    // A job that works on an object belongs to that object's current owner, who need not be its creator.
     let subject = Oid(job.subject.unwrap_or_default() as u32);
     let owns = |database: Oid, owner: Oid| catalog.principal(database, role).has_privileges_of(owner);
     match job.kind.as_str() {

@@ -21,7 +21,7 @@ pub(crate) struct Proxies(Mutex<Pool>);
 
 #[derive(Default)]
 struct Pool {
-    /// By their images.
+    /// The idle sessions, by the encoded image of their role and settings.
     idle: BTreeMap<Vec<u8>, Vec<Arc<SessionState>>>,
     idle_count: usize,
     busy: BTreeMap<u32, Arc<SessionState>>,

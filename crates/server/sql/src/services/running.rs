@@ -94,7 +94,7 @@ impl Running {
 
     fn report(&self, sessions: &dyn SessionView, at: Timestamp) -> RunningTransactions {
         self.reported.fetch_max(at.0, Ordering::SeqCst);
-        // A transaction is in flight before its session stops listing it.
+        // Read the sessions first: a transaction enters `in_flight` before its session stops listing it, so none is missed.
         let open = sessions.transactions(&Span::default());
         let commits = self.commits.lock();
         let later = commits.recent.iter().filter(|(_, committed)| *committed > at).map(|(txn, _)| txn);

@@ -79,7 +79,7 @@ pub struct Server {
     /// The providers of cluster views, which `node` registers.
     views: OnceLock<Views>,
     directories: OnceLock<Directories>,
-    /// The node is draining, and refuses new sessions until then.
+    /// While the node is draining, it refuses new sessions until this time.
     refusing_until: Mutex<Option<Mono>>,
 }
 

@@ -170,7 +170,8 @@ impl SessionState {
         self.misses_client.is_some()
     }
 
-    /// Fails in a proxy session. It precedes whatever may use more of a session than its role and the values of its settings.
+    /// Fails in a proxy session. Call it before using any state of a session other than its role and the values of its
+    /// settings.
     pub fn require_client(&self) -> SqlResult<()> {
         let Some(misses_client) = &self.misses_client else { return Ok(()) };
         misses_client.store(true, Ordering::Relaxed);

@@ -84,7 +84,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Follows whatever may have ended a transaction.
+    /// Releases the slot if the session has no transaction and no advisory lock. Call it whenever a transaction may have
+    /// ended.
     pub fn release(&mut self, session: &SessionContext) {
         self.slot.take_if(|_| !session.has_block() && !session.state.advisory.holds_any());
     }

@@ -1,4 +1,4 @@
-//! Gives a statement that another node has forwarded its proxy session.
+//! Provides the proxy session for a statement that another node has forwarded.
 
 use std::sync::Arc;
 

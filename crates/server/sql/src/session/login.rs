@@ -208,8 +208,8 @@ async fn check_connection_limits(
     Ok(())
 }
 
-/// `-c name=value`, `-cname=value` and `--name=value`, as PostgreSQL's command line has them. A backslash keeps the blank
-/// (or backslash) behind it.
+/// Parses the startup parameter `options`: `-c name=value`, `-cname=value` and `--name=value`, as on PostgreSQL's command
+/// line. A backslash escapes the space or backslash that follows it.
 fn parse_options(text: &str) -> SqlResult<Vec<(String, String)>> {
     let mut words: Vec<String> = Vec::new();
     let mut chars = text.chars().peekable();

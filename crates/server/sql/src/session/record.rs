@@ -39,7 +39,8 @@ pub fn statement_end(
         None => (&**request.prepared, request.literals.map_or_else(|| request.prepared.text(), |it| it.text())),
     };
     let after = After::of(cx, result);
-    // The BEGIN and COMMIT of each round of a job would pass for the traffic of an application.
+    // A job's utility statements are not counted, or the BEGIN and COMMIT of each round would look like application
+    // traffic.
     let is_counted = !cx.state().is_job || prepared.is_planned();
     let count = |totals: &mut Totals| {
         if is_call && is_counted {

@@ -92,7 +92,8 @@ struct ScriptTransaction<'a> {
     /// The rest of the message.
     statements: &'a [Arc<Prepared>],
     started: usize,
-    /// What the client knew when the transaction began; `None` if it began in an earlier message.
+    /// The position of the output and the reported settings when the transaction began; `None` if it began in an earlier
+    /// message.
     start: Option<(Mark, Reported)>,
     deadline: Mono,
 }

@@ -161,7 +161,7 @@ impl Functions {
         self.local(Oid(oid(argument))).unwrap_or_default()
     }
 
-    /// The rows of a set-returning function that only a session can answer.
+    /// The rows of a set-returning function that needs the session.
     pub fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<types::Row>> {
         let entry = builtin(function)?;
         if entry.strict && args.iter().any(|arg| arg.is_null()) {

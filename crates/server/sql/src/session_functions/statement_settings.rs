@@ -18,7 +18,7 @@ use types::Oid;
 use crate::services::SessionState;
 use crate::settings::Active;
 
-/// The settings in which versions differ, besides the role.
+/// The settings, besides the role, whose changes create a new version.
 const FOLLOWED: [&str; 7] = [
     "timezone",
     "datestyle",

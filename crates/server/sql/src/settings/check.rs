@@ -117,7 +117,7 @@ fn date_style(text: &str, current: &Value) -> SqlResult<String> {
         }
         (*part, *named) = (new, true);
     }
-    // German dates put the day first unless something else is asked for.
+    // The German style implies day-first order unless another order is given.
     if style == "German" && style_named && !order_named {
         order = "DMY";
     }

@@ -42,7 +42,7 @@ use crate::session_memory::{ITEM_BYTES, SessionMemory};
 const NO_ROLE: &str = "none";
 
 pub(crate) struct Settings {
-    /// What RESET goes back to where it is not the built-in default, and where that value came from.
+    /// The values that RESET restores, if they differ from the built-in defaults, and the source of each.
     start: BTreeMap<SettingId, (Value, Source)>,
     /// Every custom setting that the session has ever set, with the value that RESET goes back to. A rollback does not
     /// remove a name from here.
@@ -208,7 +208,7 @@ impl Settings {
         Ok(value)
     }
 
-    /// RESET ALL. What belongs to the transaction or to the identity of the session stays.
+    /// RESET ALL. It keeps the transaction modes, the session user and the role.
     pub fn reset_all(&mut self) {
         const KEPT: [&str; 5] = [
             "transaction_isolation",
@@ -381,7 +381,7 @@ impl Settings {
         self.layers.clone()
     }
 
-    /// Back to a savepoint, or to the transaction's begin.
+    /// Restores the settings of a savepoint, or of the start of the transaction.
     pub fn restore(&mut self, mark: Layers) {
         let unchanged =
             Arc::ptr_eq(&mark.session, &self.layers.session) && Arc::ptr_eq(&mark.local, &self.layers.local);
@@ -422,7 +422,7 @@ impl Settings {
     }
 }
 
-/// The text that SET hands to a setting's own grammar.
+/// Joins the values of a SET statement into the text that the setting's own parser reads.
 pub(crate) fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String> {
     let is_list = definition::find(name).is_some_and(|id| id.definition().list);
     if values.len() > 1 && !is_list {
@@ -440,7 +440,7 @@ pub(crate) fn unrecognized(name: &str) -> SqlError {
     SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
 
-/// A name of the client's own has two parts at least, each an identifier.
+/// Checks the name of a custom setting. It must have at least two parts, each an identifier.
 fn check_custom(name: &str) -> SqlResult<()> {
     if !name.contains('.') {
         return Err(unrecognized(name));

@@ -91,7 +91,7 @@ fn scaled(value: i64, units: &[(&str, i64)]) -> String {
     format!("{}{name}", value / each)
 }
 
-/// A number with a unit behind it, in the setting's own unit.
+/// Parses a number followed by a unit, and converts it to the setting's own unit.
 fn parse_scaled(definition: &Definition, text: &str, unit: Unit) -> SqlResult<f64> {
     let invalid = || {
         SqlError::new(

@@ -70,7 +70,7 @@ async fn ranges_for_shards(server: &Server) -> usize {
     }
 }
 
-/// The keys that separate an index from its neighbours and divide its shards evenly among `ranges` ranges.
+/// The keys that separate an index from the adjacent ones and divide its shards evenly among `ranges` ranges.
 fn shard_split_keys(table: &Table, index: IndexId, ranges: usize) -> SqlResult<Vec<Key>> {
     let format = executor::TableFormat::new(table, &Catalog::default())?;
     let Some(index) = format.indexes.iter().find(|format| format.id == index) else { return Ok(Vec::new()) };

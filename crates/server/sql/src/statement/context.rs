@@ -1,4 +1,4 @@
-//! What one statement runs in.
+//! The context in which one statement runs.
 
 use std::sync::Arc;
 

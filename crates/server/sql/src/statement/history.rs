@@ -109,7 +109,7 @@ fn to_timestamp(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_
         Datum::Int8(number) => u64::try_from(*number).ok().map(Timestamp),
         Datum::Numeric(number) => number.to_string().parse().ok().map(Timestamp),
         _ => match point_in_time(&value, ty, now, eval)? {
-            // The infinities too: no millisecond of ours.
+            // The infinities are rejected too, as out of range.
             Some(micros) => u64::try_from(to_unix_ms(micros))
                 .ok()
                 .map(|ms| if ms > now.unix_ms() { Timestamp::MAX } else { Timestamp::new(ms, 0) }),
@@ -134,13 +134,13 @@ fn as_text(value: &Datum) -> Option<&str> {
     }
 }
 
-/// Microseconds since 2000; `None` for what is no time.
+/// The time that `value` denotes, in microseconds since 2000; `None` if it is neither a time nor an interval.
 fn point_in_time(value: &Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_>) -> SqlResult<Option<i64>> {
     let parse = |text: &str, ty| Datum::parse(text, ty, eval).ok();
     let value = match value {
         Datum::Text(text) => parse(text, SqlType::TIMESTAMPTZ)
             .or_else(|| parse(text, SqlType::INTERVAL).filter(|_| text.trim().parse::<u64>().is_err())),
-        // A local time is read as such.
+        // A value without a time zone is read in the session's time zone.
         Datum::Timestamp(_) | Datum::Date(_) => parse(&value.text_form(ty, eval)?, SqlType::TIMESTAMPTZ),
         value => Some(value.clone()),
     };

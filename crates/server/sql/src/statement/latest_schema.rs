@@ -71,7 +71,7 @@ pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest:
     planned.locks && planned.tables.iter().any(is_outdated)
 }
 
-/// Notes it if a plan that is about to run under `catalog` writes by an outdated definition.
+/// Records that a plan which is about to run under `catalog` writes under an outdated definition, if it does.
 pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &Catalog, latest: &Catalog) {
     if tables.iter().any(|(_, how)| *how == TableUse::Write)
         && let Some(missed) = tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how))

@@ -29,7 +29,7 @@ pub struct Mark {
 pub trait Output: Send {
     /// Chooses the format of the rows of a Query message's next statement. An output without a binary format ignores it.
     fn set_binary(&mut self, _is_binary: bool) {}
-    /// RowDescription: sent for simple queries, and where Describe asked for it.
+    /// RowDescription: sent for simple queries, and in response to Describe.
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()>;
     /// DataRow messages, in the formats with which the portal was bound. `ctx` has the time zone, styles and names.
     fn rows<'a>(
@@ -46,7 +46,7 @@ pub trait Output: Send {
     fn notice(&mut self, notice: &Notice) -> SqlResult<()>;
     /// A setting that the protocol reports has a new value.
     fn parameter(&mut self, name: &str, value: &str) -> SqlResult<()>;
-    /// CopyInResponse; then the client's data, piece by piece: `None` at CopyDone, an error at CopyFail (57014).
+    /// Sends CopyInResponse. `copy_data` then returns the client's data, `None` at CopyDone, and 57014 at CopyFail.
     fn copy_in<'a>(&'a mut self, format: CopyFormat, columns: usize) -> BoxFuture<'a, SqlResult<()>>;
     fn copy_data(&mut self) -> BoxFuture<'_, SqlResult<Option<bytes::Bytes>>>;
     /// True if COPY has consumed the Sync that followed its Execute, and no other Sync is next. The implicit transaction

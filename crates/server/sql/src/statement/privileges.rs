@@ -60,7 +60,7 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     if open.txn.is_fresh(open.txn.snapshot()) {
         return Ok(catalog);
     }
-    // The session may still hold what an earlier transaction has made of the same version.
+    // The session may still hold a copy of this version whose privileges an earlier transaction has adjusted.
     let catalog = if catalog.has_privileges_for_other_read(open.txn.is_historic()) {
         let stored = Box::pin(cx.guard(server.catalogs.to_change(open.txn.timestamp(), Some(&catalog)))).await?;
         cx.session.set_catalog(Some(stored.clone()));
@@ -77,7 +77,8 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     let Some(mut current) = catalog.with_privileges_of(&now, open.txn.is_historic()).map(Arc::new) else {
         return Ok(catalog);
     };
-    // Only the rights of then and now count, not those that the session has seen in between.
+    // A historical read uses the privileges at its timestamp and the current ones, not any that the session has seen in
+    // between.
     if open.txn.is_historic() && catalog.has_later_privileges() {
         let stored = Box::pin(cx.guard(server.catalogs.to_change(open.txn.timestamp(), Some(&catalog)))).await?;
         current = stored.with_privileges_of(&now, true).map_or(stored, Arc::new);

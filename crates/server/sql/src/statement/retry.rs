@@ -31,7 +31,7 @@ pub trait Attempt: Send {
     }
 }
 
-/// What an attempt consists of.
+/// The unit of work that is retried.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
     /// A client's statement. Its transaction is retried too if the statement is all that the transaction has done.
@@ -83,7 +83,7 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
             Err(error) if !cx.is_nested() || unit == Unit::Scope => error,
             result => return result,
         };
-        // The same violation twice predates this attempt, whatever else has changed.
+        // If the same violation occurs twice, the duplicate predates this attempt, so it is not treated as a conflict again.
         let is_new_duplicate = error.state() == sqlstate::UNIQUE_VIOLATION && duplicate.as_ref() != Some(&error);
         let error = if unit == Unit::Statement && is_new_duplicate {
             Box::pin(as_conflict(cx, duplicate.insert(error))).await

@@ -84,7 +84,7 @@ pub async fn fail(session: &SessionContext) {
     if !explicit {
         abort(session).await;
     } else if let Some(last) = depth.checked_sub(1) {
-        // The client's ROLLBACK repeats what fails here.
+        // A failure is only logged, because the client's ROLLBACK repeats this step.
         if let Err(error) = rollback_to(session, last).await {
             tracing::warn!(%error, "could not release the locks taken since a savepoint");
         }

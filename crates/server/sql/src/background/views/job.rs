@@ -16,7 +16,7 @@ use crate::background::session::login;
 use crate::services::Server;
 use crate::services::job_service::JobService;
 
-/// How often a node looks whether the catalog has changed, and after how many looks it checks the jobs anyway.
+/// How often a node checks whether the catalog has changed, and after how many checks it reconciles the jobs anyway.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LOOKS_MAX: u32 = 10;
 
@@ -34,7 +34,8 @@ const IDLE_LAG: Duration = Duration::from_millis(1200);
 const STALLED_PAUSE: Duration = Duration::from_secs(1);
 const STALLED_FACTOR: u32 = 10;
 
-/// How far a view advances before its protection follows, and how long that of a paused or stalled view lasts.
+/// How far a view advances before its protected timestamp follows, and how long the protection lasts for a paused or
+/// stalled view.
 const PROTECTION_STEP_MS: u64 = 10_000;
 const PROTECTION_TTL: Duration = Duration::from_secs(3600);
 

@@ -34,10 +34,10 @@ pub(super) struct Maintainer {
     server: Arc<Server>,
     view: Oid,
     lock_timeout: Duration,
-    /// With its role and its database. It is in no transaction.
+    /// The session, with the OIDs of its role and its database. It has no open transaction.
     session: Option<(JobSession, [Oid; 2])>,
     plan: Option<Arc<ViewPlan>>,
-    /// The most history that the next round takes on.
+    /// The longest interval of history that the next round processes.
     interval_ms: u64,
 }
 

@@ -5,7 +5,7 @@ use sqlstate::{SqlError, SqlResult};
 
 const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 
-/// Signature, flags, and the length of an extension there is none of.
+/// Appends the signature, the flags, and the length of the header extension, which is empty.
 pub(crate) fn put_header(out: &mut Vec<u8>) {
     out.extend_from_slice(SIGNATURE);
     out.extend_from_slice(&[0; 8]);
@@ -31,7 +31,7 @@ impl Reader {
         self.buffer.extend_from_slice(data);
     }
 
-    /// The next row's fields into `out`; false until more has been fed, or at the end.
+    /// Reads the next row's fields into `out`. Returns false if more data must be fed, or at the end.
     pub fn next(&mut self, columns: usize, out: &mut Fields) -> SqlResult<bool> {
         if !self.is_done {
             let Some(after) = self.try_next(columns, out)? else { return Ok(false) };
@@ -54,7 +54,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Where the row ends, if all of it is there.
+    /// Returns the offset at which the row ends, or `None` if it has not arrived completely.
     fn try_next(&mut self, columns: usize, out: &mut Fields) -> SqlResult<Option<usize>> {
         if !self.has_header && !self.read_header()? {
             return Ok(None);
@@ -121,7 +121,7 @@ fn take_i32(input: &mut &[u8]) -> Option<i32> {
     Some(i32::from_be_bytes(*bytes))
 }
 
-/// A row for the client. 22023 where it has more columns than the format can say.
+/// The field count with which an output row begins. Fails with 22023 if it does not fit into 16 bits.
 pub(crate) fn column_count(columns: usize) -> SqlResult<i16> {
     i16::try_from(columns).map_err(|_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "too many columns for COPY"))
 }

@@ -11,7 +11,7 @@ pub(crate) struct Forced {
     pub null: Vec<bool>,
 }
 
-/// Cuts a line, which may hold line ends between quotes, into fields.
+/// Splits a line into fields. Quoted fields may contain line breaks.
 pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut Fields) -> SqlResult<()> {
     out.clear();
     let mut at = 0;
@@ -64,7 +64,7 @@ pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut F
     }
 }
 
-/// Appends a value in quotes where it needs them.
+/// Appends a value, and quotes it if necessary.
 pub(crate) fn put(out: &mut Vec<u8>, value: &[u8], options: &Options, force: bool, is_only_column: bool) {
     let is_special = |byte| (byte == options.delimiter) | (byte == options.quote) | (byte == b'\n') | (byte == b'\r');
     let needs_quotes = force

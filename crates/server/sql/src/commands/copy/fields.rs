@@ -60,7 +60,7 @@ impl Fields {
     }
 }
 
-/// 22P04: the data are not in the format that was named.
+/// The error 22P04, for data that is not in the requested format.
 pub(crate) fn bad_format(message: impl Into<String>) -> SqlError {
     SqlError::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
 }

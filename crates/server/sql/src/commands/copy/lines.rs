@@ -42,9 +42,9 @@ pub(crate) struct Lines {
 
 /// What a byte means for the current line.
 enum Step {
-    /// So many bytes are data.
+    /// This many bytes are data.
     Data(usize),
-    /// The line ends here, with so many bytes.
+    /// The line ends here, with a terminator of this many bytes.
     LineEnd(usize),
     EndOfCopy,
     /// It depends on bytes that have not arrived.
@@ -131,7 +131,8 @@ impl Lines {
         self.seen += length;
     }
 
-    /// The byte so far after the one being scanned: 0 beyond the end of the data, `None` if it has not arrived.
+    /// The byte at offset `ahead` from the one being scanned: 0 beyond the end of the data, `None` if it has not
+    /// arrived.
     fn peek(&self, ahead: usize) -> Option<u8> {
         let is_final = self.is_complete && self.conversion_error.is_none();
         self.buffer.get(self.seen + ahead).copied().or(is_final.then_some(0))

@@ -88,7 +88,7 @@ impl Options {
         if null.contains(['\n', '\r']) {
             return Err(invalid("COPY null representation cannot use newline or carriage return"));
         }
-        // Letters that would be taken for a part of an escape sequence, or of the data's end.
+        // These characters could be mistaken for part of an escape sequence, or of the end-of-copy marker.
         if !is_csv && b"\\.abcdefghijklmnopqrstuvwxyz0123456789".contains(&delimiter) {
             return Err(invalid(&format!("COPY delimiter cannot be \"{}\"", char::from(delimiter))));
         }

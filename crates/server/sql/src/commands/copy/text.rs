@@ -6,7 +6,7 @@ use super::fields::Fields;
 use super::search::ordinary_prefix;
 use sqlstate::SqlResult;
 
-/// Cuts a line into fields.
+/// Splits a line into fields.
 pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -> SqlResult<()> {
     out.clear();
     let mut at = 0;

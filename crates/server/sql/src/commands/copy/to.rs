@@ -144,7 +144,7 @@ impl Piece {
 struct Writer<'a> {
     options: &'a Options,
     fields: &'a [Field],
-    /// CSV: columns whose values always stand in quotes.
+    /// For CSV, whether each column is always quoted (FORCE_QUOTE).
     force: Vec<bool>,
     /// A value's text before it is escaped.
     form: Vec<u8>,

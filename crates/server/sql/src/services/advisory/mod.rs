@@ -58,7 +58,7 @@ impl Server {
 }
 
 impl AdvisoryLocks {
-    /// The timestamp from which on the session has held its locks, or the highest one if it has none.
+    /// The timestamp since which the session has held its locks, or `Timestamp::MAX` if it has none.
     pub fn held_since(&self) -> Timestamp {
         if self.is_used.load(Ordering::Relaxed) && self.holds_any() { self.owner().start() } else { Timestamp::MAX }
     }
@@ -399,7 +399,8 @@ async fn join_when_free(
             return Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
         }
         if let Some(cluster) = &server.views().cluster {
-            // A cycle across nodes is confirmed only if its links last.
+            // Keep the links while the holders are unchanged, because a cycle across nodes is confirmed only if its edges
+            // persist.
             if holders != awaited {
                 links.clear();
                 soft_links.clear();

@@ -1,4 +1,4 @@
-//! Judges the list of all jobs. The rules are the same for every kind, so a new kind of job is covered by [`Check::Job`].
+//! The health checks of jobs. The rules are the same for every kind, so a new kind of job is covered by [`Check::Job`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use keyspace::Timestamp;
 
 use super::problem::{Check, Problem, brief};
 
-/// A failure that was neither mended nor dismissed is reported for this long.
+/// A failure that was neither fixed nor dismissed is reported for this long.
 const FAILURE_REPORTED: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The time that a due job may take to find a node, and that a backup may be late.
 const GRACE: Duration = Duration::from_secs(30);
@@ -92,7 +92,7 @@ impl JobChecks<'_> {
         (self.since(job.finished_ms?) < FAILURE_REPORTED).then_some(problem)
     }
 
-    /// An unfinished job that does not do its work.
+    /// Reports an unfinished job that is failing, is due but runs on no node, or lags too far behind.
     fn stall(&self, job: &Job, unclaimed: &Unclaimed) -> Option<Problem> {
         let waited = unclaimed.get(&(job.id, job.epoch)).map(|since_ms| self.since(*since_ms));
         let error = job.error.as_ref().filter(|_| matches!(job.state(), JobState::Running | JobState::Paused));

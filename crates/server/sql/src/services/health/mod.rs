@@ -23,7 +23,7 @@ pub use self::problem::{Check, Problem, brief};
 use super::Server;
 
 const USER_RANGE_READ_MAX: Duration = Duration::from_secs(2);
-/// A coordinator that works decides within milliseconds.
+/// A prepared transaction is reported at this age. A healthy coordinator decides within milliseconds.
 const PREPARED_AGE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Default)]
@@ -34,7 +34,7 @@ pub struct BackgroundHealth {
     /// Of the slowest change feed, and of the slowest incremental view.
     pub feed_lag: Duration,
     pub view_lag: Duration,
-    /// The owners of protections that work as they should, however old their history is.
+    /// The owners of protected timestamps that are healthy, however old the history that they protect.
     pub sound_owners: BTreeSet<String>,
     unclaimed: Unclaimed,
 }

@@ -3,7 +3,7 @@
 //! A key cannot contain its commit timestamp, which is not known when the row is written. So each gateway appends under its
 //! own prefix, `(node, epoch, sequence)`, and writers never conflict. Commits finish out of order, but each row names the
 //! gateway's oldest row that was still in flight when it was written. Every row before that one has a lower commit
-//! timestamp or is aborted, so a scan that finds the row has found all of them too, and the next scan can start behind them.
+//! timestamp or is aborted, so a scan that finds the row has found all of them too, and the next scan can start after them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub(crate) struct Entry {
 pub(crate) struct Cursor(BTreeMap<NodeId, Position>);
 
 impl Cursor {
-    /// The cursor behind the deleted rows, so that scans do not walk over their tombstones.
+    /// The cursor just past the deleted rows, so that scans do not walk over their tombstones.
     pub async fn after_trimmed(txn: &Transaction) -> TxnResult<Cursor> {
         let key = trimmed_key();
         let mut values = txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
@@ -57,7 +57,7 @@ impl Cursor {
         Ok(Cursor(trimmed.gateways.into_iter().map(position).collect()))
     }
 
-    /// The rows at or behind the cursor, in key order.
+    /// The rows at or after the cursor, in key order.
     pub async fn read(&self, txn: &Transaction) -> TxnResult<Vec<Entry>> {
         let pieces = try_join_all(self.spans().into_iter().map(|span| scan(txn, span))).await?;
         Ok(pieces.into_iter().flatten().collect())

@@ -12,7 +12,7 @@ pub(crate) struct Publisher(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// Of the node's next row; `None` before its first.
+    /// The position of the node's next row; `None` until it has reserved one.
     next: Option<Position>,
     /// The first sequence number of each commit in flight.
     in_flight: BTreeSet<u64>,

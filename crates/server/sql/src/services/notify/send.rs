@@ -35,7 +35,8 @@ pub(crate) async fn commit(
         return super::commit(server, txn).await;
     }
     if !server.is_version_active(V3).await {
-        // During an upgrade from release 904027d, notifications stay on their node, as they did in that release.
+        // During an upgrade from a release without the notification log, notifications are delivered only on their own
+        // node.
         super::commit(server, txn).await?;
         server.channels.deliver(database, Timestamp::MAX, notifications);
         return Ok(());

@@ -171,7 +171,7 @@ impl Server {
                 }
             }
             self.follow_prepared_locks().await?;
-            // A lock may have come and gone unnoticed.
+            // A lock may have been taken and released while this node was missing announcements.
             self.table_locks.count_end();
             self.table_locks.repair(lapses);
             Ok(())

@@ -40,7 +40,7 @@ impl Cursor {
         }
     }
 
-    /// True if `ahead` rows past its position is after the last row.
+    /// True if the position `ahead` rows further on is after the last row.
     pub(super) fn at_end(&self, ahead: u64) -> bool {
         self.seen.as_ref().map_or(self.is_past_end, |seen| self.position + ahead > seen.len() as u64)
     }
