@@ -91,7 +91,7 @@ pub(crate) fn evaluate_cast(
     Expr::Cast { arg, method, ty: to, explicit: true }.eval(&[], ctx)
 }
 
-/// Arguments are never NULL where the table says that the function is strict.
+/// A scalar function. Its arguments are never NULL if its table entry is strict.
 pub type ScalarFn = fn(&Call<'_>, &[&Datum]) -> SqlResult<Datum>;
 
 pub(crate) type Table = &'static [(&'static str, ScalarFn)];
@@ -121,7 +121,7 @@ pub(crate) fn wrong_count(name: &str, count: usize) -> SqlError {
     SqlError::new(sqlstate::INTERNAL_ERROR, format!("function {name} was given {count} arguments"))
 }
 
-/// An entry of a table: a name and a typed closure; the form with `call;` first also sees the [`Call`].
+/// Builds a table entry from a name and a typed closure. The form that begins with `call;` also receives the [`Call`].
 macro_rules! scalar {
     ($name:expr, || $body:expr) => {
         scalar!($name, |_call;| $body)

@@ -110,7 +110,7 @@ fn zero_step() -> SqlError {
     SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
-/// From `start` to `stop`; a step that would leave i64 ends the series.
+/// The integers from `start` to `stop`. A step that would overflow i64 ends the series.
 fn series(args: &[&Datum], value: fn(i64) -> Datum) -> SqlResult<Rows> {
     let (start, stop) = (integer(args[0])?, integer(args[1])?);
     let step = args.get(2).map_or(Ok(1), |step| integer(step))?;

@@ -310,7 +310,7 @@ pub(super) fn local(utc: i64, ctx: &EvalContext<'_>) -> SqlResult<i64> {
 
 fn local_date(utc: i64, ctx: &EvalContext<'_>) -> SqlResult<i32> {
     let date = timestamp_to_date(ctx.settings.time_zone.wall_clock(utc));
-    // Dates begin with the timestamps, and end long after them.
+    // The range of dates begins where that of timestamps does and ends much later, so only the lower bound is checked.
     if is_finite_timestamp(utc) && date < DATE_MIN { Err(date_out_of_range()) } else { Ok(date) }
 }
 

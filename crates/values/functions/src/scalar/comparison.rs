@@ -24,14 +24,15 @@ macro_rules! six {
     };
 }
 
-/// The six for values of one type that are compared as [`compare`] does.
+/// The six comparisons for values of one type, in the order of [`compare`].
 macro_rules! six_generic {
     ($prefix:literal, $gap:literal) => {
         six!($prefix, $gap, $gap, &Datum, &Datum, |a, b| compare(a, b, a.natural_type()))
     };
 }
 
-/// The six for strings under the collation of the call. `$seen` gives the part of a string that is compared.
+/// The six comparisons for strings under the collation of the call. `$seen` gives the part of a string that is
+/// compared.
 macro_rules! six_collated {
     ($prefix:literal, $gap:literal, $suffix:literal, $seen:path) => {
         &[
