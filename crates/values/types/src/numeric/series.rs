@@ -176,7 +176,7 @@ pub(super) fn sqrt(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResu
     if value.is_zero() {
         return Ok(Digits::zero(scale));
     }
-    // sqrt(v · 10000^2k, ctx)? = sqrt(v, ctx)? · 10000^k: bring the value near one, where a double holds it.
+    // sqrt(v · 10000^2k) = sqrt(v) · 10000^k, so scale the value to near one, where a double can hold it.
     let shift = value.weight.div_euclid(2);
     let near = Digits { weight: value.weight - 2 * shift, ..value.clone() };
     let working = (scale + 4 * shift).max(0) + GUARD;
@@ -204,7 +204,7 @@ pub(super) fn sqrt(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResu
     })
 }
 
-/// Taylor's series of a reduced argument, squared back.
+/// Sums the Taylor series of a reduced argument, and squares the result to undo the reduction.
 fn exp(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let approximate = value.to_f64();
     if approximate.abs() >= RESULT_SCALE_MAX * 3.0 {
@@ -268,7 +268,7 @@ fn ln(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
 fn ln_decimal_weight(value: &Digits) -> i32 {
     let (low, high) = (Digits::from_scaled(9, 1), Digits::from_scaled(11, 1));
     if value.cmp_value(&low) != Ordering::Less && value.cmp_value(&high) != Ordering::Greater {
-        // ln(1 + x, ctx)? is about x.
+        // ln(1 + x) is about x.
         let x = value.sub(&one());
         return x.digits.first().map_or(0, |first| x.weight * 4 + f64::from(*first).log10() as i32);
     }
@@ -304,7 +304,7 @@ fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> SqlResult<D
     let weight = (estimate * LOG10_E) as i32;
     let scale = result_scale(weight, base.scale.max(exponent.scale));
     let working = ((scale + weight).max(0) - ln_weight + GUARD).max(0);
-    // The logarithm is multiplied by the exponent: it needs as many digits more.
+    // The logarithm is multiplied by the exponent, so it needs as many more digits as the exponent has.
     let exponent_digits = (exponent.weight + 1).max(0) * 4;
     let logarithm = mul(&ln(&base, working + exponent_digits, ctx)?, exponent, working, ctx)?;
     let result = exp(&logarithm, scale, ctx)?;

@@ -11,7 +11,7 @@ use crate::modules::geometry::real::TOLERANCE;
 const SLACK: f64 = 4.0 * TOLERANCE;
 const RELATIVE_SLACK: f64 = 1e-12;
 
-/// How the box of an indexed value lies to that of an operand.
+/// The position of an indexed value's box relative to that of an operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     Overlaps,
