@@ -109,10 +109,11 @@ fn to_timestamp(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_
         Datum::Int8(number) => u64::try_from(*number).ok().map(Timestamp),
         Datum::Numeric(number) => number.to_string().parse().ok().map(Timestamp),
         _ => match point_in_time(&value, ty, now, eval)? {
-            // The infinities are rejected too, as out of range.
-            Some(micros) => u64::try_from(to_unix_ms(micros))
-                .ok()
-                .map(|ms| if ms > now.unix_ms() { Timestamp::MAX } else { Timestamp::new(ms, 0) }),
+            Some(micros) => match u64::try_from(to_unix_ms(micros)) {
+                Ok(ms) if ms > now.unix_ms() => Some(Timestamp::MAX),
+                Ok(ms) => Some(Timestamp::new(ms, 0)),
+                Err(_) => return Err(invalid("cannot specify timestamp before 1970".to_owned())),
+            },
             None => as_text(&value).and_then(|text| text.trim().parse().ok()).map(Timestamp),
         },
     };
@@ -184,7 +185,9 @@ mod tests {
         for future in ["10s", "2027-01-01", "infinity", "18446744073709551615"] {
             assert_eq!(parsed(future), Err("AS OF SYSTEM TIME: cannot specify timestamp in the future".into()));
         }
-        assert!(parsed("1960-01-01").is_err(), "timestamps begin with 1970");
+        for ancient in ["1960-01-01", "-100 years", "-infinity"] {
+            assert_eq!(parsed(ancient), Err("AS OF SYSTEM TIME: cannot specify timestamp before 1970".into()));
+        }
         assert!(parsed("yesteryear").unwrap_err().contains("neither timestamp, decimal, nor interval"));
         assert!(parsed("0").unwrap_err().contains("zero"));
     }
