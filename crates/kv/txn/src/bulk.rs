@@ -30,7 +30,7 @@ impl Transaction {
         writes: impl Iterator<Item = (&'w [u8], PackedWrite<'w>)>,
     ) -> TxnResult<()> {
         let core = self.core();
-        if core.read_only {
+        if core.modes.is_read_only() {
             return Err(TxnError::ReadOnly);
         }
         let state = &mut *core.state.lock();

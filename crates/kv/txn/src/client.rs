@@ -16,7 +16,7 @@ use crate::lease::Lease;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
-use crate::options::{Isolation, TxnOptions};
+use crate::options::{Isolation, Modes, TxnOptions};
 use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::readers::ReadProtection;
 use crate::route::{Directory, Router, Sent};
@@ -153,8 +153,7 @@ impl TxnClient {
         let core = Core {
             client: self.shared.clone(),
             id,
-            isolation: options.isolation,
-            read_only: options.read_only || options.as_of.is_some(),
+            modes: Modes::new(options.isolation, options.read_only || options.as_of.is_some()),
             historic: options.as_of.is_some(),
             settled,
             reads_for: options.reads_for,

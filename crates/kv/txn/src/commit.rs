@@ -314,7 +314,7 @@ impl<'a> Commit<'a> {
         self.core.confirm_lease().await?;
         self.timestamp = fresh;
         self.is_behind = true;
-        let may_write_over = match self.core.isolation {
+        let may_write_over = match self.core.modes.isolation() {
             // If the overwritten key was read, the refresh fails.
             Isolation::Serializable => true,
             // A blind write may overwrite any version, and locked keys are validated.
@@ -330,7 +330,7 @@ impl<'a> Commit<'a> {
     /// Refreshes the reads to the current commit timestamp.
     async fn catch_up(&mut self) -> TxnResult<()> {
         self.refresh(self.timestamp.at).await?;
-        if self.core.isolation == Isolation::Serializable {
+        if self.core.modes.isolation() == Isolation::Serializable {
             self.core.state.lock().timestamp = self.timestamp;
         }
         self.is_behind = false;
@@ -345,7 +345,7 @@ impl<'a> Commit<'a> {
             _ => metrics.retries_newer_version.inc(),
         };
         let KvError::WriteTooOld { key, by, .. } = refused else { return Ok(()) };
-        match self.core.isolation {
+        match self.core.modes.isolation() {
             Isolation::Serializable => Ok(()),
             Isolation::ReadCommitted if !self.core.state.lock().locks.holds(key) => Ok(()),
             Isolation::ReadCommitted => Err(KvError::LockLost { key: key.clone(), by: *by }.into()),
@@ -358,7 +358,7 @@ impl<'a> Commit<'a> {
     /// The mutations from `from` on that fit into one request, and the key to resume at.
     fn batch(&self, from: &Key) -> TxnResult<(Vec<Mutation>, Option<Key>)> {
         let state = self.core.state.lock();
-        let is_repeatable_read = self.core.isolation == Isolation::RepeatableRead;
+        let is_repeatable_read = self.core.modes.isolation() == Isolation::RepeatableRead;
         let changes_key = self.version_key.as_ref().map(|_| keyspace::catalog_changes_key());
         let mutation = |key: Key, write: Write| {
             let is_version = self.version_key.as_ref() == Some(&key);
@@ -375,7 +375,7 @@ impl<'a> Commit<'a> {
                 None => seen.map(|seen| if is_repeatable_read { seen.min(self.snapshot) } else { seen }),
             };
             // The row's version and the refresh check all that such a lock has protected (rule 19).
-            let may_reacquire = self.core.isolation == Isolation::Serializable
+            let may_reacquire = self.core.modes.isolation() == Isolation::Serializable
                 && value.is_some()
                 && !write.changes_key
                 && !write.must_be_absent

@@ -24,7 +24,7 @@ impl Transaction {
     pub fn delegate_reads<'s>(&self, snapshot: Snapshot, spans: impl Iterator<Item = &'s Span>) -> DelegatedRead {
         let core = self.core();
         let state = &mut *core.state.lock();
-        if core.isolation == Isolation::Serializable && !core.read_only {
+        if core.modes.isolation() == Isolation::Serializable && !core.modes.is_read_only() {
             for span in spans {
                 state.copies.note_read(&span.start);
                 state.reads.add_span(span.clone());

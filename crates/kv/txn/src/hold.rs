@@ -128,7 +128,7 @@ impl LockHandle {
         let state = core.state.lock();
         (state.phase != Phase::Over).then(|| TxnSummary {
             id: core.id,
-            isolation: core.isolation,
+            isolation: core.modes.isolation(),
             locks: state.locks.list_within(listed),
             lock_count: state.locks.len(),
             buffered_bytes: state.buffer.bytes(),

@@ -37,7 +37,7 @@ impl Core {
     }
 
     fn check_isolation(&self, state: &State) {
-        let is = |level: Isolation| self.isolation == level;
+        let is = |level: Isolation| self.modes.isolation() == level;
         assert!(
             is(Isolation::ReadCommitted) || state.nested_timestamp == Timestamp::ZERO,
             "statements share a timestamp"

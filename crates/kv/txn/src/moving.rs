@@ -79,7 +79,7 @@ impl Core {
             Some(issued) => issued,
             None => self.client.fresh().await?,
         };
-        let is_serializable = self.isolation == Isolation::Serializable;
+        let is_serializable = self.modes.isolation() == Isolation::Serializable;
         if is_serializable || has_writes {
             self.check_schema(timestamp).await?;
         }
@@ -93,7 +93,7 @@ impl Core {
     /// Moves to a fresh timestamp under running statements. They are not planned again, so their schema must be unchanged.
     pub async fn move_within_statement(&self) -> TxnResult<()> {
         let timestamp = self.fresh_timestamp().await?;
-        if self.isolation == Isolation::Serializable {
+        if self.modes.isolation() == Isolation::Serializable {
             self.refresh(timestamp.at).await?;
         }
         let mut state = self.state.lock();
@@ -102,7 +102,7 @@ impl Core {
                 what: "The catalog was changed by a concurrent transaction.".to_owned(),
             });
         }
-        match self.isolation {
+        match self.modes.isolation() {
             Isolation::ReadCommitted => state.move_keeping_catalogs(timestamp),
             Isolation::RepeatableRead | Isolation::Serializable => state.move_to(timestamp),
         }
@@ -149,7 +149,7 @@ impl Core {
         let (reads, pins) = {
             let state = self.state.lock();
             let from = state.timestamp.at;
-            match self.isolation {
+            match self.modes.isolation() {
                 Isolation::Serializable if state.reads.is_empty() => (None, Vec::new()),
                 // The read set includes the pinned spans.
                 Isolation::Serializable => (Some((state.reads.spans(), from)), Vec::new()),

@@ -1,5 +1,6 @@
 //! The isolation level and the other options with which a transaction begins.
 
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
 use env::FastPaths;
@@ -35,5 +36,33 @@ impl Default for TxnOptions {
             lock_timeout: None,
             fast_paths: FastPaths::ALWAYS_ON,
         }
+    }
+}
+
+/// The options that can change until the transaction's first read or write.
+pub(crate) struct Modes {
+    isolation: AtomicU8,
+    is_read_only: AtomicBool,
+}
+
+impl Modes {
+    pub fn new(isolation: Isolation, is_read_only: bool) -> Modes {
+        Modes { isolation: AtomicU8::new(isolation as u8), is_read_only: AtomicBool::new(is_read_only) }
+    }
+
+    pub fn set(&self, isolation: Isolation, is_read_only: bool) {
+        self.isolation.store(isolation as u8, Relaxed);
+        self.is_read_only.store(is_read_only, Relaxed);
+    }
+
+    #[inline]
+    pub fn isolation(&self) -> Isolation {
+        const LEVELS: [Isolation; 3] = [Isolation::ReadCommitted, Isolation::RepeatableRead, Isolation::Serializable];
+        LEVELS[usize::from(self.isolation.load(Relaxed))]
+    }
+
+    #[inline]
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only.load(Relaxed)
     }
 }

@@ -47,7 +47,7 @@ impl Core {
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             let lock = self.with_lock_timeout(lock)?;
-            let is_check = untracked && !self.read_only;
+            let is_check = untracked && !self.modes.is_read_only();
             let mut values = vec![None; keys.len()];
             let (mut at, own, ask) = self.read_buffer(keys, lock.is_some(), snapshot)?;
             // A lock that finds no newer version is as good as a read at a fresh timestamp.
@@ -92,7 +92,7 @@ impl Core {
                 }
                 break;
             }
-            if self.isolation == Isolation::Serializable && !untracked && !self.read_only {
+            if self.modes.isolation() == Isolation::Serializable && !untracked && !self.modes.is_read_only() {
                 let mut state = self.state.lock();
                 let skips = lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked);
                 // `own` is in the order of positions.
@@ -383,7 +383,7 @@ impl Core {
     /// Applies the transaction's lock timeout if the statement sets none.
     pub(crate) fn with_lock_timeout(&self, lock: Option<LockSpec>) -> TxnResult<Option<LockSpec>> {
         let Some(mut lock) = lock else { return Ok(None) };
-        if self.read_only {
+        if self.modes.is_read_only() {
             return Err(TxnError::ReadOnly);
         }
         if lock.wait == (LockWait::Block { timeout: None }) {

@@ -212,10 +212,10 @@ impl Scan {
     }
 
     fn is_tracked(&self) -> bool {
-        self.core.isolation == Isolation::Serializable
+        self.core.modes.isolation() == Isolation::Serializable
             && self.enters_read_set
             && !self.spec.untracked
-            && !self.core.read_only
+            && !self.core.modes.is_read_only()
     }
 
     // ---- requests to ranges ----
@@ -339,7 +339,7 @@ impl Scan {
     }
 
     fn is_check(&self) -> bool {
-        self.spec.untracked && !self.core.read_only
+        self.spec.untracked && !self.core.modes.is_read_only()
     }
 
     fn note_locks(

@@ -28,7 +28,11 @@ impl Transaction {
     /// A fresh timestamp for a constraint check whose reads must agree. The transaction commits above it. It is `None` in a
     /// read-only transaction, which checks at its snapshot.
     pub async fn timestamp_for_check(&self) -> TxnResult<Option<Timestamp>> {
-        if self.core().read_only { Ok(None) } else { self.core().fresh_timestamp_for_check().await.map(Some) }
+        if self.core().modes.is_read_only() {
+            Ok(None)
+        } else {
+            self.core().fresh_timestamp_for_check().await.map(Some)
+        }
     }
 
     /// Like [`Transaction::get_latest`] without a lock, at a [`Transaction::timestamp_for_check`].

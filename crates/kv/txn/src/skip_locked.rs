@@ -122,7 +122,7 @@ impl Core {
     }
 
     fn begin_locking(&self, span: &Span) -> TxnResult<()> {
-        if self.read_only {
+        if self.modes.is_read_only() {
             return Err(TxnError::ReadOnly);
         }
         self.ask_for_locks_in(span.clone())?;
@@ -145,7 +145,7 @@ impl Core {
             if !state.locks.grant(&row.key, mode, at, state.command, reply.lock_table) {
                 return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
             }
-            if self.isolation == Isolation::Serializable {
+            if self.modes.isolation() == Isolation::Serializable {
                 state.reads.add_key(&row.key);
             }
         }

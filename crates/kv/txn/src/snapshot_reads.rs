@@ -18,7 +18,7 @@ impl Transaction {
     pub fn snapshot_reads(&self) -> SnapshotReads<'_> {
         let core = &**self.core();
         let state = &mut *core.state.lock();
-        if core.isolation != Isolation::Serializable || state.reads.is_provisional() || state.copies.is_full() {
+        if core.modes.isolation() != Isolation::Serializable || state.reads.is_provisional() || state.copies.is_full() {
             return SnapshotReads(None);
         }
         state.reads.begin_provisional();

@@ -14,6 +14,7 @@ use crate::copies::Copies;
 use crate::inserts::Inserts;
 use crate::load_control::Slot;
 use crate::lock_set::LockSet;
+use crate::options::Modes;
 use crate::owned::Owned;
 use crate::read_counts::ReadCounts;
 use crate::read_set::ReadSet;
@@ -25,8 +26,7 @@ use crate::{CatalogTimestamp, CommandId, Isolation, SchemaGuard, Snapshot, TxnRe
 pub(crate) struct Core {
     pub client: Arc<Client>,
     pub id: TxnId,
-    pub isolation: Isolation,
-    pub read_only: bool,
+    pub modes: Modes,
     /// True for reads AS OF SYSTEM TIME, which belong to no transaction at the leaders (rule 17).
     pub historic: bool,
     /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
@@ -250,7 +250,7 @@ impl State {
 impl Core {
     /// The timestamp at which a read with `snapshot` is sent.
     pub fn read_timestamp(&self, state: &State, snapshot: Snapshot) -> Timestamp {
-        match self.isolation {
+        match self.modes.isolation() {
             // The whole read set is refreshed from one timestamp.
             Isolation::Serializable => state.timestamp.at,
             Isolation::ReadCommitted | Isolation::RepeatableRead => snapshot.timestamp,
@@ -258,11 +258,11 @@ impl Core {
     }
 
     pub fn keeps_snapshot(&self) -> bool {
-        let is_fixed = match self.isolation {
+        let is_fixed = match self.modes.isolation() {
             Isolation::ReadCommitted => false,
             Isolation::RepeatableRead => true,
             // A read-only transaction has no read set, so it cannot be refreshed.
-            Isolation::Serializable => self.read_only,
+            Isolation::Serializable => self.modes.is_read_only(),
         };
         let state = self.state.lock();
         (is_fixed || state.has_adopted) && state.reads_now.is_none()

@@ -73,7 +73,7 @@ impl Transaction {
     /// True if the transaction may write, and has buffered writes or holds locks.
     pub fn is_writer(&self) -> bool {
         let state = self.core.state.lock();
-        !self.core.read_only && (!state.buffer.is_empty() || !state.locks.is_empty())
+        !self.core.modes.is_read_only() && (!state.buffer.is_empty() || !state.locks.is_empty())
     }
 
     /// Imports the snapshot of another open transaction, before the first read. Versions committed since then conflict
@@ -102,7 +102,7 @@ impl Transaction {
     }
 
     pub fn isolation(&self) -> Isolation {
-        self.core.isolation
+        self.core.modes.isolation()
     }
 
     #[inline]
@@ -112,6 +112,14 @@ impl Transaction {
 
     pub fn set_schema_guard(&self, guard: Arc<dyn SchemaGuard>) {
         self.core.state.lock().guard = Some(guard);
+    }
+
+    /// Changes the options of a transaction that has at most [held](Transaction::hold) locks so far.
+    pub fn set_modes(&self, isolation: Isolation, read_only: bool) {
+        let state = self.core.state.lock();
+        assert!(state.reads.is_empty() && state.buffer.is_empty(), "the modes are set before any read or write");
+        self.core.modes.set(isolation, read_only || self.core.historic);
+        self.core.check_invariants(&state);
     }
 
     pub fn set_lock_timeout(&self, timeout: Option<Duration>) {
@@ -126,7 +134,7 @@ impl Transaction {
             state.set_restart_point();
             state.statements_begun += 1;
             self.core.check_invariants(&state);
-            self.core.isolation == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
+            self.core.modes.isolation() == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
         };
         if moves { self.core.move_statement().await } else { Ok(()) }
     }
@@ -174,7 +182,7 @@ impl Transaction {
     /// Lets a schema change under REPEATABLE READ read, lock and overwrite the latest data, until the guard is dropped.
     /// The transaction then returns to its snapshot if it `has_read`, and otherwise keeps the new timestamp.
     pub async fn read_now(&self, has_read: bool) -> TxnResult<ReadsNow> {
-        assert!(self.core.isolation == Isolation::RepeatableRead, "other levels have no snapshot to suspend");
+        assert!(self.core.modes.isolation() == Isolation::RepeatableRead, "other levels have no snapshot to suspend");
         let reads_now = {
             let mut state = self.core.state.lock();
             assert!(state.reads_now.is_none(), "the snapshot is suspended only once at a time");
@@ -222,7 +230,7 @@ impl Transaction {
     /// The outer statement's snapshot, scans and restart point do not change.
     pub async fn nested_snapshot(&self) -> TxnResult<RegisteredSnapshot> {
         let core = &self.core;
-        let fresh = match core.isolation {
+        let fresh = match core.modes.isolation() {
             Isolation::ReadCommitted if !core.historic => Some(core.client.fresh().await?),
             _ => None,
         };
@@ -354,7 +362,7 @@ impl Transaction {
         // The only other writers of an owned span are the transactions that write it ahead for this commit.
         if !state.owned.contains_span(&span) {
             state.reads.keep_provisional();
-            if self.core.isolation == Isolation::Serializable {
+            if self.core.modes.isolation() == Isolation::Serializable {
                 state.reads.add_span(span.clone());
             }
             state.pins.push((state.command, state.timestamp.at, span));
@@ -396,7 +404,7 @@ impl Transaction {
     }
 
     fn buffer(&self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
-        if self.core.read_only {
+        if self.core.modes.is_read_only() {
             return Err(TxnError::ReadOnly);
         }
         let state = &mut *self.core.state.lock();
@@ -509,7 +517,7 @@ impl Transaction {
     /// Under SERIALIZABLE, fails with `Serialization` if the read set has changed by now. Call it before reporting a
     /// constraint violation, which may contradict what the transaction has read.
     pub async fn check_reads(&self) -> TxnResult<()> {
-        if self.core.isolation != Isolation::Serializable {
+        if self.core.modes.isolation() != Isolation::Serializable {
             return Ok(());
         }
         let now = self.core.client.fresh().await?;
@@ -534,7 +542,7 @@ impl Transaction {
 
     /// True if a constraint check may have seen versions that later statements will not see.
     pub fn has_checked_above_snapshot(&self) -> bool {
-        self.core.isolation != Isolation::ReadCommitted && {
+        self.core.modes.isolation() != Isolation::ReadCommitted && {
             let state = self.core.state.lock();
             state.commit_floor > state.timestamp.at
         }

@@ -26,8 +26,8 @@ const SHARED_MAX: usize = 32;
 /// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
     cache: Arc<CatalogCache>,
-    /// The weakest use that is checked when the commit timestamp moves.
-    from: TableUse,
+    /// Whether a table that was only read is checked when the commit timestamp moves.
+    checks_reads: AtomicBool,
     /// The uses of each version of a table.
     used: Mutex<BTreeMap<Oid, SmallVec<[Used; 1]>>>,
     /// More uses: the [shared lists](TableUses::shared) of plans, each with the catalog under which it was first used.
@@ -84,9 +84,14 @@ pub struct TableModes {
 
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
-        let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
-        let (used, shared, defined, locks, has_temporary) = Default::default();
-        Arc::new(UsedTables { cache, from, used, shared, defined, locks, has_temporary })
+        let (checks_reads, used, shared, defined, locks, has_temporary) = Default::default();
+        let tables = UsedTables { cache, checks_reads, used, shared, defined, locks, has_temporary };
+        tables.set_isolation(isolation);
+        Arc::new(tables)
+    }
+
+    pub fn set_isolation(&self, isolation: Isolation) {
+        self.checks_reads.store(isolation == Isolation::Serializable, Ordering::Relaxed);
     }
 
     /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
@@ -198,7 +203,8 @@ impl UsedTables {
             let mut row_types = types.filter(|(kind, oid)| *kind == DescriptorKind::Relation && !is_own(*oid));
             row_types.find_map(|id| changed_definition(then, now, id))
         };
-        self.all_used().iter().filter(|it| it.how >= self.from && !is_own(it.table.oid)).find_map(changed)
+        let from = if self.checks_reads.load(Ordering::Relaxed) { TableUse::Read } else { TableUse::Lock };
+        self.all_used().iter().filter(|it| it.how >= from && !is_own(it.table.oid)).find_map(changed)
     }
 
     // ---- table locks ----

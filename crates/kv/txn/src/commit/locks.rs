@@ -52,7 +52,7 @@ impl Commit<'_> {
         let (mut locks, mut page) = (state.locks.counting(start).peekable(), LockPage::default());
         let Some(first) = locks.peek() else { return Ok(page) };
         let is_covered_by_write = |lock: &LockedKey| {
-            let is_older = self.core.isolation == Isolation::ReadCommitted && lock.seen < self.snapshot;
+            let is_older = self.core.modes.isolation() == Isolation::ReadCommitted && lock.seen < self.snapshot;
             kept_mode != Some(lock.mode) && (lock.lock_table != LockTableId::NONE || !is_older)
         };
         if state.locks.len() >= MERGED_LOCKS_MIN {

@@ -383,7 +383,7 @@ impl Commit<'_> {
         let mut gives_way_at = None;
         loop {
             let sent = client.router.send(&route, &mut backoff, request).await;
-            let asks_again = self.core.isolation == Isolation::ReadCommitted
+            let asks_again = self.core.modes.isolation() == Isolation::ReadCommitted
                 && matches!(sent, Err(KvError::GaveWay { .. }))
                 && client.env.now() < *gives_way_at.get_or_insert(client.env.now() + GIVE_WAY_AFTER);
             if !asks_again {

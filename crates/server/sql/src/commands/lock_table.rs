@@ -25,7 +25,9 @@ pub async fn run(
     if !locks::is_weak(mode) && cx.session().block_is(|block| block.modes.system_time.is_some()) {
         return Err(read_only_error("LOCK TABLE"));
     }
+    let has_only_locked = !cx.is_nested() && !cx.session().block_is(|block| block.has_fixed_modes());
     let mut snapshot = snapshot::begin_statement(cx).await?;
+    cx.session().block(|block| block.has_only_locked = has_only_locked);
     for (name, only) in names {
         // Under a later catalog the name may denote other tables, which are then locked too.
         let mut locked = BTreeSet::new();

@@ -32,8 +32,10 @@ pub struct Block {
     pub explicit: bool,
     pub failed: bool,
     pub modes: Modes,
-    /// The transaction has fetched a timestamp, so its isolation level is fixed.
+    /// The transaction has fetched a timestamp.
     pub has_begun: bool,
+    /// Its only statements are LOCK TABLE, which fixes neither its modes nor its snapshot.
+    pub has_only_locked: bool,
     /// A procedure's COMMIT or ROLLBACK has begun the transaction, and nothing has used it. It can still be replaced.
     pub is_unused: bool,
     /// A statement has read at that timestamp. LOCK TABLE does not, so the snapshot can still move after it has waited.
@@ -146,6 +148,7 @@ impl Block {
             failed: false,
             modes,
             has_begun: false,
+            has_only_locked: false,
             is_unused: false,
             has_queried: false,
             ends_seen: 0,
@@ -198,7 +201,7 @@ impl Block {
     }
 
     pub(super) fn take_open(&mut self) -> Option<Open> {
-        self.has_queried = false;
+        (self.has_queried, self.has_only_locked) = (false, false);
         self.deferred.forget();
         self.large_objects = OpenObjects::default();
         self.open.take()
@@ -233,14 +236,23 @@ impl Block {
             self.check_mode(*mode)?;
         }
         self.modes.apply(modes);
+        if let Some(open) = self.open.as_ref().filter(|_| self.has_only_locked) {
+            open.txn.set_modes(self.modes.level(), self.never_writes());
+            open.used.set_isolation(self.modes.level());
+        }
         Ok(())
     }
 
+    /// True after any statement that has used the transaction, except LOCK TABLE.
+    pub fn has_fixed_modes(&self) -> bool {
+        self.has_begun && !self.has_only_locked
+    }
+
     fn check_mode(&self, mode: TransactionMode) -> SqlResult<()> {
-        let (has_begun, is_nested) = (self.has_begun, self.has_savepoints());
+        let (is_fixed, is_nested) = (self.has_fixed_modes(), self.has_savepoints());
         let refusal = match mode {
             TransactionMode::Isolation(level) if level == self.modes.isolation => return Ok(()),
-            TransactionMode::Isolation(_) if has_begun => {
+            TransactionMode::Isolation(_) if is_fixed => {
                 "SET TRANSACTION ISOLATION LEVEL must be called before any query"
             }
             TransactionMode::Isolation(_) if is_nested => {
@@ -249,7 +261,7 @@ impl Block {
             TransactionMode::ReadOnly(false) if self.modes.read_only && is_nested => {
                 "cannot set transaction read-write mode inside a read-only transaction"
             }
-            TransactionMode::ReadOnly(false) if self.modes.read_only && has_begun => {
+            TransactionMode::ReadOnly(false) if self.modes.read_only && is_fixed => {
                 "transaction read-write mode must be set before any query"
             }
             TransactionMode::ReadOnly(false) if self.modes.system_time.is_some() => {
@@ -258,7 +270,7 @@ impl Block {
             TransactionMode::Deferrable(_) if is_nested => {
                 "SET TRANSACTION [NOT] DEFERRABLE cannot be called within a subtransaction"
             }
-            TransactionMode::Deferrable(_) if has_begun => {
+            TransactionMode::Deferrable(_) if is_fixed => {
                 "SET TRANSACTION [NOT] DEFERRABLE must be called before any query"
             }
             _ => return Ok(()),

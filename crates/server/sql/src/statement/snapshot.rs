@@ -39,6 +39,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
         }
         std::mem::take(&mut state.retries.is_restarted)
     };
+    let follows_locks = session.block_is(|block| block.has_only_locked);
     let open = open_transaction(cx).await?;
     if !is_outermost {
         let reads = cx.guard(open.txn.nested_snapshot()).await?.get();
@@ -55,6 +56,9 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
             transaction::materialize_portals(cx).await?;
         }
         cx.guard(open.txn.begin_statement()).await?;
+        if follows_locks && !open.txn.is_historic() && !open.txn.is_fresh(open.txn.snapshot()) {
+            Box::pin(cx.guard(open.txn.renew())).await?;
+        }
     }
     let catalog = privileges::make_current(cx, &open, catalog_of(cx, &open).await?).await?;
     Ok(StatementSnapshot { reads: open.txn.snapshot(), open, catalog })
@@ -72,7 +76,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let (options, is_explicit, mut prefetched, mut beginning, stale) = {
         let state = &mut *cx.session.transaction();
         let block = state.block.as_mut().expect("a transaction is part of a block");
-        block.is_unused = false;
+        (block.is_unused, block.has_only_locked) = (false, false);
         if let Some(open) = block.open() {
             open.txn.set_lock_timeout(lock_timeout);
             return Ok(open.clone());
