@@ -35,17 +35,10 @@ impl Context {
         }
     }
 
-    /// Makes a synchronous call of `function`, and then runs the checks that it has postponed.
-    pub(crate) async fn call_builtin<T>(
-        &self,
-        function: FunctionId,
-        call: impl FnOnce() -> SqlResult<T>,
-    ) -> SqlResult<T> {
-        if !PostponedChecks::arise_in(function) {
-            return call();
-        }
+    /// Runs `input`, and then the checks that it has postponed.
+    pub(crate) async fn with_checks<T>(&self, input: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
         let mut checks = PostponedChecks::default();
-        let result = checks.collect(call)?;
+        let result = checks.collect(input)?;
         self.run_postponed(checks).await?;
         Ok(result)
     }

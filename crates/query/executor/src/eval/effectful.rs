@@ -10,17 +10,16 @@ use types::{ArrayValue, Datum, FunctionId, SqlType};
 
 use crate::{Context, row_bytes};
 
-/// True if the expression calls a routine, or a built-in function that may wait.
+/// True if the expression may call a routine, or calls a built-in function that may wait.
 pub fn may_wait(expr: &Expr) -> bool {
     match expr {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => false,
         _ => expr.any(&mut |part| match part {
             // Only this evaluator charges the results for an array's elements to the statement.
             Expr::Routine { .. } | Expr::Let { each_element: true, .. } => true,
+            _ if PostponedChecks::arise_at(part) => true,
             Expr::Call { function, args, .. } => {
-                function_may_wait(*function)
-                    || PostponedChecks::arise_in(*function)
-                    || may_describe_large_object(*function, args)
+                function_may_wait(*function) || may_describe_large_object(*function, args)
             }
             Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
             _ => false,
@@ -78,8 +77,7 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                     return call.await;
                 }
                 let args = args.iter().enumerate().map(|(index, arg)| Expr::Column { index, ty: arg.ty() }).collect();
-                let call = Expr::Call { function: *function, args, ty: *ty };
-                ctx.call_builtin(*function, || call.eval(&values, &ctx.eval())).await
+                apply(ctx, &Expr::Call { function: *function, args, ty: *ty }, &values).await
             }
             Expr::And(args) => connective(ctx, args, row, false).await,
             Expr::Or(args) => connective(ctx, args, row, true).await,
@@ -174,5 +172,11 @@ async fn with_all_operands(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResu
         *child = Expr::Column { index, ty: child.ty() };
         index += 1;
     });
-    over_values.eval(&values, &ctx.eval())
+    apply(ctx, &over_values, &values).await
+}
+
+/// Evaluates a node whose operands are the columns of `values`.
+async fn apply(ctx: &Context, node: &Expr, values: &[Datum]) -> SqlResult<Datum> {
+    let evaluate = || node.eval(values, &ctx.eval());
+    if PostponedChecks::arise_at(node) { ctx.with_checks(evaluate).await } else { evaluate() }
 }

@@ -2,7 +2,7 @@
 //!
 //! The calls advance in lockstep. One that has ended yields NULLs until all have ended.
 
-use functions::{Call, Expr, set_returning};
+use functions::{Call, Expr, PostponedChecks, set_returning};
 use planner::plan::{Callee, SetCall};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, FunctionId, Row, SqlType};
@@ -74,7 +74,7 @@ impl Running {
 
 async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_returning::Rows> {
     let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
-    let result = call.columns.first().copied().unwrap_or(SqlType::RECORD);
+    let result = call.result();
     let host = &ctx.shared.host;
     if let Callee::Builtin(function) = &call.function
         && let Some(running) = host.call_table_function(ctx, *function, &args, result)
@@ -94,7 +94,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
         Callee::Builtin(function) if set_returning::is_native(*function) => {
             let args: Vec<&Datum> = args.iter().collect();
             let call = || set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args);
-            return ctx.call_builtin(*function, call).await;
+            return if PostponedChecks::arise_in(*function, result) { ctx.with_checks(call).await } else { call() };
         }
         Callee::Builtin(function) => match host.call_blocking(ctx, *function, &args) {
             Some(running) => rows_of_array(running.await?),

@@ -279,6 +279,13 @@ pub struct SetCall {
     pub columns: Vec<SqlType>,
 }
 
+impl SetCall {
+    /// The result type that the function is given.
+    pub fn result(&self) -> SqlType {
+        self.columns.first().copied().unwrap_or(SqlType::RECORD)
+    }
+}
+
 #[derive(Clone, Debug)]
 pub enum SetExpr {
     Scalar(Expr),

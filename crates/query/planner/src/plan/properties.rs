@@ -64,7 +64,7 @@ impl Plan {
             node.any_expr(Expr::calls_routine)
                 || node.set_calls().any(|call| match call.function {
                     Callee::Routine(_) => true,
-                    Callee::Builtin(function) => functions::PostponedChecks::arise_in(function),
+                    Callee::Builtin(function) => functions::PostponedChecks::arise_in(function, call.result()),
                 })
                 || node.aggregates().any(|call| call.user.is_some())
         })

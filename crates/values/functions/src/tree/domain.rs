@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, DomainConstraints, EvalContext, FunctionId, Oid, SqlType};
+use types::{CastMethod, Datum, DomainConstraints, EvalContext, FunctionId, Oid, SqlType};
 
 use super::Expr;
 
@@ -76,9 +76,8 @@ impl Domain {
     /// Such a domain is not postponed itself, because only [`nested`] limits its recursion.
     fn may_postpone_others(&self) -> bool {
         let mut postpones = |node: &Expr| match node {
-            Expr::Call { function, .. } => PostponedChecks::arise_in(*function),
             Expr::CheckDomain { domain, .. } => domain.may_postpone_others(),
-            _ => false,
+            _ => PostponedChecks::arise_at(node),
         };
         self.checks.iter().any(|check| check.condition.any(&mut postpones))
     }
@@ -106,31 +105,57 @@ impl Domain {
 
 /// Values of domains whose checks call a routine, and have not run yet.
 ///
-/// The input of a row checks the domains of its fields, but cannot wait for a routine. A caller that can wait collects those
-/// checks, and runs them before it uses the row. For any other caller the input fails.
+/// The input of a row or a range checks the domains of its parts, but cannot wait for a routine. A caller that can wait collects
+/// those checks, and runs them before it uses the value. For any other caller the input fails.
 #[derive(Default)]
 pub struct PostponedChecks(pub Vec<(Domain, Vec<Datum>)>);
 
 impl PostponedChecks {
-    /// Whether this is `json[b]_populate_record[set]` or hstore's `populate_record`, whose checks the executor collects.
-    pub fn arise_in(function: FunctionId) -> bool {
-        matches!(function.0, 3209 | 3475 | 3960 | 3961 | 9126)
+    /// Whether the node itself may read a row or a range from text, so that the executor has to collect its checks.
+    pub fn arise_at(node: &Expr) -> bool {
+        match node {
+            Expr::Call { function, ty, .. } => PostponedChecks::arise_in(*function, *ty),
+            Expr::Cast { method: CastMethod::InOut | CastMethod::Array, ty, .. } => may_contain_domain(*ty),
+            _ => false,
+        }
+    }
+
+    /// The same for a call of a built-in function.
+    pub fn arise_in(function: FunctionId, result: SqlType) -> bool {
+        match function.0 {
+            // `json[b]_populate_record[set]`, and hstore's `populate_record`.
+            3209 | 3475 | 3960 | 3961 | 9126 => true,
+            // `json[b]_to_record[set]`.
+            3204 | 3205 | 3490 | 3491 => may_contain_domain(result),
+            _ => false,
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Runs `input`, and adds the checks that it postpones. `input` must not catch violations.
     pub fn collect<T>(&mut self, input: impl FnOnce() -> T) -> T {
         /// Ends the collection, also after a panic.
-        struct Collecting<'a>(&'a mut PostponedChecks);
+        struct Collecting<'a> {
+            checks: &'a mut PostponedChecks,
+            outer: Option<PostponedChecks>,
+        }
         impl Drop for Collecting<'_> {
             fn drop(&mut self) {
-                *self.0 = POSTPONED.take().unwrap_or_default();
+                *self.checks = POSTPONED.replace(self.outer.take()).unwrap_or_default();
             }
         }
         let outer = POSTPONED.replace(Some(std::mem::take(self)));
-        let _collecting = Collecting(self);
-        assert!(outer.is_none(), "collections are not nested");
+        let _collecting = Collecting { checks: self, outer };
         input()
     }
+}
+
+/// The columns of an anonymous record are not domains themselves.
+fn may_contain_domain(ty: SqlType) -> bool {
+    ty.has_parts() && ty.record_columns().is_none_or(|columns| columns.iter().any(|(_, ty)| ty.has_parts()))
 }
 
 /// How many domain checks may enclose each other.

@@ -63,13 +63,12 @@ impl Expr {
     pub fn calls_routine(&self) -> bool {
         self.any(&mut |node| match node {
             Expr::Routine { .. } => true,
-            Expr::Call { function, .. } => PostponedChecks::arise_in(*function),
             Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| check.condition.calls_routine()),
-            _ => false,
+            _ => PostponedChecks::arise_at(node),
         })
     }
 
-    /// Like [`Expr::calls_routine`], but without the [`PostponedChecks`] that a built-in function may or may not meet.
+    /// Like [`Expr::calls_routine`], but without the [`PostponedChecks`] that a cast or a built-in function may or may not meet.
     /// A rule that refuses user-defined functions needs this exact result.
     pub fn names_routine(&self) -> bool {
         self.any(&mut |node| match node {
