@@ -477,3 +477,61 @@ fn a_parameter_may_have_a_domain_whose_check_calls_a_function() {
         }
     });
 }
+
+#[test]
+fn the_domains_of_a_parameter_are_checked_even_if_it_is_unused() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut session, mut other) = (connect(&server).await, connect(&server).await);
+        let objects = "CREATE FUNCTION is_odd(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN $1 % 2 = 1; END';
+            CREATE DOMAIN odd AS int NOT NULL CHECK (is_odd(VALUE)); CREATE TYPE boxed AS (v odd);
+            CREATE DOMAIN small AS int CONSTRAINT low CHECK (VALUE < 10)";
+        run(&mut session, objects).await.unwrap();
+        for (change, ty, value, expected) in [
+            ("", "odd", Some("1"), None),
+            ("", "odd", Some("2"), Some("23514")),
+            ("", "odd", None, Some("23502")),
+            ("", "boxed", Some("(1)"), None),
+            ("", "boxed", Some("(2)"), Some("23514")),
+            ("ALTER DOMAIN small DROP CONSTRAINT low", "small", Some("10"), None),
+        ] {
+            session.parse("", &format!("SELECT $1::{ty} WHERE false"), &[]).await.unwrap();
+            run(&mut other, change).await.unwrap();
+            let execute = async {
+                session.bind("", "", vec![value.map(bytes::Bytes::from)], &[]).await?;
+                session.execute("", 0, &mut Answer::default()).await
+            };
+            assert_eq!(execute.await.err().as_ref().map(SqlError::state), expected, "{ty} {value:?}");
+            session.fail().await;
+        }
+    });
+}
+
+#[test]
+fn parameters_are_read_under_the_catalog_of_their_statement() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut session, mut other) = (connect(&server).await, connect(&server).await);
+        let objects = "CREATE TYPE letter AS ENUM ('a', 'b'); CREATE TYPE pair AS (x int, y int);
+            CREATE SEQUENCE a; CREATE SEQUENCE b START 100";
+        run(&mut session, objects).await.unwrap();
+        for (query, value, change, expected) in [
+            (
+                "SELECT $1::letter",
+                "a",
+                "ALTER TYPE letter RENAME VALUE 'a' TO 'c'; ALTER TYPE letter RENAME VALUE 'b' TO 'a'",
+                "a",
+            ),
+            ("SELECT $1::pair", "(1,2)", "ALTER TYPE pair DROP ATTRIBUTE x, ADD ATTRIBUTE z int", "(1,2)"),
+            ("SELECT nextval($1)", "a", "ALTER SEQUENCE a RENAME TO c; ALTER SEQUENCE b RENAME TO a", "100"),
+        ] {
+            session.parse("", query, &[]).await.unwrap();
+            run(&mut other, change).await.unwrap();
+            let mut result = Answer::default();
+            session.bind("", "", vec![Some(value.into())], &[]).await.unwrap();
+            session.execute("", 0, &mut result).await.unwrap();
+            session.sync(&mut result).await.unwrap();
+            assert_eq!(result.rows, [[Some(expected.to_owned())]], "{query}");
+        }
+    });
+}

@@ -8,7 +8,6 @@ use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
-use super::parameters::read_parameters;
 use super::record::Produced;
 use super::run::end_statement;
 use super::{Output, Session};
@@ -23,7 +22,9 @@ use crate::statement::portal::Progress;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::runner;
 use crate::statement::transaction;
-use crate::statement::{Execution, Placement, Planned, Prepared, Request, ResultShape, ResultWriter, StatementContext};
+use crate::statement::{
+    BoundParameters, Execution, Placement, Planned, Prepared, Request, ResultShape, ResultWriter, StatementContext,
+};
 
 impl Session {
     /// Parse. `param_types` may be shorter than the statement's parameters, and holds 0 for a type to infer.
@@ -104,10 +105,10 @@ impl Session {
         }
         self.check_block(&named.prepared)?;
         context.portals.check_unused(portal)?;
-        let read = || read_parameters(context, statement, named.param_types(), &params, param_formats);
+        let read = || BoundParameters::read(context, statement, named.param_types(), &params, param_formats);
         let values = match read() {
-            // The session's catalog is that of its last statement.
-            Err(error) if error.state() == sqlstate::INVALID_TEXT_REPRESENTATION => {
+            // The session's catalog is that of its last statement, so it may have outdated types and names.
+            Err(error) if error.state() != sqlstate::PROTOCOL_VIOLATION => {
                 let cx = self.statement_context(Placement::default());
                 Box::pin(refresh_labels(&cx)).await?;
                 read()?
@@ -166,7 +167,7 @@ impl Session {
             _ => None,
         };
         if let Some(params) = self.context.portals.with(name, |portal| take(&mut portal.progress)).flatten() {
-            let request = Request { described: described.as_deref(), ..Request::new(&prepared, &params) };
+            let request = Request::bound(&prepared, &params, described.as_deref());
             let results = match rows_max {
                 usize::MAX => ResultWriter::new(out, false),
                 _ => ResultWriter::storing(out, self.context.server.config.txn.scratch()),
@@ -198,7 +199,7 @@ impl Session {
         self.admission.admit(cx, &portal.prepared).await?;
         let is_first = matches!(portal.progress, Progress::Bound(_));
         if let Progress::Bound(params) = &portal.progress {
-            let request = Request { described: portal.described.as_deref(), ..Request::new(&portal.prepared, params) };
+            let request = Request::bound(&portal.prepared, params, portal.described.as_deref());
             let execution = retry(cx, Unit::Statement, &mut OpenPortal { request, first: rows_max }).await?;
             portal.progress = Progress::Running(Box::new(execution));
         }

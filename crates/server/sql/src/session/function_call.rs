@@ -8,10 +8,9 @@ use functions::{ArgMode, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use types::{FunctionId, Oid};
 
-use super::parameters::read_parameters;
 use super::{Output, Session};
 use crate::statement::named::NamedStatement;
-use crate::statement::{Placement, Request, ResultWriter};
+use crate::statement::{BoundParameters, Placement, Request, ResultWriter};
 
 struct Callee {
     /// Quoted, with its dot. The search path finds the function of an extension.
@@ -54,9 +53,11 @@ impl Session {
         let cx = self.statement_context(Placement::default());
         let statement = NamedStatement::new(&cx, prepared, false).await?;
         drop(cx);
-        let params = read_parameters(&self.context, "", statement.param_types(), args, formats)?;
+        let params = BoundParameters::read(&self.context, "", statement.param_types(), args, formats)?;
         let placement = Placement { is_alone: !self.context.has_block(), commits: true, in_message: false };
-        self.run(Request::new(&statement.prepared, &params), ResultWriter::new(out, false), placement).await.map(drop)
+        self.run(Request::bound(&statement.prepared, &params, None), ResultWriter::new(out, false), placement)
+            .await
+            .map(drop)
     }
 
     async fn callee(&mut self, function: Oid) -> SqlResult<Callee> {

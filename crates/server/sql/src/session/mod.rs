@@ -13,7 +13,6 @@ mod function_call;
 mod inspect;
 mod job;
 mod login;
-mod parameters;
 mod point;
 mod record;
 mod redact;

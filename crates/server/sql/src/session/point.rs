@@ -78,7 +78,7 @@ impl Lookup {
         let invocation = request.plan(cx, catalog)?;
         invocation.planned.check_privileges()?;
         request.check_result_type(&invocation.planned)?;
-        let Some(point) = invocation.planned.point() else { return Ok(None) };
+        let Some(point) = invocation.planned.point().filter(|_| invocation.checks.is_empty()) else { return Ok(None) };
         Ok(point.key(&invocation.slots)?.map(|key| Lookup { planned: invocation.planned, key }))
     }
 

@@ -5,12 +5,14 @@ use std::sync::atomic::Ordering;
 
 use catalog::{Catalog, FIRST_USER_OID, RelationKind, Table, TableUses};
 use env::FastPath;
+use functions::PostponedChecks;
 use planner::bind;
 use planner::optimise::Hints;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext};
 
 use super::StatementContext;
+use super::parameters::{BoundParameters, ParameterInput};
 use crate::prepared::{Literals, Optimiser, PlanSettings, Planned, Prepared};
 
 /// A statement with the values of its parameters.
@@ -18,6 +20,8 @@ use crate::prepared::{Literals, Optimiser, PlanSettings, Planned, Prepared};
 pub struct Request<'a> {
     pub prepared: &'a Arc<Prepared>,
     pub params: &'a [Datum],
+    /// See [`BoundParameters::input`].
+    pub input: Option<&'a ParameterInput>,
     /// The plan that Parse made. `params` have its types, and the client may have been told its result columns.
     pub described: Option<&'a Planned>,
     /// Set if `prepared` is a template, which differs from the client's text in its literals.
@@ -28,11 +32,26 @@ pub struct Request<'a> {
 pub struct Invocation {
     pub planned: Arc<Planned>,
     pub slots: Vec<Datum>,
+    /// The checks of domains that the parameters have yet to pass.
+    pub checks: PostponedChecks,
 }
 
 impl<'a> Request<'a> {
     pub fn new(prepared: &'a Arc<Prepared>, params: &'a [Datum]) -> Request<'a> {
-        Request { prepared, params, described: None, literals: None }
+        Request { prepared, params, input: None, described: None, literals: None }
+    }
+
+    pub fn bound(
+        prepared: &'a Arc<Prepared>,
+        params: &'a BoundParameters,
+        described: Option<&'a Planned>,
+    ) -> Request<'a> {
+        Request { prepared, params: &params.values, input: params.input.as_deref(), described, literals: None }
+    }
+
+    /// The input of the parameters, if a statement under `catalog` has to read it again.
+    pub fn outdated_input(&self, catalog: &Arc<Catalog>) -> Option<&'a ParameterInput> {
+        self.input.filter(|input| !input.is_current(catalog))
     }
 
     pub fn plan(&self, cx: &StatementContext, catalog: &Arc<Catalog>) -> SqlResult<Invocation> {
@@ -45,9 +64,23 @@ impl<'a> Request<'a> {
             && !generic.as_ref().is_ok_and(|planned| planned.params == described.params)
         {
             let prepared = self.prepared.declaring(&described.params);
-            return specialise(cx, &prepared, catalog, Invocation::new(plan(cx, &prepared, catalog)?, self.params));
+            return self.invoke(cx, &prepared, catalog, plan(cx, &prepared, catalog)?);
         }
-        specialise(cx, self.prepared, catalog, Invocation::new(generic?, self.params))
+        self.invoke(cx, self.prepared, catalog, generic?)
+    }
+
+    fn invoke(
+        &self,
+        cx: &StatementContext,
+        prepared: &Prepared,
+        catalog: &Arc<Catalog>,
+        generic: Arc<Planned>,
+    ) -> SqlResult<Invocation> {
+        let Some(input) = self.outdated_input(catalog) else {
+            return specialise(cx, prepared, catalog, Invocation::new(generic, self.params));
+        };
+        let (params, checks) = input.read(&cx.session, catalog)?;
+        Ok(Invocation { checks, ..specialise(cx, prepared, catalog, Invocation::new(generic, &params))? })
     }
 
     /// Fails if the result columns are no longer those that the client was told.
@@ -68,7 +101,7 @@ impl Invocation {
         let mut slots = Vec::with_capacity(planned.slots.max(params.len()));
         slots.extend_from_slice(params);
         slots.resize(planned.slots.max(params.len()), Datum::Null);
-        Invocation { planned, slots }
+        Invocation { planned, slots, checks: PostponedChecks::default() }
     }
 }
 
@@ -248,7 +281,6 @@ fn bind_and_optimise(
         None => environment,
     };
     let mut bound = bind::bind(statement, environment.match_indexes_in(scope.eval()))?;
-    bound.read_indexed_literals(&scope.eval());
     if settings.restricts_views {
         refuse_user_views(&bound.tables)?;
     }

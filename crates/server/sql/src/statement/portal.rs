@@ -10,11 +10,11 @@ use std::sync::Arc;
 use env::Reservation;
 use env::sync::Mutex;
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Row};
+use types::Row;
 
 use super::cursor::state::Cursor;
 use super::results::StoredResult;
-use super::{Execution, Planned, Prepared};
+use super::{BoundParameters, Execution, Planned, Prepared};
 use crate::services::providers::CursorRow;
 use crate::session_memory::SessionMemory;
 
@@ -37,7 +37,7 @@ pub struct Portal {
 }
 
 pub enum Progress {
-    Bound(Vec<Datum>),
+    Bound(BoundParameters),
     Running(Box<Execution>),
     /// The statement has run to its end, and its rows are fetched with a row limit.
     Stored(Box<StoredResult>),
@@ -166,7 +166,7 @@ impl Portals {
         memory: &SessionMemory,
     ) -> SqlResult<()> {
         let bytes = || {
-            let params = if let Progress::Bound(params) = &progress { executor::row_bytes(params) } else { 0 };
+            let params = if let Progress::Bound(params) = &progress { params.bytes() } else { 0 };
             name.len() + prepared.bytes_with(described.as_deref()) + params
         };
         let _charge = if name.is_empty() { None } else { Some(memory.charge(bytes(), "cursor")?) };

@@ -3,13 +3,15 @@
 use executor::{Context, Demand, OnNewer, PlanRef, Scope};
 use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
+use types::Datum;
 
 use super::execution::{Consumer, Execution};
+use super::parameters::ParameterInput;
 use super::planning::Invocation;
-use super::snapshot::{StatementSnapshot, catalog_at};
+use super::snapshot::{StatementSnapshot, begin_statement, catalog_at};
 use super::{
-    Command, Request, ResultWriter, StatementContext, cursor, history, host, locks, newer_relations, restricted,
-    single_row, transaction,
+    Command, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
+    restricted, single_row, transaction,
 };
 
 /// Starts any statement. `client` is where COPY exchanges its data.
@@ -26,12 +28,37 @@ pub async fn start(
             return Err(not_volatile(&name));
         }
         restricted::check_command(&cx.session, request.prepared.statement.as_ref())?;
-        let command = Command { prepared: request.prepared, params: request.params };
+        let params = match request.input {
+            Some(input) => Some(Box::pin(command_parameters(cx, input)).await?),
+            None => None,
+        };
+        let command = Command { prepared: request.prepared, params: params.as_deref().unwrap_or(request.params) };
         return cx.session.dispatch.run_command(cx, command, client).await;
     }
     let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
-    let invocation = admit(cx, request, &mut snapshot).await?;
+    let mut invocation = admit(cx, request, &mut snapshot).await?;
+    if !invocation.checks.is_empty() {
+        let checks = std::mem::take(&mut invocation.checks);
+        let check = async {
+            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned));
+            cx.guard(ctx.run_postponed(checks)).await
+        };
+        Box::pin(check).await?;
+    }
     open(cx, &snapshot, invocation, consumer).await
+}
+
+/// Reads and checks the parameters of a statement that has no plan.
+async fn command_parameters(cx: &StatementContext, input: &ParameterInput) -> SqlResult<Vec<Datum>> {
+    // A statement that begins its transaction may choose a past timestamp.
+    let is_open = cx.session.open().is_some();
+    let catalog = if is_open { begin_statement(cx).await?.catalog } else { describe::current_catalog(cx).await? };
+    let (params, checks) = input.read(&cx.session, &catalog)?;
+    if !checks.is_empty() {
+        let ctx = begin_statement(cx).await?.executor(cx);
+        cx.guard(ctx.run_postponed(checks)).await?;
+    }
+    Ok(params)
 }
 
 /// Plans a statement, checks that it may run, and takes its table locks. A wait for one moves the snapshot.

@@ -40,7 +40,7 @@ pub(super) async fn run(
 async fn read(
     cx: &StatementContext,
     snapshot: &StatementSnapshot,
-    Invocation { planned, slots }: &Invocation,
+    Invocation { planned, slots, .. }: &Invocation,
     point: &PointRead,
 ) -> SqlResult<Option<Execution>> {
     let Some(key) = point.key(slots)? else { return Ok(None) };
@@ -61,7 +61,7 @@ async fn read(
 async fn update(
     cx: &StatementContext,
     snapshot: &StatementSnapshot,
-    Invocation { planned, slots }: &Invocation,
+    Invocation { planned, slots, .. }: &Invocation,
     point: &PointUpdate,
 ) -> SqlResult<Option<Execution>> {
     let (txn, scope) = (&snapshot.open.txn, cx.eval_scope());
