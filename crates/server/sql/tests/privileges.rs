@@ -229,10 +229,14 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
     const OBJECTS: &str = "CREATE TABLE hidden AS TABLE t;
         CREATE VIEW inner_view AS TABLE hidden; CREATE VIEW outer_view AS TABLE inner_view;
         CREATE TABLE parent (id int); ALTER TABLE hidden INHERIT parent;
+        CREATE SCHEMA closed; CREATE TABLE closed.t AS TABLE t; GRANT SELECT ON closed.t TO ann;
         CREATE TABLE child (id int REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES (1); ALTER TABLE child OWNER TO ann;
         CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE '%', current_user; END $$;
         CREATE TRIGGER tell BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION tell();
         CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'";
+    const NEW_VIEW: &str = "TRUNCATE hidden; CREATE VIEW late AS TABLE hidden; GRANT SELECT ON late TO ann";
+    const NEW_PARENT: &str =
+        "TRUNCATE hidden; CREATE TABLE late (id int); ALTER TABLE hidden INHERIT late; GRANT SELECT ON late TO ann";
     const NEW_BODY: &str = "CREATE FUNCTION g() RETURNS int RETURN 2;
         CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN g(); END'";
     for (change, statement, expected) in [
@@ -242,7 +246,13 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
         ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "TABLE parent", "42501"),
         ("TRUNCATE hidden; GRANT SELECT ON outer_view TO ann", "LOCK t; TABLE outer_view", "42501"),
         ("TRUNCATE hidden; GRANT SELECT ON parent TO ann", "LOCK t; TABLE parent", "42501"),
-        ("TRUNCATE hidden; CREATE VIEW late AS TABLE hidden; GRANT SELECT ON late TO ann", "TABLE late", "40001"),
+        (NEW_VIEW, "TABLE late", "42501"),
+        (NEW_VIEW, "CREATE TEMP TABLE own (); TABLE late", "42501"),
+        (NEW_PARENT, "TABLE late", "42501"),
+        (NEW_PARENT, "CREATE TEMP TABLE own (); TABLE late", "42501"),
+        ("DROP TABLE closed.t; GRANT USAGE ON SCHEMA closed TO ann", "TABLE closed.t", "42501"),
+        ("CREATE FUNCTION g() RETURNS int SECURITY DEFINER RETURN 2", "CREATE TEMP TABLE own (); SELECT g()", "40001"),
+        ("ALTER FUNCTION f SECURITY DEFINER", "CREATE TEMP TABLE own (); SELECT f()", "40001"),
         ("CREATE VIEW late AS TABLE hidden; GRANT SELECT ON late TO ann", "SELECT count(*) FROM late", "2"),
         ("GRANT SELECT ON outer_view TO ann", "SELECT count(*) FROM outer_view", "2"),
         ("ALTER FUNCTION f SECURITY DEFINER", "SELECT f()", "40001"),

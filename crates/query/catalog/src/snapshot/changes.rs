@@ -184,10 +184,12 @@ impl Catalog {
             let (mut catalog, added) = self.extended_except(now, used, &kept);
             let count = kept.len();
             kept.extend(catalog.newer_misfits(self, now));
-            // A new view, or a new grant on a parent or a view, must not open the rows that were removed before it.
-            kept.extend(catalog.relations_with_lost_data(now).into_iter().map(|oid| (DescriptorKind::Relation, oid)));
+            // A new grant on a parent or a view must not open the rows that were removed before it.
+            let outdated = catalog.relations_with_lost_data(now).into_iter().filter(|oid| self.table(*oid).is_some());
+            kept.extend(outdated.map(|oid| (DescriptorKind::Relation, oid)));
             if kept.len() == count {
                 catalog.mark_newer_constraints(self, now);
+                catalog.withhold_newer_rights(self, now);
                 return (catalog, added);
             }
         }

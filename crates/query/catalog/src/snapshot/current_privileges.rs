@@ -30,7 +30,9 @@ impl Catalog {
         catalog.moved.clear();
         let is_committed = |id: &DescriptorId| !self.own.contains_key(id);
         let mut outdated = self.relations_with_lost_data(now);
-        let schemas: Vec<Oid> = outdated.iter().filter_map(|oid| self.table(*oid)).map(|table| table.schema).collect();
+        let dropped = self.outdated_tables(now).filter(|table| table.stores_rows() && now.table(table.oid).is_none());
+        let tables = outdated.iter().filter_map(|oid| self.table(*oid)).chain(dropped);
+        let schemas: Vec<Oid> = tables.map(|table| table.schema).collect();
         outdated.extend(schemas);
         for (id, entry) in now.differences_from(self).filter(|(id, _)| is_committed(id)) {
             match self.objects.descriptors.get(id) {
@@ -65,17 +67,28 @@ impl Catalog {
                 dropped if self.lends_privileges(dropped) && !self.is_column_type(id.1) => catalog.remove(id.0, id.1),
                 // Any of its grants may have been revoked before it was dropped.
                 Descriptor::Relation(table) if is_historic || self.lends_privileges(&entry.descriptor) => {
-                    let table = TableDescriptor {
-                        acl: Acl::default(),
-                        column_acls: Vec::new(),
-                        ..TableDescriptor::clone(table)
-                    };
-                    catalog.put(entry.committed, Descriptor::Relation(Arc::new(table)));
+                    catalog.put(entry.committed, without_grants(table));
                 }
                 _ => {}
             }
         }
         Some(catalog)
+    }
+
+    /// Call it after this catalog has taken objects of the committed catalog `now` for reads at the snapshot of `then`. A new
+    /// view or parent must not open rows that were removed before it, and a new definer must not run code that was dropped.
+    pub fn withhold_newer_rights(&mut self, then: &Catalog, now: &Catalog) {
+        for oid in self.relations_with_lost_data(now).into_iter().filter(|oid| then.table(*oid).is_none()) {
+            if let Some((committed, Descriptor::Relation(table))) = self.get(DescriptorKind::Relation, oid) {
+                self.put(committed, without_grants(&table));
+            }
+        }
+        for (id, entry) in now.differences_from(then).filter(|(id, _)| id.0 == DescriptorKind::Routine) {
+            let is_new = then.entry(*id).is_none_or(|old| is_reassigned(&old.descriptor, &entry.descriptor));
+            if is_new && !now.own.contains_key(id) && !now.temporary.contains_key(id) {
+                self.reassigned.insert(id.1);
+            }
+        }
     }
 
     /// True if [`Catalog::with_privileges_of`] has made this catalog.
@@ -129,8 +142,7 @@ impl Catalog {
 
     /// The tables that have rows or columns here which `now` lacks, and the parents and views that show them.
     pub(super) fn relations_with_lost_data(&self, now: &Catalog) -> BTreeSet<Oid> {
-        let changed = self.differences_from(now).filter(|(id, _)| !self.own.contains_key(*id));
-        let tables = changed.filter_map(|(_, entry)| TableDescriptor::of(&entry.descriptor));
+        let tables = self.outdated_tables(now);
         let mut pending: Vec<&Table> =
             tables.filter(|then| now.table(then.oid).is_some_and(|present| has_lost_data(then, present))).collect();
         let mut found = BTreeSet::new();
@@ -138,10 +150,18 @@ impl Catalog {
             if found.insert(table.oid) {
                 // A view has today's definition. A materialized one has rows of its own.
                 let views = now.views_on(table.oid).into_iter().filter(|view| !view.stores_rows());
-                pending.extend(self.parent_tables(table).into_iter().chain(views));
+                let present_parents = now.table(table.oid).into_iter().flat_map(|table| now.parent_tables(table));
+                pending.extend(self.parent_tables(table).into_iter().chain(present_parents).chain(views));
             }
         }
         found
+    }
+
+    /// The committed relations that `now` lacks or has in another version.
+    fn outdated_tables<'a>(&'a self, now: &'a Catalog) -> impl Iterator<Item = &'a Table> {
+        let is_committed = |id: &DescriptorId| !self.own.contains_key(id) && !self.temporary.contains_key(id);
+        let changed = self.differences_from(now).filter(move |(id, _)| is_committed(id));
+        changed.filter_map(|(_, entry)| TableDescriptor::of(&entry.descriptor))
     }
 
     /// The role as which a referential action runs the table's code. Fails with 40001 if that code is older than the owner.
@@ -263,6 +283,10 @@ impl Catalog {
         AclItem::merge(&mut items);
         items
     }
+}
+
+fn without_grants(table: &TableDescriptor) -> Descriptor {
+    Descriptor::Relation(Arc::new(TableDescriptor { acl: Acl::default(), column_acls: Vec::new(), ..table.clone() }))
 }
 
 fn schema_changed(detail: String) -> SqlError {

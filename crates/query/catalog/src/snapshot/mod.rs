@@ -92,7 +92,7 @@ pub struct Catalog {
     sequence_names_version: Option<Timestamp>,
     /// The routines and views to which [`Catalog::with_privileges_of`] has given a later body.
     redefined: OrdSet<Oid>,
-    /// The tables and routines whose code it has made run as another role.
+    /// The tables and routines whose code runs as another role than at the snapshot.
     reassigned: OrdSet<Oid>,
     recorder: Option<Arc<Mutex<Lookups>>>,
     row_tracer: Option<&'static dyn RowTracer>,

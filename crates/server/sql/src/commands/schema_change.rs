@@ -249,8 +249,9 @@ async fn shown_at_snapshot(
     let detail = match changed.rewritten_since(&then, before) {
         Some(table) => format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name),
         None if changed.own_changes_fit(&shown, &then) => {
+            let now = Box::pin(cx.guard(cx.server().catalogs.latest(None))).await?;
+            shown.withhold_newer_rights(&then, &now);
             if had_later_privileges {
-                let now = Box::pin(cx.guard(cx.server().catalogs.latest(None))).await?;
                 shown = shown.with_privileges_of(&now, false).unwrap_or(shown);
             }
             return Ok(Arc::new(shown));
