@@ -26,17 +26,18 @@ pub async fn call(cx: &StatementContext, statement: &Call, command: Command<'_>)
     if cluster::is_procedure(statement) {
         return cluster::call(cx, statement, command).await;
     }
-    let (bound, args) = {
+    let (bound, args, types) = {
         let snapshot = snapshot::begin_statement(cx).await?;
         let bound = bind(cx, statement, command.prepared, &snapshot.catalog)?;
         snapshot.catalog.authorize(&cx.search_path(&snapshot.catalog), &bound.privileges)?;
         let mut ctx = snapshot.executor(cx);
         ctx.params = command.params.to_vec();
-        let args = cx.guard(ctx.compute(&bound.args, &[])).await?;
+        let inputs = input_arguments(&snapshot.catalog, &bound);
+        let args = cx.guard(ctx.compute(&inputs, &[])).await?;
+        let types: Vec<SqlType> = inputs.iter().map(Expr::argument_type).collect();
         // The procedure may commit, so nothing here keeps the transaction.
-        (bound, args)
+        (bound, args, types)
     };
-    let types: Vec<SqlType> = bound.args.iter().map(Expr::argument_type).collect();
     let outputs = cx.guard_procedure(Box::pin(routines::run_call(cx, bound.oid, args, &types))).await?;
     Ok(match fields(&bound) {
         Some(fields) => Execution::with_rows("CALL", fields, outputs.into_iter().collect()),
@@ -59,6 +60,12 @@ pub async fn describe(
 
 fn bind(cx: &StatementContext, statement: &Call, prepared: &Prepared, catalog: &Catalog) -> SqlResult<BoundCall> {
     bind_procedure_call(statement, prepared.environment(catalog, &cx.search_path(catalog)))
+}
+
+/// The argument of an OUT parameter is only a placeholder, and is not evaluated.
+fn input_arguments(catalog: &Catalog, call: &BoundCall) -> Vec<Expr> {
+    let parameters = catalog.routine(call.oid).into_iter().flat_map(|routine| &routine.parameters);
+    call.args.iter().zip(parameters).filter(|(_, parameter)| parameter.is_input()).map(|(arg, _)| arg.clone()).collect()
 }
 
 fn fields(call: &BoundCall) -> Option<Vec<Field>> {

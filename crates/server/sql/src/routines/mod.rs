@@ -56,7 +56,7 @@ pub async fn call_set(
     cx.check_table_read_ban().map(|()| result)
 }
 
-/// Runs a procedure. `args` has a value for each parameter. Returns the values of the output parameters, if any.
+/// Runs a procedure. `args` has a value for each input parameter. Returns the values of the output parameters, if any.
 pub async fn run_call(
     cx: &StatementContext,
     oid: Oid,
@@ -64,10 +64,7 @@ pub async fn run_call(
     arg_types: &[SqlType],
 ) -> SqlResult<Option<Row>> {
     let routine = find(cx, oid)?;
-    let is_input = routine.parameters.iter().map(|parameter| parameter.is_input());
-    let inputs = args.into_iter().zip(arg_types.iter().copied()).zip(is_input).filter(|(_, is_input)| *is_input);
-    let (args, arg_types): (Vec<_>, Vec<_>) = inputs.map(|(argument, _)| argument).unzip();
-    let signature = signature(cx, &routine, &arg_types, None)?;
+    let signature = signature(cx, &routine, arg_types, None)?;
     // Settings and the current user are restored when the call ends, which a commit would prevent.
     let may_commit = routine.language == Language::PlPgSql && routine.settings.is_empty() && !routine.security_definer;
     let cx = if may_commit { cx.nested_procedure()? } else { cx.nested(routine.volatility)? };
