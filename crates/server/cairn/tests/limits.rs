@@ -57,6 +57,7 @@ fn what_grows_without_bound_gets_an_error() {
         ("53200", "SELECT g FROM generate_series(1, 32) g ORDER BY repeat('x', 10000000 + g)".to_owned()),
         ("53200", "SELECT length(string_agg(repeat('x', 1000000), '')) FROM generate_series(1, 200)".to_owned()),
         ("53200", "SELECT length(\"bit\"(1, 200000000))".to_owned()),
+        ("53200", repeated("", 1, &format!("EXECUTE repeat('SELECT;', 5000) USING 1{}", ", 1".repeat(5000)))),
     ] {
         check(wire, state, &statement);
     }

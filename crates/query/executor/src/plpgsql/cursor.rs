@@ -36,6 +36,11 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             let value = self.evaluate(argument).await?;
             self.assign(parameter, value).await?;
         }
+        // PostgreSQL assigns them by SELECT INTO.
+        if !arguments.is_empty() {
+            self.row_count = 1;
+            self.set_found(true);
+        }
         Ok((self.static_statement(bound.query)?, bound.scroll))
     }
 

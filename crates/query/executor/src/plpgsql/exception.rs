@@ -35,7 +35,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         self.frame.follow(self.runtime.catalog());
 
         self.frame.set(exceptions.sqlstate, Value::text(error.state()));
-        self.frame.set(exceptions.sqlerrm, Value::text(error.0.message.as_str()));
+        // Each level of a recursion may raise a huge message again, and pass no other checkpoint.
+        let message = error.0.message.as_str();
+        let message = interrupt::process(message.len(), &interrupt::never_cancelled, || Ok(Value::text(message)))?;
+        self.frame.set(exceptions.sqlerrm, message);
         let outer = self.handled_error.replace(HandledError { error, position: self.position });
         let flow = self.statements(&handler.body).await;
         self.handled_error = outer;

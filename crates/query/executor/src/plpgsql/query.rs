@@ -69,12 +69,13 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
         let ready = |parsed: syntax::ParsedStatement| {
             check_dynamic(&parsed.statement)?;
+            interrupt::advance(size_of_val(&params[..]));
             let is_select_into = is_select_into(&parsed.statement);
             let statement = self.runtime.prepare(text.clone(), parsed.statement, Parameters::Numbered(types.clone()));
             let (params, origin) = (params.clone(), Origin::Dynamic(text.clone()));
             Ok(ReadyStatement { statement, params, origin, sets_found: false, is_write: false, is_select_into })
         };
-        parsed.into_iter().map(ready).collect()
+        interrupt::scope(&interrupt::never_cancelled, || parsed.into_iter().map(ready).collect())
     }
 
     /// The statement of a query whose rows are read one by one.
@@ -150,14 +151,13 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let (sets_found, is_write) = (statement.sets_found, statement.is_write);
         let mut query = self.start(statement).await?;
         if let Some(into) = into {
-            self.select_into(&mut query, into, is_write).await?;
-        } else {
-            self.drain(&mut query).await?;
-            if matches!(written, Query::Static(_)) && query.rows.columns().is_some() {
-                let error = SqlError::new(sqlstate::SYNTAX_ERROR, "query has no destination for result data");
-                let hint = "If you want to discard the results of a SELECT, use PERFORM instead.";
-                return Err(if sets_found && !is_write { error.with_hint(hint) } else { error });
-            }
+            return self.select_into(&mut query, into, sets_found, is_write).await;
+        }
+        self.drain(&mut query).await?;
+        if matches!(written, Query::Static(_)) && query.rows.columns().is_some() {
+            let error = SqlError::new(sqlstate::SYNTAX_ERROR, "query has no destination for result data");
+            let hint = "If you want to discard the results of a SELECT, use PERFORM instead.";
+            return Err(if sets_found && !is_write { error.with_hint(hint) } else { error });
         }
         if sets_found {
             self.set_found(self.row_count > 0);
@@ -165,12 +165,22 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         Ok(())
     }
 
-    async fn select_into(&mut self, query: &mut RunningQuery<R>, into: &IntoClause, is_write: bool) -> SqlResult<()> {
+    async fn select_into(
+        &mut self,
+        query: &mut RunningQuery<R>,
+        into: &IntoClause,
+        sets_found: bool,
+        is_write: bool,
+    ) -> SqlResult<()> {
         let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_data)?, query.rows.declarations())?;
         let is_single = into.strict || is_write;
         let check = if is_single { None } else { self.extra_check("too_many_rows")? };
         let rows = self.fetch_up_to(query, if is_single || check.is_some() { 2 } else { 1 }).await?;
         self.row_count = rows.len() as u64;
+        // A handler of the errors below sees the new value.
+        if sets_found {
+            self.set_found(!rows.is_empty());
+        }
         if let Origin::Dynamic(_) = query.origin {
             self.drain(query).await?;
         }
@@ -204,13 +214,18 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         if !function.options.print_strict_params.unwrap_or(setting) || variables.is_empty() {
             return Ok(error);
         }
-        let mut parameters = Vec::new();
-        for &id in variables {
-            let text = self.evaluator.text(&self.frame.get(id))?;
-            let text = text.map_or("NULL".to_owned(), |text| format!("'{}'", text.replace('\'', "''")));
-            parameters.push(format!("{} = {text}", function.variables[id].name));
+        let mut detail = "parameters:".to_owned();
+        for (index, &id) in variables.iter().enumerate() {
+            let quoted = match self.evaluator.text(&self.frame.get(id))? {
+                Some(text) => interrupt::process(text.len(), &interrupt::never_cancelled, || {
+                    Ok(format!("'{}'", text.replace('\'', "''")))
+                })?,
+                None => "NULL".to_owned(),
+            };
+            types::size::reserve_length(detail.len() + quoted.len())?;
+            detail.extend([if index == 0 { " " } else { ", " }, &function.variables[id].name, " = ", &quoted]);
         }
-        Ok(error.with_detail(format!("parameters: {}", parameters.join(", "))))
+        Ok(error.with_detail(detail))
     }
 
     /// CALL or DO. The outputs of a procedure are stored in the variables that are its arguments.

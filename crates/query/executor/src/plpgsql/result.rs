@@ -126,6 +126,13 @@ impl<R: Runtime> Interpreter<'_, R> {
             }
             None => self.outputs()?,
         };
+        // As in PostgreSQL, a set has a row of NULLs in place of a NULL row.
+        if row.is_null() && self.result.ty != SqlType::RECORD && self.returns_rows()? {
+            let ty = self.evaluator.definitions()?.erase_domain(self.result.ty);
+            let (_, fields) = self.evaluator.fields(&Value { datum: Datum::Null, ty })?;
+            let row_type = self.evaluator.row_type(ty)?;
+            return self.add_result_row(Datum::record(row_type, fields));
+        }
         self.add_result_row(row)
     }
 
