@@ -21,16 +21,34 @@ pub(crate) struct Evaluator<'a> {
     pub block: &'a Block,
     pub ctx: &'a EvalContext<'a>,
     depth: u32,
+    /// A vector of separate values ends with the one that brings it to this size.
+    bytes_max: usize,
 }
 
 impl<'a> Evaluator<'a> {
     pub fn new(block: &'a Block, ctx: &'a EvalContext<'a>) -> Evaluator<'a> {
-        Evaluator { block, ctx, depth: 0 }
+        Evaluator { block, ctx, depth: 0, bytes_max: usize::MAX }
+    }
+
+    /// The values for the leading rows that have about `bytes_max` of them, and the count of these rows. It is at least one.
+    pub fn leading_values(self, expr: &Expr, rows: &[RowIndex], bytes_max: usize) -> SqlResult<(Vector, usize)> {
+        let vector = Evaluator { bytes_max, ..self }.values(expr, rows)?;
+        let fitting = |values: &[Datum]| bytes_max / values.iter().map(Datum::heap_bytes).fold(1, usize::max);
+        let count = match &vector {
+            Vector::Words(_) => rows.len(),
+            Vector::Constant(value) => fitting(std::slice::from_ref(value)),
+            Vector::Dictionary { values, .. } => fitting(values),
+            Vector::Values(values) => values.len(),
+        };
+        Ok((vector, count.clamp(1, rows.len())))
     }
 
     pub fn values(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Vector> {
         match without_relabelling(expr) {
             Expr::Const { value, .. } => return Ok(Vector::Constant(value.clone())),
+            Expr::Column { index, .. } if self.block.columns[*index].encoded().is_some() => {
+                return self.each_row(rows, |row| Ok(self.block.columns[*index].get(row)?));
+            }
             Expr::Column { index, .. } => return Ok(self.block.columns[*index].gather(rows)?),
             _ => {}
         }
@@ -38,7 +56,7 @@ impl<'a> Evaluator<'a> {
         if let Some(vector) = self.by_dictionary(expr, &columns, rows) {
             return Ok(vector);
         }
-        let operands = Evaluator { depth: self.depth + 1, ..self };
+        let operands = Evaluator { depth: self.depth + 1, bytes_max: usize::MAX, ..self };
         if self.depth < DEPTH_MAX
             && let Some(words) = operands.by_words(expr, rows)?
         {
@@ -77,15 +95,17 @@ impl<'a> Evaluator<'a> {
     }
 
     /// Evaluates an expression over one column once for each of its distinct values. `None` if that fails, since the
-    /// value may not be among the selected ones.
+    /// value may not be among the selected ones, or if the results are too large.
     fn by_dictionary(self, expr: &Expr, columns: &[usize], rows: &[RowIndex]) -> Option<Vector> {
         let [column] = columns else { return None };
         let (values, codes) =
             self.block.columns[*column].dictionary().filter(|(values, _)| values.len() <= rows.len())?;
-        let mut row = vec![Datum::Null; column + 1];
+        let (mut row, mut bytes_left) = (vec![Datum::Null; column + 1], self.bytes_max);
         let result = |value: &Datum| {
             row[*column] = value.clone();
-            expr.eval(&row, self.ctx).ok()
+            let result = expr.eval(&row, self.ctx).ok()?;
+            bytes_left = bytes_left.checked_sub(result.heap_bytes())?;
+            Some(result)
         };
         let values = values.iter().map(result).collect::<Option<_>>()?;
         Some(Vector::Dictionary { values, codes: rows.iter().map(|row| codes[usize::from(*row)]).collect() })
@@ -184,15 +204,27 @@ impl<'a> Evaluator<'a> {
         rows: &[RowIndex],
     ) -> SqlResult<Vector> {
         let width = self.block.columns.len();
-        let (mut values, mut results) = (vec![Datum::Null; width + fields.len()], Vec::with_capacity(rows.len()));
-        for row in rows {
+        let mut values = vec![Datum::Null; width + fields.len()];
+        self.each_row(rows, |row| {
             for column in columns {
                 values[*column] = match self.block.columns.get(*column) {
-                    Some(stored) => stored.get(*row)?,
-                    None => fields[*column - width].value(*row, self.ctx)?,
+                    Some(stored) => stored.get(row)?,
+                    None => fields[*column - width].value(row, self.ctx)?,
                 };
             }
-            results.push(expr.eval(&values, self.ctx)?);
+            expr.eval(&values, self.ctx)
+        })
+    }
+
+    fn each_row(self, rows: &[RowIndex], mut value: impl FnMut(RowIndex) -> SqlResult<Datum>) -> SqlResult<Vector> {
+        let (mut results, mut bytes) = (Vec::with_capacity(rows.len()), 0);
+        for row in rows {
+            let result = value(*row)?;
+            bytes += result.heap_bytes();
+            results.push(result);
+            if bytes >= self.bytes_max {
+                break;
+            }
         }
         Ok(Vector::Values(results))
     }

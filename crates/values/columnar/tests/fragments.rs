@@ -347,20 +347,25 @@ fn a_patched_block_equals_one_that_is_decoded() {
 }
 
 #[test]
-fn a_grouping_with_large_keys_stops_within_a_block() {
-    let long = Expr::Const {
-        value: Datum::parse(&"x".repeat(1 << 20), T::TEXT, &EvalContext::detached()).unwrap(),
-        ty: T::TEXT,
-    };
-    let keys = vec![Expr::Column { index: column_of(T::INT4), ty: T::INT4 }, long];
-    let fragment = fragment(None, Reduction::Aggregate { keys, calls: Vec::new() });
-    let mut block = BlockBuilder::new(&fragment.program.layout);
-    for number in 0..100 {
-        let mut row = vec![Datum::Null; COLUMNS.len()];
-        row[column_of(T::INT4)] = Datum::Int4(number);
-        block.push(&[], &stored(&row)).unwrap();
+fn a_grouping_with_large_values_stops_within_a_block() {
+    let text = |text: &str| Expr::Const { value: Datum::text(text), ty: T::TEXT };
+    let [number, is_long] = [T::INT4, T::BOOL].map(|ty| Expr::Column { index: column_of(ty), ty });
+    let long = text(&"x".repeat(1 << 20));
+    let growing = Expr::Case { whens: vec![(is_long, long.clone())], otherwise: Some(Box::new(text(""))), ty: T::TEXT };
+    let entry = aggregates::by_name("max").find(|it| *it.function.args == [T::TEXT.oid]).unwrap();
+    let (function, args, order_by) = (entry.id, vec![growing.clone()], Vec::new());
+    let max = Aggregate { function, args, distinct: false, filter: None, order_by, ty: T::TEXT, user: None };
+    for (key, calls) in [(Some(long), Vec::new()), (Some(growing), Vec::new()), (None, vec![max])] {
+        let keys = [number.clone()].into_iter().chain(key).collect();
+        let fragment = fragment(None, Reduction::Aggregate { keys, calls });
+        let mut block = BlockBuilder::new(&fragment.program.layout);
+        for number in 0..100 {
+            let mut row = vec![Datum::Null; COLUMNS.len()];
+            (row[column_of(T::INT4)], row[column_of(T::BOOL)]) = (Datum::Int4(number), Datum::Bool(number >= 5));
+            block.push(&[], &stored(&row)).unwrap();
+        }
+        let mut reducer = Reducer::new(&fragment).unwrap();
+        let added = reducer.add_until_full(&block.finish().unwrap()).unwrap();
+        assert!((16..=32).contains(&added) && reducer.is_full(), "{added}");
     }
-    let mut reducer = Reducer::new(&fragment).unwrap();
-    let added = reducer.add_until_full(&block.finish().unwrap()).unwrap();
-    assert!((16..=32).contains(&added) && reducer.is_full(), "{added}");
 }

@@ -164,9 +164,10 @@ async fn reduce_page(reads: &SideReads, spec: &ScanSpec, fragment: &Fragment) ->
         let mut done = 0;
         while done < rows.len() {
             let group = load_group(reads, layout, &rows[done..], ALL).await?;
-            done += group.len();
+            let (count, result) = reduce(fragment, &group)?;
+            done += count;
             let last = &entries[numbers[done - 1]];
-            if let Some(result) = reduce(fragment, &group)? {
+            if let Some(result) = result {
                 bytes += result.len();
                 results.push(KeyValue { key: last.key.clone(), value: result.into(), at: last.at });
             }
@@ -180,10 +181,12 @@ async fn reduce_page(reads: &SideReads, spec: &ScanSpec, fragment: &Fragment) ->
     Ok((results, pages.left))
 }
 
-fn reduce(fragment: &Fragment, rows: &[Row]) -> SqlResult<Option<Vec<u8>>> {
+/// The count of leading rows that the result is for, and that result. Only a grouping may leave rows out.
+fn reduce(fragment: &Fragment, rows: &[Row]) -> SqlResult<(usize, Option<Vec<u8>>)> {
     let mut reducer = Reducer::new(fragment)?;
-    reducer.add(&Block::of_rows(fragment.program.layout.width, rows.iter().map(Vec::as_slice))?)?;
-    reducer.finish()
+    let count =
+        reducer.add_until_full(&Block::of_rows(fragment.program.layout.width, rows.iter().map(Vec::as_slice))?)?;
+    Ok((count, reducer.finish()?))
 }
 
 /// The ascending positions of the rows that may show in the result. If the filter and the order need no large value, the
@@ -208,7 +211,7 @@ fn contributing_rows(fragment: &Fragment, rows: &[Row]) -> SqlResult<Vec<usize>>
         }
     }
     for group in decidable.chunks(BATCH_ROWS) {
-        let Some(result) = reduce(&trial, group)? else { continue };
+        let (_, Some(result)) = reduce(&trial, group)? else { continue };
         let mut tuples = Tuples::new(&result)?;
         while let Some((_, values)) = tuples.take(width + 1, BATCH_ROWS)? {
             numbers.extend(values.chunks(width + 1).map(|tuple| match tuple[width] {

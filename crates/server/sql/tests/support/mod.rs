@@ -49,7 +49,7 @@ impl fake::Evaluator for Programs {
                 for rows in rows.chunks(columnar::BLOCK_ROWS_MAX) {
                     let mut block = columnar::BlockBuilder::new(&fragment.program.layout);
                     rows.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
-                    reducer.add(&block.finish()?)?;
+                    assert_eq!(reducer.add_until_full(&block.finish()?)?, rows.len());
                 }
                 reducer.finish()
             };

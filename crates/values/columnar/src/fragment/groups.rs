@@ -11,11 +11,11 @@ use crate::{Evaluator, RowIndex, Vector, Words};
 /// With at most this many groups, the rows of a block are ordered by group, so that each group has one run.
 const CLUSTERED_GROUPS_MAX: usize = 256;
 
-/// Groups of this size are full, and one step adds about as much at most. Twice this fits into a message between nodes.
+/// Groups of this size are full. Twice this fits into a message between nodes.
 const BYTES_MAX: usize = 16 << 20;
 
-/// The rows of the first step if keys are computed, and so may be far larger than the rows.
-const SAMPLE_ROWS: usize = 4;
+/// One step adds about this much at most for new states, and as much for keys and the values that states keep.
+const STEP_BYTES: usize = BYTES_MAX / 2;
 
 /// The groups, in order of first appearance.
 pub(super) struct Groups {
@@ -25,8 +25,15 @@ pub(super) struct Groups {
     states: Vec<Accumulator>,
     /// The state of each call in a new group.
     initial: Vec<Accumulator>,
-    /// The size of the keys, and of the states as they began.
+    /// The size of the keys and of the states.
     bytes: usize,
+}
+
+/// The argument of a call whose values have no fixed size, for the rows of a step that pass the call's filter.
+struct Argument {
+    call: usize,
+    positions: Vec<usize>,
+    values: Vector,
 }
 
 impl Groups {
@@ -52,34 +59,64 @@ impl Groups {
         eval: Evaluator<'_>,
         rows: &[RowIndex],
     ) -> SqlResult<usize> {
-        let mut added = 0;
+        let (mut added, step_max) = (0, (STEP_BYTES / size_of_val(&self.initial[..]).max(1)).max(1));
         while added < rows.len() && (added == 0 || !self.is_full()) {
-            let step = self.step_rows(keys).min(rows.len() - added);
-            self.add(keys, calls, eval, &rows[added..added + step])?;
-            added += step;
+            let end = if keys.is_empty() { rows.len() } else { rows.len().min(added + step_max) };
+            added += self.add_step(keys, calls, eval, &rows[added..end])?;
         }
         Ok(added)
     }
 
-    /// The rows of one step, each of which may begin a group of the average size.
-    fn step_rows(&self, keys: &[Expr]) -> usize {
-        let group_bytes = match self.bytes.checked_div(self.len()) {
-            _ if keys.is_empty() => return usize::MAX,
-            Some(average) => average,
-            None if keys.iter().all(|key| matches!(key, Expr::Column { .. })) => size_of_val(&self.initial[..]),
-            None => return SAMPLE_ROWS,
-        };
-        (BYTES_MAX / group_bytes.max(1)).max(1)
+    /// Adds the leading rows whose keys and arguments fit into one step, and returns their count.
+    fn add_step(
+        &mut self,
+        keys: &[Expr],
+        calls: &[Aggregate],
+        eval: Evaluator<'_>,
+        mut rows: &[RowIndex],
+    ) -> SqlResult<usize> {
+        let share = STEP_BYTES / (keys.len() + calls.iter().filter_map(unsized_argument).count()).max(1);
+        let (mut key_values, mut arguments) = (Vec::with_capacity(keys.len()), Vec::new());
+        for key in keys {
+            let (values, count) = eval.leading_values(key, rows, share)?;
+            key_values.push(values);
+            rows = &rows[..count];
+        }
+        for (number, call) in calls.iter().enumerate() {
+            let Some(argument) = unsized_argument(call) else { continue };
+            let mut positions: Vec<usize> = (0..rows.len()).collect();
+            if let Some(filter) = &call.filter {
+                positions = eval.truth(filter, rows)?.select(&positions, |word| word != 0);
+            }
+            if !positions.is_empty() {
+                let own: Vec<RowIndex> = positions.iter().map(|position| rows[*position]).collect();
+                let (values, count) = eval.leading_values(argument, &own, share)?;
+                rows = &rows[..positions.get(count).copied().unwrap_or(rows.len())];
+                arguments.push(Argument { call: number, positions, values });
+            }
+        }
+        let groups = self.groups_of(&key_values, rows.len());
+        for Argument { call, positions, values } in arguments {
+            let own = positions.iter().map_while(|position| groups.get(*position));
+            self.add_values(call, &values, own, eval.ctx)?;
+        }
+        self.add_sized(calls, eval, rows, groups)?;
+        Ok(rows.len())
     }
 
-    pub fn add(&mut self, keys: &[Expr], calls: &[Aggregate], eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
-        let keys = keys.iter().map(|key| eval.values(key, rows)).collect::<SqlResult<Vec<Vector>>>()?;
-        let groups = self.groups_of(&keys, rows.len());
+    /// Adds rows to the states of the calls without an [`Argument`].
+    fn add_sized(
+        &mut self,
+        calls: &[Aggregate],
+        eval: Evaluator<'_>,
+        rows: &[RowIndex],
+        groups: Vec<u32>,
+    ) -> SqlResult<()> {
         let (rows, groups) = match self.len() {
             count @ 2..=CLUSTERED_GROUPS_MAX => clustered(rows, &groups, count),
             _ => (rows.to_vec(), groups),
         };
-        for (number, call) in calls.iter().enumerate() {
+        for (number, call) in calls.iter().enumerate().filter(|(_, call)| unsized_argument(call).is_none()) {
             match &call.filter {
                 None => self.update(number, call, eval, &rows, &groups)?,
                 Some(filter) => {
@@ -142,10 +179,26 @@ impl Groups {
                 let (values, groups) = (words.select(&words.values, |_| true), words.select(groups, |_| true));
                 self.add_runs(number, words.kind, &values, &groups, eval.ctx)
             }
-            Err(values) => {
-                (0..rows.len()).try_for_each(|row| self.state(groups[row], number).update(&[values.get(row)], eval.ctx))
-            }
+            Err(values) => self.add_values(number, &values, groups.iter(), eval.ctx),
         }
+    }
+
+    /// Adds the leading values, one for each of `groups`.
+    fn add_values<'g>(
+        &mut self,
+        number: usize,
+        values: &Vector,
+        groups: impl Iterator<Item = &'g u32>,
+        ctx: &EvalContext<'_>,
+    ) -> SqlResult<()> {
+        for (index, group) in groups.enumerate() {
+            let state = self.state(*group, number);
+            let before = state.bytes();
+            state.update(&[values.get(index)], ctx)?;
+            let after = state.bytes();
+            self.bytes = (self.bytes + after).saturating_sub(before);
+        }
+        Ok(())
     }
 
     /// Adds the words of each run of rows of one group at once.
@@ -183,6 +236,10 @@ impl Groups {
         }
         Ok(())
     }
+}
+
+fn unsized_argument(call: &Aggregate) -> Option<&Expr> {
+    call.args.first().filter(|argument| !Kind::serves(argument.ty()))
 }
 
 /// For each of `len` rows a number that is equal only for equal keys, and a bound on those numbers. `None` if the bound would

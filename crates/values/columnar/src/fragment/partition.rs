@@ -9,6 +9,9 @@ use types::{Datum, SqlType, keys};
 use super::key_filter::{KeyFilter, SPREAD};
 use crate::{Evaluator, RowIndex, Vector};
 
+/// About so many bytes of a key's values are computed at once.
+const KEY_BYTES_MAX: usize = 8 << 20;
+
 /// The rows whose `keys` hash to partition `number` of `count`.
 #[derive(Clone, Debug)]
 pub struct Partition {
@@ -21,16 +24,17 @@ impl Partition {
     pub(super) fn select(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<Vec<RowIndex>> {
         let (mut hashes, mut buffer) = (vec![0; rows.len()], Vec::new());
         for key in &self.keys {
-            let ty = key.ty();
-            match eval.values(key, rows)? {
-                Vector::Words(words) if words.nulls.is_none() && KeyFilter::serves(ty) => {
-                    hashes.iter_mut().zip(words.values).for_each(|(hash, word)| *hash = mix(*hash, word));
-                }
-                values => {
-                    for (row, hash) in hashes.iter_mut().enumerate() {
-                        *hash = add(*hash, &values.get(row), ty, &mut buffer);
+            let (ty, mut done) = (key.ty(), 0);
+            while done < rows.len() {
+                let (values, count) = eval.leading_values(key, &rows[done..], KEY_BYTES_MAX)?;
+                let own = hashes[done..][..count].iter_mut();
+                match values {
+                    Vector::Words(words) if words.nulls.is_none() && KeyFilter::serves(ty) => {
+                        own.zip(words.values).for_each(|(hash, word)| *hash = mix(*hash, word));
                     }
+                    _ => own.enumerate().for_each(|(row, hash)| *hash = add(*hash, &values.get(row), ty, &mut buffer)),
                 }
+                done += count;
             }
         }
         let is_own = |hash: u64| ((hash >> 32) * u64::from(self.count)) >> 32 == u64::from(self.number);

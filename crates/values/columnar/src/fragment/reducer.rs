@@ -41,18 +41,9 @@ impl<'f> Reducer<'f> {
         Ok(Reducer { fragment, passed: 0, state })
     }
 
-    /// Adds the next rows of the scan, which have the layout of the fragment's program.
-    pub fn add(&mut self, block: &Block) -> SqlResult<()> {
-        self.add_rows(block, false).map(drop)
-    }
-
-    /// Like [`Reducer::add`], but stops when the groups have become large. Returns the count of leading rows that it has added,
-    /// which is zero only for an empty block.
+    /// Adds the next rows of the scan, which have the layout of the fragment's program, until the groups have become large.
+    /// Returns the count of leading rows that it has added, which is zero only for an empty block.
     pub fn add_until_full(&mut self, block: &Block) -> SqlResult<usize> {
-        self.add_rows(block, true)
-    }
-
-    fn add_rows(&mut self, block: &Block, may_stop: bool) -> SqlResult<usize> {
         let program = &self.fragment.program;
         let ctx = EvalContext::new(&program.settings, &PushedDown)
             .with_params(&program.params)
@@ -62,11 +53,11 @@ impl<'f> Reducer<'f> {
             rows = filter.select(block.columns[*column].gather(&rows)?, &rows);
         }
         interrupt::scope(&never_cancelled, || {
-            self.reduce(eval, &rows, may_stop).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
+            self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
         })
     }
 
-    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex], may_stop: bool) -> SqlResult<usize> {
+    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<usize> {
         let mut rows = match &self.fragment.program.filter {
             Some(filter) => eval.filter(filter, rows)?,
             None => rows.to_vec(),
@@ -77,10 +68,7 @@ impl<'f> Reducer<'f> {
         let mut added = rows.len();
         match &mut self.state {
             _ if rows.is_empty() => {}
-            State::Aggregate { keys, calls, groups } if may_stop => {
-                added = groups.add_until_full(keys, calls, eval, &rows)?
-            }
-            State::Aggregate { keys, calls, groups } => groups.add(keys, calls, eval, &rows)?,
+            State::Aggregate { keys, calls, groups } => added = groups.add_until_full(keys, calls, eval, &rows)?,
             State::TopN { keys, limit, best } => best.add(keys, *limit, eval, &rows)?,
             State::Rows { is_wanted, tuples } => put_rows(eval.block, &rows, is_wanted, tuples),
         }

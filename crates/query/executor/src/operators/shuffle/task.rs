@@ -56,9 +56,13 @@ pub(super) async fn run(
         rows += batch.len() as u64;
         let mut rest = batch.into_iter();
         while let Some(part) = rest.next_batch(rest.count_reaching(BLOCK_BYTES).min(BLOCK_ROWS_MAX)) {
-            reducer.add(&Block::of_rows(plan.width(), part.iter()).map_err(malformed)?)?;
-            if reducer.is_full() || part.bytes() >= BLOCK_BYTES {
-                send(std::mem::replace(&mut reducer, Reducer::new(&output)?), chunks).await?;
+            let mut added = 0;
+            while added < part.len() {
+                added += reducer
+                    .add_until_full(&Block::of_rows(plan.width(), part.iter().skip(added)).map_err(malformed)?)?;
+                if reducer.is_full() || part.bytes() >= BLOCK_BYTES {
+                    send(std::mem::replace(&mut reducer, Reducer::new(&output)?), chunks).await?;
+                }
             }
         }
     }
