@@ -38,7 +38,7 @@ use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::large_values::is_unread;
 use crate::operator::KeyFilters;
-use crate::spans::{Targets, scan_targets};
+use crate::spans::{Targets, key_targets};
 use crate::stepping::Step;
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -130,9 +130,10 @@ impl Scan {
     }
 
     /// The ranges evaluate the filter if they can. Otherwise they send the columns that it needs.
-    async fn open_fragment(&mut self, ctx: &Context) -> SqlResult<Option<FragmentScan>> {
+    async fn open_fragment(&mut self, ctx: &Context, targets: &Targets) -> SqlResult<Option<FragmentScan>> {
         let (node, key_filters) = (&self.node, &self.key_filters);
-        let rows = |filter, reduction| Wanted { filter, key_filters, reduction, is_small: false };
+        let rows =
+            |filter, reduction| Wanted { targets: Some(targets), filter, key_filters, reduction, is_small: false };
         let filtered = match node.filter.is_some() && self.filter.is_none() {
             true => None,
             false => FragmentScan::open(ctx, node, rows(node.filter.as_ref(), wanted_columns(node))).await?,
@@ -150,26 +151,37 @@ impl Scan {
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
-        // A policy is tested for each row, as in PostgreSQL.
-        if let (Some(filter), Some(predicate)) = (&self.node.filter, &mut self.filter)
-            && !self.node.is_protected
-            && predicate.has_changing_one_time_terms()
+        let reader = Reader::new(ctx, &self.node)?;
+        let Some(targets) = self.find_targets(ctx, &reader).await? else { return Ok(State::Done) };
+        self.start_at(ctx, reader, targets).await
+    }
+
+    /// `None` if a condition without columns rules out all rows.
+    async fn find_targets(&mut self, ctx: &Context, reader: &Reader) -> SqlResult<Option<Targets>> {
+        if let Some(filter) = &self.node.filter
+            && !ctx.passes_one_time_conditions(filter).await?
         {
-            if !ctx.passes_one_time_conditions(filter).await? {
-                return Ok(State::Done);
-            }
+            ctx.shared.host.count_reads(&self.node, 1, 0);
+            return Ok(None);
+        }
+        // A policy is tested for each row, as in PostgreSQL.
+        if let Some(predicate) =
+            self.filter.as_mut().filter(|it| !self.node.is_protected && it.has_changing_one_time_terms())
+        {
             predicate.drop_one_time_terms();
         }
+        key_targets(ctx, &self.node, reader.index(), &[]).await.map(Some)
+    }
+
+    async fn start_at(&mut self, ctx: &Context, reader: Reader, targets: Targets) -> SqlResult<State> {
         if ctx.is_large(&self.node)
             && self.lock.is_none()
             && self.demand.rows() == usize::MAX
-            && let Some(scan) = Box::pin(self.open_fragment(ctx)).await?
+            && let Some(scan) = Box::pin(self.open_fragment(ctx, &targets)).await?
         {
             return Ok(State::Fragment(Box::new(scan)));
         }
         ctx.shared.host.count_reads(&self.node, 1, 0);
-        let reader = Reader::new(ctx, &self.node)?;
-        let targets = scan_targets(ctx, &self.node, reader.index(), &[]).await?;
         self.start_reading(ctx, reader, targets).await
     }
 

@@ -27,7 +27,7 @@ use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
 use sqlstate::SqlResult;
 
 /// The disjoint parts of an index that a scan reads.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Targets {
     /// Keys that identify at most one entry each, in the order of the index.
     Points(Vec<Key>),
@@ -72,6 +72,11 @@ pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer
     {
         return Ok(Targets::Points(Vec::new()));
     }
+    key_targets(ctx, scan, index, outer).await
+}
+
+/// Like [`scan_targets`], for a scan whose conditions without columns are known to hold.
+pub async fn key_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer: &[Datum]) -> SqlResult<Targets> {
     let table = || ctx.shared.formats.get(&scan.table, &ctx.shared.catalog);
     match &scan.ranges {
         KeyRanges::All => Ok(Targets::of_index(index)),

@@ -120,7 +120,8 @@ impl Source {
             return if key_filters.is_empty() { Box::pin(stage.open(ctx, reduction, scope)).await } else { Ok(None) };
         }
         let node = node_part!(self.plan, Node::Scan(scan) => scan);
-        let wanted = Wanted { filter: node.filter.as_ref(), key_filters: &key_filters, reduction, is_small };
+        let wanted =
+            Wanted { targets: None, filter: node.filter.as_ref(), key_filters: &key_filters, reduction, is_small };
         let scan = Box::pin(FragmentScan::open(ctx, &node, wanted)).await?;
         Ok(scan.map(|scan| Box::new(Reduced { scan, figures: scope.reduced_scan(&self.plan) }) as BoxOperator))
     }

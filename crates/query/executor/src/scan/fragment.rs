@@ -43,6 +43,8 @@ const OWN_BYTES_MAX: usize = 512 << 10;
 
 /// What the ranges are to do with the rows of a scan.
 pub struct Wanted<'w> {
+    /// The keys of the scan, if the caller has computed them.
+    pub targets: Option<&'w Targets>,
     pub filter: Option<&'w Expr>,
     pub key_filters: &'w KeyFilters,
     pub reduction: Reduction,
@@ -86,7 +88,11 @@ pub async fn plan_fragment(
     let (reader, host) = (Reader::new(ctx, node)?, &ctx.shared.host);
     let fragment = |layout| push_down::fragment_over(wanted.filter, wanted.reduction, layout, ctx);
     let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
-    let Targets::Spans(spans) = scan_targets(ctx, node, reader.index(), &[]).await? else { return Ok(None) };
+    let targets = match wanted.targets {
+        Some(targets) => targets.clone(),
+        None => scan_targets(ctx, node, reader.index(), &[]).await?,
+    };
+    let Targets::Spans(spans) = targets else { return Ok(None) };
     // Each span of a fragment takes a request.
     let are_short = spans.len() > SHORT_SPANS_MAX
         && !ctx.fast_paths().allow(FastPath::Fragment, node.bulk_rows().div_ceil(spans.len()));

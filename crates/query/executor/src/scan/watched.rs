@@ -14,7 +14,7 @@ use super::source::Source;
 use super::{Reader, Running, Scan, State};
 use crate::deferred_error::{DeferredError, is_caused_by_row};
 use crate::expressions::fold_constants;
-use crate::spans::{SkipScan, Targets, scan_targets};
+use crate::spans::{SkipScan, Targets};
 use crate::stepping::Step;
 use crate::{Batch, Context, NextBatch, Operator, Rows, SettingsMark};
 
@@ -59,17 +59,19 @@ impl WatchedScan {
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
-        self.scan.state = self.scan.start(ctx).await?;
+        let reader = Reader::new(ctx, &self.scan.node)?;
+        let Some(targets) = self.scan.find_targets(ctx, &reader).await? else {
+            self.scan.state = State::Done;
+            return Ok(());
+        };
+        self.scan.state = self.scan.start_at(ctx, reader, targets.clone()).await?;
         let is_pushed = match &self.scan.state {
             State::Fragment(_) => self.scan.filter.is_none(),
             State::Running(Running { source: Source::Spans { scans, .. }, .. }) => scans.spec().program.is_some(),
             State::Running(_) | State::NotStarted | State::Done => false,
         };
         if is_pushed && let Some(mark) = ctx.shared.host.mark_settings() {
-            let node = &self.scan.node;
-            let reader = Reader::new(ctx, node)?;
-            let targets = scan_targets(ctx, node, reader.index(), &[]).await?;
-            let terms: Vec<Expr> = node.filter.iter().flat_map(row_terms).cloned().collect();
+            let terms: Vec<Expr> = self.scan.node.filter.iter().flat_map(row_terms).cloned().collect();
             let (folded, settings) = (folded_filter(&terms, ctx), ctx.shared.host.settings().clone());
             self.pushed = Some(Box::new(Pushed { terms, folded, settings, mark, targets, returned: 0 }));
         }

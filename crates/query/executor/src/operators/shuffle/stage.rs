@@ -101,7 +101,8 @@ impl Stage {
         let mut inputs = Vec::new();
         for (node, keys) in self.scans().zip(keys) {
             let (reduction, key_filters) = (scan::wanted_columns(&node), &KeyFilters::new());
-            let wanted = Wanted { filter: node.filter.as_ref(), key_filters, reduction, is_small: false };
+            let wanted =
+                Wanted { targets: None, filter: node.filter.as_ref(), key_filters, reduction, is_small: false };
             let Some((mut fragment, parts)) = scan::plan_fragment(ctx, &node, wanted).await? else { return Ok(None) };
             if parts.iter().flatten().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
                 return Ok(None);
