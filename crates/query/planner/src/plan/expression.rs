@@ -18,6 +18,12 @@ pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {
     body
 }
 
+/// The slot and the value of a [`Expr::Let`] that only returns its value.
+pub fn named_value(expr: &Expr) -> Option<(usize, &Expr)> {
+    let Expr::Let { slot, value, body, each_element: false } = expr else { return None };
+    matches!(**body, Expr::Param { index, .. } if index == *slot).then_some((*slot, value))
+}
+
 /// Renumbers the columns that an expression refers to.
 pub fn map_columns(expr: &mut Expr, number: &mut dyn FnMut(usize) -> usize) {
     if let Expr::Column { index, .. } = expr {

@@ -7,7 +7,7 @@
 use functions::{Aggregate, Expr, Volatility};
 use types::{CastMethod, Collation, Datum, FunctionId, SqlType, TypeCategory, operators};
 
-use super::expression::{conjunction, is_row_free, is_volatile};
+use super::expression::{conjunction, is_row_free, is_volatile, named_value};
 use super::{ApplyKind, Callee, FrameBound, KeyRanges, Node, Plan, SetCall, WindowCall, WindowFunction};
 
 impl Plan {
@@ -132,9 +132,9 @@ fn always_succeeds(expr: &Expr) -> bool {
         | Expr::Subscript { .. } => true,
         // Arrays in an array must have the same dimensions.
         Expr::Array { elements, .. } => elements.iter().all(|element| element.ty().element().is_none()),
+        Expr::Let { .. } => named_value(expr).is_some(),
         Expr::Routine { .. }
         | Expr::CheckDomain { .. }
-        | Expr::Let { .. }
         | Expr::Slice { .. }
         | Expr::SetElement { .. }
         | Expr::SetSlice { .. }

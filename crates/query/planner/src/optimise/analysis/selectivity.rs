@@ -27,6 +27,7 @@ pub use self::groups::of_dependent_columns;
 pub use self::sources::Sources;
 use super::indexes::TableScan;
 use super::sargs::{conditions_of, is_scan_constant};
+use crate::plan::expression::named_value;
 use crate::plan::{KeyBound, KeyMatch, Scan, like_prefix};
 use crate::statistics::ColumnStatistics;
 
@@ -129,6 +130,7 @@ impl<'e> Estimator<'e> {
 
     /// The value of an expression that reads no column, if it can be known now.
     pub fn value(self, expr: &Expr) -> Option<Datum> {
+        let expr = named_value(expr).map_or(expr, |(_, value)| value);
         let mut is_unknown = |part: &Expr| match part {
             Expr::Param { index, .. } => self.eval.params.get(*index).is_none_or(Datum::is_null),
             _ => matches!(part, Expr::Routine { .. } | Expr::CheckDomain { .. }),

@@ -6,10 +6,11 @@ mod limits;
 use sqlstate::SqlResult;
 
 use super::logical::PassContext;
-use super::rewrites::{Pass, order_filters, share_invariant_subqueries};
+use super::rewrites::{Pass, order_filters, place_one_time_conditions, share_invariant_subqueries};
 use crate::plan::Plan;
 
 pub const FINISH: &[(&str, Pass)] = &[
+    ("place one-time conditions", place_one_time_conditions),
     ("order filters", order_filters),
     ("limits", limits::push_limits),
     ("invariant subqueries", share_invariant_subqueries),

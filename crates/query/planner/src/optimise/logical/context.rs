@@ -1,5 +1,7 @@
 //! The state that the passes share while they work on one plan.
 
+use std::ops::Range;
+
 use sqlstate::SqlResult;
 
 use super::ColumnSet;
@@ -25,6 +27,8 @@ pub struct PassContext<'a> {
     pub changes_settings: bool,
     /// The plan is that of an incremental view, which can maintain a subquery only as a join.
     pub requires_joins: bool,
+    /// The slots of the conditions that are tested once. All later slots are the optimiser's own.
+    pub one_time_slots: Range<usize>,
     pub sources: Sources,
     pub sensitivity: Sensitivity,
     pub hints: Hints<'a>,
@@ -50,6 +54,7 @@ impl<'a> PassContext<'a> {
             joined,
             changes_settings: plan.repeats_set_config(),
             requires_joins: false,
+            one_time_slots: 0..0,
             sources,
             sensitivity,
             hints,

@@ -18,6 +18,7 @@ mod init_plans;
 mod inline_ctes;
 mod invariant_subqueries;
 mod late_columns;
+mod one_time_conditions;
 mod order_filters;
 mod outer_joins;
 mod prune;
@@ -32,6 +33,7 @@ use sqlstate::SqlResult;
 
 pub use self::decorrelate::{Link, uncorrelated_form};
 pub use self::invariant_subqueries::{share_invariant_subqueries, share_volatile_subqueries};
+pub use self::one_time_conditions::place_one_time_conditions;
 pub use self::order_filters::order_filters;
 pub use self::prune::{drop_scan_columns, prune};
 pub use self::push_filters::{push_filters, restrict_partitions};
@@ -46,6 +48,7 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("virtual columns", compute_virtual_columns),
     ("simplify", simplify::simplify),
     ("inline ctes", inline_ctes::inline_ctes),
+    ("one-time conditions", one_time_conditions::name_one_time_conditions),
     ("early semi joins", decorrelate::join_with_derived_tables),
     ("push filters", push_filters),
     ("pull up", pull_up::pull_up),
