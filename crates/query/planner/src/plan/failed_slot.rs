@@ -7,7 +7,7 @@ use std::ops::Range;
 use functions::Expr;
 use types::{CastMethod, Datum, SqlType};
 
-use super::expression::{boolean, conjunction, conjuncts, constant, with_slot_filled};
+use super::expression::{boolean, conjunction, conjuncts, constant, is_row_free, with_slot_filled};
 use super::failure::can_fail;
 use super::{Append, Join, JoinKind, KeyRanges, Node, Plan, deeper};
 
@@ -96,28 +96,31 @@ fn passing_inputs(node: &Node) -> Range<usize> {
 }
 
 /// Removes the conditions on the slot that each output row of the node would have to meet. Returns whether it had any.
+///
+/// A condition without columns stays, because PostgreSQL tests it before any row unless it is part of a policy.
 fn remove_conditions(node: &mut Node, slot: usize) -> bool {
+    let is_protected = node.scan().is_some_and(|scan| scan.is_protected);
+    let remove_terms = |condition: &mut Option<Expr>| {
+        let terms = condition.take().into_iter().flat_map(conjuncts);
+        let (removed, remaining): (Vec<Expr>, Vec<Expr>) =
+            terms.partition(|term| always_reads(term, slot) && (is_protected || !is_row_free(term)));
+        *condition = conjunction(remaining);
+        !removed.is_empty()
+    };
     match node {
-        Node::Scan(scan) => remove_terms(&mut scan.filter, slot),
-        Node::Join(Join { kind: JoinKind::Inner | JoinKind::Semi, condition, .. }) => remove_terms(condition, slot),
+        Node::Scan(scan) => remove_terms(&mut scan.filter),
+        Node::Join(Join { kind: JoinKind::Inner | JoinKind::Semi, condition, .. }) => remove_terms(condition),
         Node::LookupJoin { kind: JoinKind::Inner | JoinKind::Semi, scan, condition, .. } => {
-            remove_terms(&mut scan.filter, slot) | remove_terms(condition, slot)
+            remove_terms(&mut scan.filter) | remove_terms(condition)
         }
         Node::Filter { condition, .. } => {
             let mut remaining = Some(condition.clone());
-            let is_removed = remove_terms(&mut remaining, slot);
+            let is_removed = remove_terms(&mut remaining);
             *condition = remaining.unwrap_or_else(|| boolean(true));
             is_removed
         }
         _ => false,
     }
-}
-
-fn remove_terms(condition: &mut Option<Expr>, slot: usize) -> bool {
-    let terms = condition.take().into_iter().flat_map(conjuncts);
-    let (removed, remaining): (Vec<Expr>, Vec<Expr>) = terms.partition(|term| always_reads(term, slot));
-    *condition = conjunction(remaining);
-    !removed.is_empty()
 }
 
 /// Whether no OR, CASE or the like can skip the slot.

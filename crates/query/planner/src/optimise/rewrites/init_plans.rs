@@ -4,27 +4,40 @@
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
 //! `InitPlan` fills before the scan starts. So does the operand in `ORDER BY place <-> (SELECT …)`, and the first key of
 //! `ORDER BY (SELECT NULL), id`. Other subqueries stay as they are, and run only if a row needs them.
+//!
+//! Nothing can undo a subquery that is volatile or locks rows, or hide its error. It runs first only if an index needs its value.
 
+use catalog::SystemColumn;
 use functions::Expr;
 use functions::distance::Distance;
 use functions::inverted::spatial::metric;
 use sqlstate::SqlResult;
 
+use super::pull_up::{input_of, pull_up};
 use super::push_filters::push_filters;
-use crate::optimise::analysis::indexes::is_indexed;
-use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
+use crate::optimise::analysis::indexes::{Candidate, TableScan, is_indexed};
+use crate::optimise::analysis::inverted::search_for;
+use crate::optimise::analysis::sargs::{Sarg, conditions_of, is_scan_constant};
+use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::analysis::uniqueness::is_unique_on;
 use crate::optimise::logical::{ColumnSet, Definitions, PassContext, refers_to};
 use crate::plan::expression::conjunction;
 use crate::plan::failure::{can_fail, can_fail_by_row};
-use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan, deeper};
 
 pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Node::Filter { input, condition } = &mut plan.node
         && limits_reads(input, condition)
+        && may_run_early(input, condition, cx)?
     {
         let (slot, value) = hoist(input, cx);
         push_filters(plan, cx)?;
+        *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
+    } else if let Node::Filter { input, condition } = &mut plan.node
+        && let Some(subquery) = guard_operand(input, condition)
+    {
+        let (slot, value) = hoist(subquery, cx);
+        pull_up(plan, cx)?;
         *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
     } else if let Node::Sort { input, keys, .. } = &mut plan.node
         && let Some(key) = keys.first()
@@ -47,6 +60,30 @@ fn hoist(input: &mut Plan, cx: &mut PassContext<'_>) -> (usize, Plan) {
     }
     *input = rows.forwarding(|_| true).with_column(value.ids[0], parameter);
     (slot, value)
+}
+
+/// The first of the uncorrelated subqueries that decide whether `input` runs, as in `id > coalesce((SELECT …), (SELECT …))`. Once they
+/// are parameters, `input` can run first too.
+fn guard_operand<'p>(input: &'p mut Plan, condition: &Expr) -> Option<&'p mut Plan> {
+    let is_constant = |plan: &Plan| {
+        matches!(&plan.node, Node::Apply(apply) if apply.bindings.is_empty()
+            && matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Exists | ApplyKind::Array)
+            && apply.inner.is_repeatable())
+    };
+    let Node::Apply(Apply { guard: Some(guard), outer, .. }) = &input.node else { return None };
+    let may_be_key =
+        |term: &Expr| refers_to(term, |id| id == input.ids[0]) && refers_to(term, |id| is_indexed(outer, id));
+    if !is_constant(input) || !conditions_of(condition).iter().any(may_be_key) {
+        return None;
+    }
+    let below = std::iter::successors(Some(&**outer), |plan| plan.node.input_list().first().copied());
+    let subqueries: Vec<&Plan> = below.take_while(|plan| is_constant(plan)).collect();
+    let depth = subqueries.iter().rposition(|plan| refers_to(guard, |id| id == plan.ids[0]))?;
+    let has_constant_guard = !subqueries[depth].node.any_expr(|guard| !is_scan_constant(guard) || can_fail(guard));
+    if !has_constant_guard || refers_to(guard, |id| subqueries.iter().all(|plan| plan.ids[0] != id)) {
+        return None;
+    }
+    Some((0..=depth).fold(input, |plan, _| input_of(plan, 0)))
 }
 
 /// The uncorrelated subquery in `plan` that is `key`, or from whose value `key` measures the distance of a shape or a vector.
@@ -76,7 +113,9 @@ fn limits_reads(input: &Plan, condition: &Expr) -> bool {
     let Node::Apply(apply) = &input.node else { return false };
     let is_exists = matches!(apply.kind, ApplyKind::Exists);
     let limits = |term: &Expr| match refers_to(term, |id| id != input.ids[0]) {
-        true => !is_exists && (refers_to(term, |id| is_indexed(&apply.outer, id)) || may_be_guard(term, apply)),
+        // A Boolean is no key by itself, but it may choose one: `id = CASE WHEN EXISTS (…) …`.
+        true if is_exists => matches!(term, Expr::Call { .. }) && refers_to(term, |id| is_indexed(&apply.outer, id)),
+        true => refers_to(term, |id| is_indexed(&apply.outer, id)) || may_be_guard(term, apply),
         false => apply.outer.nodes().any(|node| node.scan().is_some()),
     };
     apply.bindings.is_empty()
@@ -86,6 +125,53 @@ fn limits_reads(input: &Plan, condition: &Expr) -> bool {
             .is_none_or(|guard| is_scan_constant(guard) && !can_fail(guard) || only_saves_work(guard, apply))
         && (is_exists || matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array))
         && conditions_of(condition).iter().any(|term| refers_to(term, |id| id == input.ids[0]) && limits(term))
+}
+
+/// Whether running the subquery `input` before any row does not show, or is what PostgreSQL does with the same indexes.
+fn may_run_early(input: &Plan, condition: &Expr, cx: &mut PassContext<'_>) -> SqlResult<bool> {
+    let Node::Apply(apply) = &input.node else { return Ok(false) };
+    let (slot, id) = (cx.slots, input.ids[0]);
+    let terms = conditions_of(condition).iter().filter(|term| refers_to(term, |read| read == id));
+    if apply.inner.is_repeatable() || terms.clone().any(|term| !refers_to(term, |read| read != id)) {
+        return Ok(true);
+    }
+    if is_unique_on(&apply.outer, &ColumnSet::default()) && apply.outer.nodes().filter_map(Node::scan).count() == 1 {
+        return Ok(false);
+    }
+    let parameter = Expr::Param { index: slot, ty: input.fields[0].ty };
+    let rows = Plan::clone(&apply.outer).forwarding(|_| true).with_column(id, parameter);
+    let mut trial = rows.filtered(terms.cloned());
+    push_filters(&mut trial, cx)?;
+    Ok(is_searched_by(&trial, slot))
+}
+
+/// Whether a scan can find its rows by the value of the slot.
+fn is_searched_by(plan: &Plan, slot: usize) -> bool {
+    match TableScan::of(plan) {
+        Some(table) => table.conditions().iter().any(|term| is_key_condition(term, table, slot)),
+        None => plan.node.input_list().into_iter().any(|input| deeper(|| is_searched_by(input, slot))),
+    }
+}
+
+/// The partitions and children of a table are not known yet, so any of its columns may be a key.
+fn is_key_condition(condition: &Expr, table: TableScan<'_>, slot: usize) -> bool {
+    let is_searchable = |index: Candidate<'_>| match index.classes.is_empty() {
+        true => {
+            let is_part = |sarg: &Sarg| index.index.columns.iter().any(|part| part.column == sarg.column);
+            index.keys.sargs([condition], 0).iter().any(is_part)
+        }
+        false => search_for(&[index], [condition]).is_some(),
+    };
+    let needs_no_index = |sarg: &Sarg| sarg.column == SystemColumn::Ctid.id() || table.scan.table.may_have_children();
+    match condition {
+        _ if !has_slot(condition, &[slot]) => false,
+        Expr::And(terms) | Expr::Or(terms) => terms.iter().any(|term| deeper(|| is_key_condition(term, table, slot))),
+        _ => {
+            is_scan_constant(condition)
+                || table.keys().sargs([condition], 0).iter().any(needs_no_index)
+                || table.candidates_if(|_| true).any(is_searchable)
+        }
+    }
 }
 
 /// Whether `term` must be tested before a condition that has moved into a scan: `kind = (SELECT …) AND value::int > 0`.
