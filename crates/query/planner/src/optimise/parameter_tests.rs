@@ -11,10 +11,14 @@
 //! Only the outcomes of such *tests* enter the plan, so it serves all values with the same outcomes. Which tests a plan has
 //! must not depend on any outcome, because the caller chooses among plans by the tests of the generic one.
 
+mod carriers;
+
+use catalog::StoredExpr;
 use functions::Expr;
 use smallvec::SmallVec;
 use types::{Datum, EvalContext, SqlType, Volatility};
 
+use self::carriers::substitute_parameters;
 use super::analysis::implication::implies;
 use super::analysis::indexes::TableScan;
 use super::analysis::simplify::simplify_expr;
@@ -60,8 +64,9 @@ impl ParameterTests {
     pub fn settle(plan: &mut Plan, parameters: usize, values: Option<&EvalContext<'_>>) -> ParameterTests {
         let mut finder = Finder { parameters, values, terms: Vec::new(), keys: Vec::new(), tests: Vec::new() };
         if parameters > 0 && plan.nodes().any(|node| node.scan().is_some()) {
+            substitute_parameters(plan, &|expr| finder.is_known(expr));
             predicate_terms(plan, &mut finder.terms);
-            key_expressions(plan, &mut finder.keys);
+            key_expressions(plan, &mut ColumnSet::default(), &mut finder.keys);
             finder.visit(plan, &mut ColumnSet::default());
         }
         ParameterTests(finder.tests)
@@ -128,14 +133,23 @@ fn predicate_terms(plan: &Plan, terms: &mut Vec<(usize, Expr)>) {
     plan.node.input_list().into_iter().for_each(|input| deeper(|| predicate_terms(input, terms)));
 }
 
-/// Collects the key expressions of indexes that contain a constant.
-fn key_expressions(plan: &Plan, keys: &mut Vec<Expr>) {
+/// Collects the key expressions of indexes that contain a constant, if the query may have a parameter in its place. `beside` has the
+/// columns that the nodes above use together with a parameter.
+fn key_expressions(plan: &Plan, beside: &mut ColumnSet, keys: &mut Vec<Expr>) {
+    plan.node.exprs(&mut |expr| {
+        for term in expr.filter_terms().iter().filter(|term| term.any(&mut |part| matches!(part, Expr::Param { .. }))) {
+            columns(term, &mut |id| _ = beside.insert(id));
+        }
+    });
     if let Some(table) = TableScan::of(plan) {
-        let stored = table.scan.table.indexes.iter().flat_map(|index| &index.expressions);
+        let is_beside =
+            |column| table.scan.columns.iter().zip(table.ids).any(|it| *it.0 == column && beside.contains(*it.1));
+        let may_match = |stored: &&StoredExpr| stored.columns().into_iter().all(is_beside);
+        let stored = table.scan.table.indexes.iter().flat_map(|index| &index.expressions).filter(may_match);
         let bound = stored.filter_map(|stored| table.keys().bind(stored));
         keys.extend(bound.filter(|key| !is_row_free(key) && key.any(&mut |part| matches!(part, Expr::Const { .. }))));
     }
-    plan.node.input_list().into_iter().for_each(|input| deeper(|| key_expressions(input, keys)));
+    plan.node.input_list().into_iter().for_each(|input| deeper(|| key_expressions(input, beside, keys)));
 }
 
 fn has_same_operation(a: &Expr, b: &Expr) -> bool {
