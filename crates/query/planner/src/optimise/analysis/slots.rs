@@ -2,7 +2,7 @@
 
 use functions::Expr;
 
-use crate::plan::{Apply, Plan};
+use crate::plan::{Apply, Plan, deeper};
 
 pub fn bound_by(apply: &Apply) -> Vec<usize> {
     apply.bindings.iter().map(|(slot, _)| *slot).collect()
@@ -26,4 +26,10 @@ pub fn fill_slots(expr: &mut Expr, bindings: &[(usize, Expr)]) {
             *node = value.clone();
         }
     });
+}
+
+/// Like [`fill_slots`], for all expressions of a plan.
+pub fn fill_all_slots(plan: &mut Plan, values: &[(usize, Expr)]) {
+    plan.node.exprs_mut(&mut |expr| fill_slots(expr, values));
+    plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| fill_all_slots(input, values)));
 }

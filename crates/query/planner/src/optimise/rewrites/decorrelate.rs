@@ -22,12 +22,14 @@ use sqlstate::SqlResult;
 use types::{Datum, SqlType, operators};
 
 use self::derived_tables::tests_derived_table;
-use self::existence::{keep_existence, keep_values};
-use self::pull::{is_stable_between_rows, may_run_once, pull_join_conditions};
+use self::existence::{join_nested_subqueries, keep_existence, keep_values};
+pub(super) use self::pull::may_run_once;
+use self::pull::{is_stable_between_rows, pull_join_conditions};
 pub use self::uncorrelated::{Link, uncorrelated_form};
 use crate::optimise::analysis::nulls::is_never_null;
 use crate::optimise::analysis::sargs::conditions_of;
 use crate::optimise::analysis::simplify::simplify_expr;
+use crate::optimise::analysis::slots::bound_by;
 use crate::optimise::logical::{PassContext, forwards, renew_ids};
 use crate::plan::expression::{boolean, conjunction, conjuncts, is_volatile, map_columns};
 use crate::plan::failure::can_fail_by_row;
@@ -88,7 +90,7 @@ fn semi_join(input: &mut Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Op
         return None;
     }
     let (kind, comparison) = join_for(apply, value, cx)?;
-    let correlation = pull_join_conditions(apply, cx)?;
+    let correlation = pull_join_conditions(apply, cx).or_else(|| pull_from_nested(apply, cx))?;
     let join = match comparison {
         Some(Expr::IsBool { arg, value: Some(false), negated: true })
             if cx.requires_joins
@@ -104,6 +106,20 @@ fn semi_join(input: &mut Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Op
     let mut remaining = conditions_of(condition).to_vec();
     remaining.remove(position);
     Some(join.forwarding(|_| true).with_column(result, boolean(value)).filtered(remaining))
+}
+
+/// Like [`pull_join_conditions`], for a subquery in which duplicates do not matter and a further subquery refers to the outer row.
+fn pull_from_nested(apply: &mut Apply, cx: &mut PassContext<'_>) -> Option<Vec<Expr>> {
+    let mut joined = apply.inner.clone();
+    if !matches!(apply.kind, ApplyKind::Exists) || !join_nested_subqueries(&mut joined, &bound_by(apply)) {
+        return None;
+    }
+    let written = std::mem::replace(&mut apply.inner, joined);
+    let conditions = pull_join_conditions(apply, cx);
+    if conditions.is_none() {
+        apply.inner = written;
+    }
+    conditions
 }
 
 /// The value that `condition` requires of a boolean column, if that is all it says.

@@ -9,7 +9,7 @@ use super::path::{JoinMethod, Path, Step};
 use super::relation_set::RelationSet;
 use super::system_views::view_lookups;
 use crate::optimise::analysis::sides::join_key;
-use crate::optimise::analysis::slots::fill_slots;
+use crate::optimise::analysis::slots::{fill_all_slots, fill_slots};
 use crate::optimise::logical::{Column, PassContext, column};
 use crate::optimise::rewrites::{drop_scan_columns, restrict_partitions};
 use crate::plan::expression::conjunction;
@@ -185,11 +185,6 @@ fn executed_kind(link: &Link, outer: RelationSet) -> JoinKind {
         JoinKind::Inner | JoinKind::Semi => JoinKind::Inner,
         JoinKind::Right | JoinKind::Anti => unreachable!("such a join is not turned around"),
     }
-}
-
-fn fill_all_slots(plan: &mut Plan, values: &[(usize, Expr)]) {
-    plan.node.exprs_mut(&mut |expr| fill_slots(expr, values));
-    plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| fill_all_slots(input, values)));
 }
 
 fn estimated(plan: Plan, path: &Path) -> Plan {

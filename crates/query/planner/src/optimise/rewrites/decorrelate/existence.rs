@@ -4,9 +4,10 @@ use functions::Expr;
 use sqlstate::SqlResult;
 use types::Datum;
 
+use crate::optimise::analysis::slots::{has_slot, refers_to_slots};
 use crate::optimise::logical::PassContext;
 use crate::optimise::rewrites::prune::prune;
-use crate::plan::{Append, ApplyKind, Node, Plan, SetKind, deeper};
+use crate::plan::{Append, ApplyKind, Join, JoinKind, Node, Plan, SetKind, deeper};
 
 /// Removes the nodes and columns that cannot change whether there is a row.
 pub fn keep_existence(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
@@ -39,6 +40,26 @@ fn remove_final_steps(plan: &mut Plan) {
             _ => return keep_duplicates(plan),
         };
     }
+}
+
+/// Turns the semi joins whose subqueries refer to `slots` into inner joins, out of which conditions can move. That only repeats rows.
+/// Returns whether there were any.
+pub fn join_nested_subqueries(plan: &mut Plan, slots: &[usize]) -> bool {
+    let mut is_changed = false;
+    let inputs = match &mut plan.node {
+        Node::Join(join) if join.kind == JoinKind::Semi => {
+            is_changed = join.condition.iter().any(|it| has_slot(it, slots)) || refers_to_slots(&join.right, slots);
+            join.kind = if is_changed { JoinKind::Inner } else { JoinKind::Semi };
+            1 + usize::from(is_changed)
+        }
+        Node::Join(Join { kind: JoinKind::Inner, .. }) => 2,
+        Node::Join(Join { kind: JoinKind::Anti, .. }) | Node::Project { .. } | Node::Filter { .. } => 1,
+        _ => 0,
+    };
+    for input in plan.node.inputs_mut().into_iter().take(inputs) {
+        is_changed |= deeper(|| join_nested_subqueries(input, slots));
+    }
+    is_changed
 }
 
 /// Turns UNION into UNION ALL.
