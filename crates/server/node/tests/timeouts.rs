@@ -149,6 +149,32 @@ async fn a_slot_whose_removal_times_out_stays() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slot_whose_removal_loses_its_node_is_gone_or_intact() {
+    let (cluster, observer) = slow_cluster(&[]).await;
+    let create = "SELECT pg_create_logical_replication_slot('s', 'test_decoding')";
+    observer.batch_execute(create).await.unwrap();
+    for step in 1..1000 {
+        let client = connect(cluster.node(1)).await;
+        let removal = tokio::spawn(async move { run(&client, "SELECT pg_drop_replication_slot('s')").await });
+        sleep(Duration::from_millis(step * DELAY_MS + 2)).await;
+        let lost = cluster.address(1).to_owned();
+        cluster
+            .network()
+            .set_judge(move |it| if it.from == lost || it.to == lost { Fate::Drop } else { Fate::Deliver });
+        let slots = run(&observer, "SELECT count(*), bool_or(temporary OR active) FROM pg_replication_slots").await;
+        if slots == "0 NULL" {
+            return;
+        }
+        assert_eq!(slots, "1 f", "step {step}");
+        cluster.network().set_judge(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
+        removal.await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+        let _may_exist = run(&observer, create).await;
+    }
+    panic!("the slot was never dropped");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_table_lock_whose_request_times_out_ends_with_its_savepoint() {
     let (cluster, observer) = slow_cluster(&["CREATE TABLE t (id int)", "SET lock_timeout = '1s'"]).await;
     // At least one of the nodes does not lead the system range.

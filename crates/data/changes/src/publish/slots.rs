@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use env::BoxFuture;
@@ -9,7 +10,7 @@ use env::sync::Mutex;
 use keyspace::Timestamp;
 use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
-use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Semaphore, oneshot};
 use txn::TxnOptions;
 use types::{NAME_BYTES_MAX, Oid};
 
@@ -26,9 +27,6 @@ const WAIT_POLL: Duration = Duration::from_millis(100);
 /// How often a consumer looks at an active slot again. Releasing one takes a commit, which a client that reconnects can overtake.
 const RELEASE_POLLS: u32 = 10;
 
-/// The lease of a slot that is being dropped. Any session may finish that, because the first one may have lost its node.
-const REMOVAL_LEASE: u64 = 0;
-
 /// The temporary slots of a session, which it holds until it ends.
 #[derive(Default)]
 pub struct TemporarySlots(Mutex<BTreeMap<String, Arc<SlotHold>>>);
@@ -44,6 +42,8 @@ pub struct SlotSession {
     pub temporary: Arc<TemporarySlots>,
     /// A task holds the only permit while it changes a slot for the session.
     pub task_permit: Arc<Semaphore>,
+    /// Set from the start of the commit that drops a slot until the caller has its outcome.
+    pub is_drop_in_doubt: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,9 +56,6 @@ pub struct NewSlot {
 
 /// A new slot, and its lease if it is temporary.
 type Created = (Slot, Option<Arc<SlotHold>>);
-
-/// See [`SlotSession::task_permit`].
-type Permit = Result<OwnedSemaphorePermit, AcquireError>;
 
 /// The slots of all databases by name, and the time at which they were read.
 pub async fn list(service: &Service) -> SqlResult<(Vec<Slot>, Timestamp)> {
@@ -83,7 +80,7 @@ impl SlotSession {
         let (session, owned) = (self.clone(), new.clone());
         let store: BoxFuture<'static, SqlResult<Created>> =
             Box::pin(async move { session.store_new(&owned, snapshot).await });
-        let (slot, hold) = self.run_or_undo(store, |service, (slot, _)| Box::pin(delete(service, slot))).await?.0;
+        let (slot, hold) = self.run_or_undo(store, |service, (slot, _)| Box::pin(delete(service, slot))).await?;
         if let Some(hold) = hold {
             self.temporary.0.lock().insert(new.name.clone(), hold);
         }
@@ -120,41 +117,39 @@ impl SlotSession {
             .with_detail(format!("Replication slot \"{}\" may have been created.", new.name)))
     }
 
-    /// With `wait`, it waits for an active slot instead of failing. A call that is cancelled leaves the slot as it was.
-    ///
-    /// The slot first becomes a temporary one of this session, which can be undone. A task then deletes it, and holds the
-    /// session's permit until it is gone. If that task fails, the slot expires.
+    /// With `wait`, it waits for an active slot instead of failing.
     pub async fn drop_slot(&self, name: &str, wait: bool) -> SqlResult<()> {
         let polls = if wait { u32::MAX } else { RELEASE_POLLS };
-        let (slot, permit) = self.when_free(polls, || Box::pin(self.try_make_temporary(name))).await?;
-        let (service, hold) = (self.service.clone(), self.temporary.0.lock().remove(name));
-        self.service.env.spawn("replication slot removal", async move {
-            if let Err(error) = delete(service, slot).await {
-                tracing::warn!(%error, "could not delete a dropped replication slot, which will expire");
-            }
-            drop((hold, permit));
-        });
-        Ok(())
+        self.when_free(polls, || Box::pin(self.try_drop(name))).await
     }
 
-    /// Returns the slot as it was before.
-    async fn try_make_temporary(&self, name: &str) -> SqlResult<(Slot, Permit)> {
-        let own = self.temporary.0.lock().get(name).map(|hold| hold.slot().id);
-        let (session, name) = (self.clone(), name.to_owned());
-        let work: BoxFuture<'static, SqlResult<Slot>> = Box::pin(async move {
+    /// Deletes the slot in a task, which begins its commit only while this future is still waiting for it.
+    async fn try_drop(&self, name: &str) -> SqlResult<()> {
+        let permit = self.task_permit.clone().acquire_owned().await;
+        let (session, name, (sender, receiver)) = (self.clone(), name.to_owned(), oneshot::channel::<SqlResult<()>>());
+        self.service.env.spawn("replication slot removal", async move {
+            let own = session.temporary.0.lock().get(&name).map(|hold| hold.slot().id);
             let change = |stored: &mut Option<Slot>, now| {
-                let slot = stored.as_mut().ok_or_else(|| missing(&name))?;
-                let before = slot.clone();
-                if Some(slot.id) != own && slot.holder.as_ref().is_none_or(|holder| holder.lease != REMOVAL_LEASE) {
-                    check_free(slot, now)?;
-                    (slot.is_temporary, slot.holder) =
-                        (true, Some(Holder { lease: REMOVAL_LEASE, ..session.holder(now) }));
+                let slot = stored.take().ok_or_else(|| missing(&name))?;
+                if Some(slot.id) != own {
+                    check_free(&slot, now)?;
                 }
-                Ok(before)
+                if sender.is_closed() {
+                    return Err(SqlError::new(sqlstate::QUERY_CANCELED, "the removal of the slot was cancelled"));
+                }
+                session.is_drop_in_doubt.store(true, Ordering::Relaxed);
+                Ok(())
             };
-            slot::update(&session.service, &name, change).await
+            let outcome = slot::update(&session.service, &name, change).await;
+            if outcome.is_ok() {
+                session.temporary.0.lock().remove(&name);
+            }
+            let _may_be_cancelled = sender.send(outcome);
+            drop(permit);
         });
-        self.run_or_undo(work, |service, before| Box::pin(keep(service, before))).await
+        let outcome = receiver.await.map_err(|_| shutting_down())?;
+        self.is_drop_in_doubt.store(false, Ordering::Relaxed);
+        outcome
     }
 
     /// Takes a slot of the session's database for its exclusive use.
@@ -170,7 +165,7 @@ impl SlotSession {
         let (session, name) = (self.clone(), name.to_owned());
         let take: BoxFuture<'static, SqlResult<Arc<SlotHold>>> =
             Box::pin(async move { session.take_lease(&name).await });
-        Ok(self.run_or_undo(take, |_, hold| Box::pin(async move { hold.finish().await })).await?.0)
+        self.run_or_undo(take, |_, hold| Box::pin(async move { hold.finish().await })).await
     }
 
     async fn take_lease(&self, name: &str) -> SqlResult<Arc<SlotHold>> {
@@ -192,18 +187,18 @@ impl SlotSession {
         &self,
         work: BoxFuture<'static, SqlResult<T>>,
         undo: fn(Arc<Service>, T) -> BoxFuture<'static, SqlResult<()>>,
-    ) -> SqlResult<(T, Permit)> {
+    ) -> SqlResult<T> {
         let permit = self.task_permit.clone().acquire_owned().await;
-        let (service, (sender, receiver)) = (self.service.clone(), oneshot::channel::<SqlResult<(T, Permit)>>());
+        let (service, (sender, receiver)) = (self.service.clone(), oneshot::channel::<SqlResult<T>>());
         self.service.env.spawn("replication slot change", async move {
-            let outcome = work.await.map(|done| (done, permit));
-            let Err(Ok((abandoned, permit))) = sender.send(outcome) else { return };
-            if let Err(error) = undo(service, abandoned).await {
+            if let Err(Ok(abandoned)) = sender.send(work.await)
+                && let Err(error) = undo(service, abandoned).await
+            {
                 tracing::warn!(%error, "could not undo a cancelled change of a replication slot");
             }
             drop(permit);
         });
-        receiver.await.map_err(|_| SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the node is shutting down"))?
+        receiver.await.map_err(|_| shutting_down())?
     }
 
     /// Repeats `attempt` up to `polls` times while it finds the slot active.
@@ -248,17 +243,6 @@ impl SlotSession {
     }
 }
 
-/// Undoes [`SlotSession::try_make_temporary`].
-async fn keep(service: Arc<Service>, before: Slot) -> SqlResult<()> {
-    let change = |stored: &mut Option<Slot>, _: Timestamp| {
-        if let Some(slot) = stored.as_mut().filter(|slot| slot.id == before.id && !before.is_temporary) {
-            (slot.is_temporary, slot.holder) = (false, None);
-        }
-        Ok(())
-    };
-    slot::update(&service, &before.name, change).await
-}
-
 /// Deletes a slot, unless another one has taken its name.
 async fn delete(service: Arc<Service>, known: Slot) -> SqlResult<()> {
     let change = |stored: &mut Option<Slot>, _: Timestamp| {
@@ -266,6 +250,10 @@ async fn delete(service: Arc<Service>, known: Slot) -> SqlResult<()> {
         Ok(())
     };
     slot::update(&service, &known.name, change).await
+}
+
+fn shutting_down() -> SqlError {
+    SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the node is shutting down")
 }
 
 fn missing(name: &str) -> SqlError {

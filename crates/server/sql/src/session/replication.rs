@@ -92,7 +92,7 @@ impl Session {
     }
 
     async fn end_command(&self, outcome: SqlResult<()>, text: &str) -> SqlResult<()> {
-        end_statement(&self.context).await;
+        let outcome = end_statement(&self.context, outcome).await;
         let began_at = self.context.block(|block| block.began_at);
         let phase = if began_at.is_some() { Phase::InTransaction } else { Phase::Idle };
         self.context.state.set_phase(phase, began_at, self.now_micros());

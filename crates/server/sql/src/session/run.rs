@@ -93,8 +93,7 @@ pub(super) async fn end_statement(
     }
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
     context.state.advisory.end_statement(&context.server, &context.state.cancel, false).await;
-    replication::end_statement(context).await;
-    result.map(drop)
+    replication::end_statement(context, result.map(drop)).await
 }
 
 /// One attempt at a statement, including the commit of its implicit transaction.

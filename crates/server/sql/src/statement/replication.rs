@@ -73,6 +73,7 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
         application: state.settings(|settings| settings.show("application_name"))?,
         temporary: cx.session().cache::<TemporarySlots>(),
         task_permit: cx.session().slot_release.clone(),
+        is_drop_in_doubt: cx.session().is_slot_drop_in_doubt.clone(),
     })
 }
 
@@ -83,12 +84,19 @@ pub async fn wait_for_slot_release(session: &SessionContext) {
     }
 }
 
-/// Like [`wait_for_slot_release`], but an interrupted statement waits only for its grace period.
-pub async fn end_statement(session: &SessionContext) {
+/// Like [`wait_for_slot_release`], but an interrupted statement waits only for its grace period. Returns the statement's
+/// `outcome`, or 40003 if it was interrupted during the commit that drops a slot.
+pub async fn end_statement(session: &SessionContext, outcome: SqlResult<()>) -> SqlResult<()> {
     if session.slot_release.available_permits() == 0 {
         let (cancel, env) = (&session.state.cancel, &session.server.config.env);
         let _task_continues = Box::pin(cancel.with_grace(env, wait_for_slot_release(session))).await;
     }
+    let is_in_doubt = session.is_slot_drop_in_doubt.swap(false, Ordering::Relaxed);
+    outcome.map_err(|error| match is_in_doubt && error.state() == sqlstate::QUERY_CANCELED {
+        true => SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, error.0.message)
+            .with_detail("The replication slot may have been dropped."),
+        false => error,
+    })
 }
 
 pub fn text_style(cx: &StatementContext) -> TextStyle {

@@ -38,6 +38,8 @@ pub struct SessionContext {
     pub(super) converts_for: Mutex<Option<u64>>,
     /// A task holds the only permit while it creates, acquires or releases a replication slot for the session.
     pub(super) slot_release: Arc<Semaphore>,
+    /// See [`changes::publish::SlotSession::is_drop_in_doubt`].
+    pub(super) is_slot_drop_in_doubt: Arc<AtomicBool>,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -125,6 +127,7 @@ impl SessionContext {
             table_reads: Mutex::default(),
             converts_for: Mutex::default(),
             slot_release: Arc::new(Semaphore::new(1)),
+            is_slot_drop_in_doubt: Arc::default(),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,
