@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use catalog::Catalog;
 use catalog_store::CatalogCache;
-use env::{BoxFuture, Env};
+use env::{BoxFuture, Budget, Env};
 use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps, ProtectionScope};
 use keyspace::Timestamp;
@@ -21,6 +21,8 @@ pub struct Service {
     pub jobs: Jobs,
     pub protections: Arc<dyn ProtectedTimestamps>,
     pub external_dir: Option<ExternalDir>,
+    /// The node's budget for statements, which also covers the responses of destinations.
+    pub memory: Budget,
     /// Returns how far a stream may fall behind before its history is released.
     pub retention: Box<dyn Fn() -> BoxFuture<'static, SqlResult<Duration>> + Send + Sync>,
 }

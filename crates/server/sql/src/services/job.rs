@@ -41,6 +41,7 @@ impl JobService {
             jobs: jobs.clone(),
             protections: config.protections.clone(),
             external_dir: config.external_dir.clone(),
+            memory: server.config.memory.clone(),
             retention: Box::new(move || {
                 let stopped = || SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the node is shutting down");
                 let server = weak.upgrade().ok_or_else(stopped);

@@ -10,6 +10,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::{Budget, Reservation};
 use ring::hmac;
 use rskafka::client::error::ProtocolError;
 use rskafka::client::{Credentials, SaslConfig};
@@ -29,6 +30,7 @@ use tokio::io::BufStream;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, TlsStream};
 
+use super::metering::{Meter, Metered};
 use super::scram::Scram;
 
 /// The metadata is the largest response, and this is enough for 400,000 partitions with three replicas.
@@ -49,6 +51,8 @@ pub(super) struct Metadata {
     pub members: BTreeSet<Address>,
     /// For each topic, the leaders of its partitions.
     pub leaders: Vec<Vec<Option<Address>>>,
+    /// The memory that was charged for the response.
+    pub memory: Reservation,
 }
 
 pub(super) struct Produced {
@@ -59,7 +63,8 @@ pub(super) struct Produced {
 }
 
 pub(super) struct Connection {
-    messenger: Messenger<BufStream<Stream<TcpStream>>>,
+    messenger: Messenger<Metered<BufStream<Stream<TcpStream>>>>,
+    meter: Meter,
     _reset: ResetOnDrop,
 }
 
@@ -86,6 +91,7 @@ impl Connection {
         (host, port): &Address,
         tls: Option<Arc<ClientConfig>>,
         login: Option<SaslConfig>,
+        memory: &Budget,
     ) -> Result<Connection, String> {
         let socket = TcpStream::connect((&**host, *port)).await.map_err(text)?;
         socket.set_nodelay(true).map_err(text)?;
@@ -98,9 +104,11 @@ impl Connection {
                 Stream::Tls(Box::new(TlsStream::Client(stream)))
             }
         };
-        let mut messenger = Messenger::new(BufStream::new(stream), RESPONSE_BYTES_MAX, Arc::from("cairn"));
+        let meter = Meter::new(memory);
+        let stream = Metered::new(BufStream::new(stream), meter.clone());
+        let mut messenger = Messenger::new(stream, RESPONSE_BYTES_MAX, Arc::from("cairn"));
         messenger.sync_versions().await.map_err(text)?;
-        let connection = Connection { messenger, _reset: reset };
+        let connection = Connection { messenger, meter, _reset: reset };
         match login {
             Some(SaslConfig::ScramSha256(user)) => connection.scram("SCRAM-SHA-256", hmac::HMAC_SHA256, &user).await?,
             Some(SaslConfig::ScramSha512(user)) => connection.scram("SCRAM-SHA-512", hmac::HMAC_SHA512, &user).await?,
@@ -156,7 +164,7 @@ impl Connection {
             }
             all.push((0..leaders.len() as i32).map(|number| brokers.get(leaders.get(&number)?).cloned()).collect());
         }
-        Ok(Metadata { members: brokers.into_values().collect(), leaders: all })
+        Ok(Metadata { members: brokers.into_values().collect(), leaders: all, memory: self.meter.take() })
     }
 
     /// Sends one request, because a second one would have to wait for the throttling of the first.
@@ -179,7 +187,7 @@ impl Connection {
         let (acks, timeout_ms) = (Int16(ACKS_ALL), Int32(REPLICATION_TIMEOUT_MS));
         let request = ProduceRequest { transactional_id: NullableString(None), acks, timeout_ms, topic_data };
         let response = self.messenger.request(request).await.map_err(text)?;
-        let mut outcomes = Vec::new();
+        let (_memory, mut outcomes) = (self.meter.take(), Vec::new());
         for (topic, partition) in sent {
             let of_topic = response.responses.iter().find(|it| it.name.0 == topic);
             let found = of_topic.and_then(|it| it.partition_responses.iter().find(|it| it.index.0 == partition as i32));
@@ -235,7 +243,8 @@ mod tests {
             broker.write_all(API_VERSIONS).await.unwrap();
             broker
         };
-        let (connection, mut broker) = tokio::join!(Connection::open(&address, None, None), accept);
+        let memory = Budget::new(0);
+        let (connection, mut broker) = tokio::join!(Connection::open(&address, None, None, &memory), accept);
         let connection = connection.unwrap();
         // The buffers of the sockets cannot hold it.
         let value = Some(vec![0; 32 << 20]);

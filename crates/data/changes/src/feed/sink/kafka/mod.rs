@@ -3,13 +3,14 @@
 mod brokers;
 mod connection;
 mod login;
+mod metering;
 mod scram;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{BoxFuture, Env, Mono};
+use env::{BoxFuture, Budget, Env, Mono, Reservation};
 use rskafka::client::error::ProtocolError;
 use rskafka::protocol::record::{Record, RecordBatchCompression as Compression};
 use rustls::ClientConfig;
@@ -39,6 +40,7 @@ pub(super) struct Kafka {
     connector: Connector,
     compression: Compression,
     topics: BTreeMap<String, Vec<Partition>>,
+    topics_memory: Reservation,
     /// An attempt takes it, and returns it only if it has had a response to each request.
     session: Session,
     throttled_until: Mono,
@@ -48,6 +50,7 @@ struct Connector {
     env: Env,
     tls: Option<Arc<ClientConfig>>,
     login: Option<Login>,
+    memory: Budget,
 }
 
 #[derive(Default)]
@@ -72,7 +75,8 @@ impl Connector {
             Some(login) => Some(login.config().await?),
             None => None,
         };
-        let opened = self.env.timeout(CONNECT_TIMEOUT, Connection::open(&broker, self.tls.clone(), login)).await;
+        let opening = Connection::open(&broker, self.tls.clone(), login, &self.memory);
+        let opened = self.env.timeout(CONNECT_TIMEOUT, opening).await;
         let opened = opened.unwrap_or_else(|| Err("the connection timed out".to_owned()));
         opened.map_err(|why| at_broker(&broker, &why))
     }
@@ -98,9 +102,15 @@ impl Kafka {
             env: service.env.clone(),
             name: url.clone(),
             brokers: Brokers::new(brokers),
-            connector: Connector { env: service.env.clone(), tls: tls.map(Arc::new), login },
+            connector: Connector {
+                env: service.env.clone(),
+                tls: tls.map(Arc::new),
+                login,
+                memory: service.memory.clone(),
+            },
             compression,
             topics: feed.tables.iter().map(|table| (table.topic.clone(), Vec::new())).collect(),
+            topics_memory: service.memory.reservation(),
             session: Session::default(),
             throttled_until: service.env.now(),
         })
@@ -132,7 +142,7 @@ impl Kafka {
         let broker = self.metadata_broker(session).await?;
         let names: Vec<String> = self.topics.keys().cloned().collect();
         let metadata = session.connections[&broker].metadata(&names).await;
-        let Metadata { members, leaders } = metadata.map_err(|why| self.failed_at(&broker, &why))?;
+        let Metadata { members, leaders, mut memory } = metadata.map_err(|why| self.failed_at(&broker, &why))?;
         self.brokers.update(&members, leaders.iter().flatten().flatten().cloned().collect());
         session.connections.retain(|address, _| *address == broker || members.contains(address));
         for (partitions, leaders) in self.topics.values_mut().zip(leaders) {
@@ -144,6 +154,9 @@ impl Kafka {
                 partition.leader = leader;
             }
         }
+        let kept: usize = self.topics.values().map(|partitions| size_of_val(&partitions[..])).sum();
+        memory.shrink(memory.bytes().saturating_sub(kept));
+        self.topics_memory = memory;
         session.listed_at = Some(self.env.now());
         Ok(())
     }
