@@ -256,3 +256,20 @@ fn a_key_with_another_spelling_is_deleted_and_created() {
     };
     assert_eq!(lines().lines().map(summary).collect::<Vec<_>>(), ["r 1.0", "d 1.0", "c 1.00"]);
 }
+
+#[test]
+fn a_feed_follows_the_fields_of_a_composite_type() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(url, "CREATE TYPE triple AS (a int, b int, c int); CREATE TABLE t (p triple)");
+    let feeds = ["(p).b AS b FROM t", "(p).a AS a FROM t", "p FROM t WHERE p <> '(1,2,3)'::triple"];
+    let jobs = feeds.map(|query| psql(url, &format!("CREATE CHANGEFEED INTO 'file:out' AS SELECT {query}")));
+    psql(url, "ALTER TYPE triple DROP ATTRIBUTE a");
+    psql(url, "INSERT INTO t VALUES ('(2,3)')");
+    for job in &jobs[1..] {
+        wait_for_job(url, job, "error", "a composite type that the change feed");
+    }
+    let line = || operator.shell("cat external/out/*.ndjson").unwrap_or_default();
+    wait_until(|| !line().is_empty());
+    assert_eq!(serde_json::from_str::<Value>(&line()).unwrap()["value"]["after"].to_string(), r#"{"b":2}"#);
+}

@@ -1,5 +1,7 @@
 //! The stored definition of a change feed. Field numbers are the format: add new ones, and never change one.
 
+use std::collections::BTreeMap;
+
 use catalog::{Catalog, Privileges, Securable, Table};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
@@ -38,6 +40,16 @@ pub struct FeedTable {
     pub columns: Vec<FeedColumn>,
     #[prost(bytes = "vec", optional, tag = "4")]
     pub filter: Option<Vec<u8>>,
+    /// The composite types in the expressions, by the OIDs of their relations. It is empty in a feed of an earlier release.
+    #[prost(btree_map = "uint32, message", tag = "5")]
+    pub row_types: BTreeMap<u32, Attributes>,
+}
+
+/// The attributes that a composite type had when the feed was created, in order.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Attributes {
+    #[prost(uint32, repeated, tag = "1")]
+    pub ids: Vec<u32>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -12,6 +12,7 @@ mod delivery;
 mod job;
 mod outbox;
 mod projection;
+mod row_types;
 mod sink;
 
 pub use self::definition::{Destination, Feed, FeedColumn, FeedTable};

@@ -96,6 +96,11 @@ impl Projection {
             let stored = Expr::decode(encoded).ok().map(StoredExpr::new);
             let mut expr = stored.and_then(|stored| stored.over(|id| position(&named.column(id)?.name)).ok());
             if let Some(expr) = &mut expr {
+                if !followed.follow_row_types(expr, catalog) {
+                    let message =
+                        format!("a composite type that the change feed of \"{}\" uses has changed", named.name);
+                    return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+                }
                 table.expand_virtual_columns(expr, 0)?;
                 expr.restore_part_types(&catalog.definitions(&SearchPath::empty(table.database)));
             }

@@ -135,6 +135,7 @@ impl Binding<'_> {
         followed.columns = self.columns(&written.targets)?;
         followed.filter =
             written.filter.as_ref().map(|it| self.expr(it, Definition::IndexPredicate(table))).transpose()?;
+        followed.record_row_types(self.catalog);
         Ok(followed)
     }
 

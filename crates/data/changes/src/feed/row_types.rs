@@ -1,0 +1,63 @@
+//! Keeps the expressions of a feed in step with the composite types that they use.
+//!
+//! An expression selects a field by its position. DDL adjusts only the expressions in the catalog, so a feed records which
+//! attributes those positions meant.
+
+use catalog::{Catalog, Table};
+use functions::Expr;
+use types::SqlType;
+
+use super::definition::{Attributes, FeedTable};
+
+impl FeedTable {
+    /// Records the composite types of its expressions, which were bound under `catalog`.
+    pub fn record_row_types(&mut self, catalog: &Catalog) {
+        let encoded = self.columns.iter().map(|column| &column.expr).chain(&self.filter);
+        for expr in encoded.filter_map(|bytes| Expr::decode(bytes).ok()) {
+            expr.walk(&mut |node| {
+                self.row_types
+                    .extend(row_types_in(catalog, node.ty()).into_iter().map(|it| (it.oid.0, attributes_of(it))));
+            });
+        }
+    }
+
+    /// Moves the fields that `expr` selects to their positions under `catalog`. Returns false if such a field was dropped or has
+    /// another type, or if a constant or a constructor does not fit its type any more.
+    pub(super) fn follow_row_types(&self, expr: &mut Expr, catalog: &Catalog) -> bool {
+        let has_changed = |it: &Table| self.row_types.get(&it.oid.0).is_some_and(|bound| *bound != attributes_of(it));
+        let mut fits = true;
+        expr.walk_mut(&mut |node| match node {
+            Expr::Field { arg, index, ty } => {
+                let Some(relation) = catalog.relation_of_type(catalog.base_type(arg.ty()).oid) else { return };
+                let Some(id) = self.row_types.get(&relation.oid.0).and_then(|bound| bound.ids.get(*index)) else {
+                    return;
+                };
+                match relation.visible_columns().position(|field| field.id.0 == *id && field.ty.oid == ty.oid) {
+                    Some(position) => *index = position,
+                    None => fits = false,
+                }
+            }
+            Expr::Const { value, .. } if value.is_null() => {}
+            Expr::Const { ty, .. } | Expr::Row { ty, .. } => {
+                fits &= !row_types_in(catalog, *ty).into_iter().any(has_changed)
+            }
+            _ => {}
+        });
+        fits
+    }
+}
+
+fn attributes_of(relation: &Table) -> Attributes {
+    Attributes { ids: relation.visible_columns().map(|field| field.id.0).collect() }
+}
+
+/// The relations whose rows a value of the type can contain.
+fn row_types_in(catalog: &Catalog, ty: SqlType) -> Vec<&Table> {
+    let ty = catalog.base_type(ty);
+    if let Some(element) = ty.element() {
+        return row_types_in(catalog, element);
+    }
+    let Some(relation) = catalog.relation_of_type(ty.oid) else { return Vec::new() };
+    let nested = catalog.types_stored_in(relation).into_iter().filter_map(|(_, oid)| catalog.table(oid));
+    nested.chain([relation]).collect()
+}
