@@ -83,7 +83,6 @@ async fn a_view_stalls_until_the_cause_is_removed() {
         ("INSERT INTO t VALUES (3, 0)", "22012", "DELETE FROM t WHERE id = 3"),
         ("INSERT INTO t VALUES (3, 1)", "23505", "DELETE FROM t WHERE id = 3"),
         ("REVOKE SELECT ON t FROM ann", "42501", "GRANT SELECT ON t TO ann"),
-        ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "0A000", "ALTER TABLE t DISABLE ROW LEVEL SECURITY"),
     ] {
         execute(&client, &[cause]).await;
         assert_eq!(run(&client, REFRESH).await, state, "{cause}");
@@ -200,6 +199,28 @@ async fn a_restored_view_and_that_of_a_branch_follow_their_own_tables() {
         wait_for(&client, "TABLE v", "50").await;
         assert_eq!(run(&client, &query).await, computed, "{database}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_refresh_computes_a_view_that_can_no_longer_be_maintained() {
+    let (_cluster, client) = start(1, "SELECT DISTINCT ON (id) id, n FROM t").await;
+    let owner = "CREATE ROLE ann; GRANT SELECT ON t TO ann; ALTER MATERIALIZED VIEW v OWNER TO ann";
+    execute(&client, &[owner, "CREATE POLICY second ON t USING (id = 2)"]).await;
+    let (error, rows) = ("SELECT error LIKE 'cannot maintain%' FROM cairn.incremental_views", "TABLE v ORDER BY id");
+    for (cause, refreshed, cure) in [
+        ("DROP CONSTRAINT t_pkey", "1 1 2 2", "ADD PRIMARY KEY (id)"),
+        ("ENABLE ROW LEVEL SECURITY", "2 2", "DISABLE ROW LEVEL SECURITY"),
+    ] {
+        execute(&client, &[&format!("ALTER TABLE t {cause}"), "UPDATE t SET n = id", REFRESH, "UPDATE t SET n = 0"])
+            .await;
+        wait_for(&client, error, "t").await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert_eq!([run(&client, STATE).await, run(&client, rows).await], ["stalled", refreshed], "{cause}");
+        execute(&client, &[&format!("ALTER TABLE t {cure}")]).await;
+        wait_for(&client, STATE, "running").await;
+        assert_eq!(run(&client, rows).await, "1 0 2 0");
+    }
+    execute(&client, &["CHECK TABLE v"]).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use catalog::cluster_version::V8;
 use catalog::{RelationKind, Table, TableUse, TableUses};
 use keyspace::table_span;
 use planner::optimise::incremental::Circuit;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 
 use crate::Editor;
 use crate::relation::rewrite;
@@ -32,6 +32,19 @@ pub async fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
         }
     }
     Ok(())
+}
+
+/// False, after a warning, if the schema has changed so that the view's query can no longer be maintained.
+pub fn is_maintainable(editor: &Editor<'_>, view: &Table) -> SqlResult<bool> {
+    match Circuit::of(&editor.catalog, view, &|| editor.cx.host.check_cancellation()) {
+        Err(error) if error.state() == sqlstate::FEATURE_NOT_SUPPORTED => {
+            let error =
+                error.with_detail("The view was computed from its whole query, and will not follow its tables.");
+            editor.cx.host.notice(Notice { severity: "WARNING", error });
+            Ok(false)
+        }
+        circuit => circuit.map(|_| true),
+    }
 }
 
 /// Fills the new storage of a view that is saved already. `tables` are those that its query names. Returns the row count.

@@ -59,7 +59,9 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
     editor.replace_storage(&mut view).await?;
     let view = editor.save_table(view);
     match query {
-        Some(query) if view.is_incremental() => incremental::load(editor, &view, query.tables).await.map(drop),
+        Some(query) if view.is_incremental() && incremental::is_maintainable(editor, &view)? => {
+            incremental::load(editor, &view, query.tables).await.map(drop)
+        }
         Some(query) => rewrite::load_query(editor, &view, query).await.map(drop),
         None => Ok(()),
     }

@@ -4,6 +4,7 @@ use catalog::{Catalog, Table};
 use ddl::Locking;
 use executor::Context;
 use executor::incremental::{self, Progress, ViewPlan};
+use planner::optimise::incremental::Circuit;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, Name, ObjectName};
 use txn::LockMode;
@@ -13,7 +14,7 @@ use super::schema_locks;
 use crate::statement::{StatementContext, snapshot, transaction};
 
 /// Lets the view catch up with all that has committed. Returns false if the statement has to run the query instead: the
-/// view is not incremental, or the transaction would miss its own writes or not see the result.
+/// view is not incremental or cannot be maintained, or the transaction would miss its own writes or not see the result.
 pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<bool> {
     let is_writer = cx.session().open().map(|open| open.txn.is_writer());
     if cx.is_nested() || is_writer == Some(true) {
@@ -24,6 +25,9 @@ pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<boo
     let Some(view) = found.filter(|view| view.is_maintained() && cx.principal(&catalog).may_maintain(view)) else {
         return Ok(false);
     };
+    if compile(cx, &catalog, &view).is_err_and(|error| error.state() == sqlstate::FEATURE_NOT_SUPPORTED) {
+        return Ok(false);
+    }
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "REFRESH MATERIALIZED VIEW")?;
     let lock_timeout = cx.state().active().lock_timeout;
@@ -53,10 +57,16 @@ pub async fn recompute_view(cx: &StatementContext, outdated: &Table) -> SqlResul
     else {
         return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, sqlstate::SCHEMA_CHANGED));
     };
+    // The statement would accept a query that cannot be maintained, and the job would then repeat it without end.
+    compile(cx, &catalog, view)?;
     let schema = Some(Name::new(catalog.schema_name(view.schema), 0));
     let name = ObjectName { database: None, schema, name: Name::new(view.name.as_str(), 0) };
     let statement = Ddl::RefreshMaterializedView { name, concurrently: false, with_data: true };
     Box::pin(schema_change::run(cx, Change::Statement(&statement), None, None)).await.map(drop)
+}
+
+fn compile(cx: &StatementContext, catalog: &Catalog, view: &Table) -> SqlResult<Circuit> {
+    Circuit::of(catalog, view, &|| cx.state().cancel.check())
 }
 
 /// Compares the view with its query, if that has one certain result at a timestamp which can still be read.
