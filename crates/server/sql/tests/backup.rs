@@ -374,6 +374,62 @@ fn a_restored_table_follows_the_changes_of_its_types() {
     });
 }
 
+/// Each table is restored after each change. It must be refused, or be reported as unchecked, or be consistent.
+#[test]
+fn no_change_of_the_catalog_silently_damages_a_restored_table() {
+    let objects = "CREATE TYPE pair AS (a int, b int); CREATE TYPE pairs AS RANGE (subtype = pair);
+        CREATE TYPE size AS ENUM ('s', 'l'); CREATE DOMAIN amount AS int; CREATE TEXT SEARCH CONFIGURATION words (COPY = english);
+        CREATE FUNCTION step(n bigint, by int DEFAULT 1) RETURNS bigint IMMUTABLE RETURN n + by;
+        CREATE FUNCTION bound(n int) RETURNS bigint IMMUTABLE RETURN step(n);
+        CREATE FUNCTION named(n int) RETURNS bigint IMMUTABLE LANGUAGE sql AS 'SELECT public.step(n)';
+        CREATE FUNCTION shown(p pair) RETURNS text IMMUTABLE RETURN to_json(p)::text";
+    let tables = [
+        "t0 (p pair DEFAULT '(1,2)' PRIMARY KEY, s size DEFAULT 'l' UNIQUE, n amount DEFAULT step(1) NOT NULL)",
+        "t1 (r pairs DEFAULT pairs('(1,2)', '(3,4)'))",
+        "t2 (p pair DEFAULT '(1,2)' CHECK (p IS NOT NULL))",
+        "t3 (p pair DEFAULT '(1,2)'); CREATE INDEX ON t3 (shown(p))",
+        "t4 (n int DEFAULT 1); CREATE INDEX ON t4 (bound(n))",
+        "t5 (n int DEFAULT 1); CREATE INDEX ON t5 (named(n))",
+        "t6 (c regconfig DEFAULT 'words'::text::regconfig, s text DEFAULT 'cats'); CREATE INDEX ON t6 (to_tsvector(c, s))",
+    ];
+    let changes = [
+        "",
+        "DROP TYPE pairs; ALTER TYPE pair ADD ATTRIBUTE c int; CREATE TYPE pairs AS RANGE (subtype = pair)",
+        "ALTER TYPE pair RENAME ATTRIBUTE a TO z; ALTER TYPE size ADD VALUE 'm' BEFORE 'l'",
+        "ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH simple; ALTER DOMAIN amount ADD CHECK (VALUE > 5)",
+        "CREATE FUNCTION step(n int) RETURNS bigint IMMUTABLE RETURN 7;
+            CREATE OR REPLACE FUNCTION bound(n int) RETURNS bigint IMMUTABLE RETURN step(n)",
+        "DROP FUNCTION step CASCADE; CREATE FUNCTION step(n bigint, by int) RETURNS bigint IMMUTABLE RETURN n + by",
+    ];
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        cluster.run(objects).await;
+        for (number, table) in tables.iter().enumerate() {
+            cluster.run(&format!("CREATE TABLE {table}; INSERT INTO t{number} DEFAULT VALUES")).await;
+        }
+        cluster.run("BACKUP TO 'file:a'").await;
+        for change in changes {
+            cluster.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; {objects}; {change}")).await;
+            for table in (0..tables.len()).map(|number| format!("t{number}")) {
+                let restore = format!("RESTORE TABLE {table} FROM 'file:a'");
+                let is_trusted = match support::run(&mut cluster.session, &restore).await {
+                    Ok(answer) => !format!("{:?}", answer.rows).contains("a check of"),
+                    Err(error) if matches!(error.state(), "42804" | "42704") => false,
+                    Err(error) => panic!("{table} after {change}: {error:?}"),
+                };
+                assert!(is_trusted || !change.is_empty(), "{table} is not restored under an equal catalog");
+                let uses = format!(
+                    "CHECK TABLE {table}; SELECT {table}::text::{table} FROM {table};
+                    DELETE FROM {table}; INSERT INTO {table} DEFAULT VALUES"
+                );
+                if is_trusted && let Err(error) = support::run(&mut cluster.session, &uses).await {
+                    panic!("{table} after {change}: {error:?}");
+                }
+            }
+        }
+    });
+}
+
 #[test]
 fn the_functions_of_a_restored_table_are_compared_at_any_depth() {
     support::block_on(async {

@@ -7,55 +7,63 @@ use std::collections::BTreeSet;
 
 use catalog::{
     BodyText, Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, RoutineDescriptor, StoredExpr,
-    Table, TypeDefinition,
+    Table, TextSearchKind, TypeDefinition,
 };
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
+use types::{Oid, SqlType};
 
 use super::casts::{Cast, casts, definition_of};
-use super::dependencies::{RESTORE_THE_DATABASE, fits, inputs, is_stricter, namesakes, without_oids};
+use super::dependencies::{fits, inputs, is_stricter, namesakes, redefined, without_oids};
 use super::lookup::describe;
 use super::oids::Renumbering;
 
 /// Index entries and partitions are restored as they are, so whatever placed them must be unchanged. The function of a
 /// check or of a generated column can be replaced under a table's rows at any time, so that is only returned as an omission.
-/// So is whatever may have placed them and cannot be compared.
+/// So is each change that may or may not have moved a key.
 pub(super) fn compare(oids: &Renumbering<'_>, root: &Table, database: Oid) -> SqlResult<Vec<String>> {
-    let (mut of_keys, mut of_rows) = (Vec::<ObjectId>::new(), Vec::<ObjectId>::new());
+    let (mut of_keys, mut of_rows) = (Vec::<StoredExpr>::new(), Vec::<StoredExpr>::new());
     for table in oids.source.partition_tree(root).into_iter().chain([root]) {
         let of_indexes = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
         let of_partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions);
-        of_keys.extend(of_indexes.chain(of_partitions).flat_map(StoredExpr::objects));
+        of_keys.extend(of_indexes.chain(of_partitions).cloned());
         let generations = table.visible_columns().filter_map(|column| column.generated.as_ref());
-        let conditions = table.checks.iter().map(|check| &check.condition);
-        of_rows.extend(generations.chain(conditions).flat_map(StoredExpr::objects));
+        of_rows.extend(generations.chain(table.checks.iter().map(|check| &check.condition)).cloned());
     }
     let mut changed = Vec::new();
-    for (kind, oid) in oids.source.types_stored_in(root) {
-        if let Some((_, old)) = oids.source.get(kind, oid)
-            && let Descriptor::Type(ty) = &old
+    for (_, old) in oids.source.types_stored_in(root).into_iter().filter_map(|(kind, oid)| oids.source.get(kind, oid)) {
+        if let Descriptor::Type(ty) = &old
             && let TypeDefinition::Domain(domain) = &ty.kind
         {
-            of_rows.extend(domain.checks.iter().flat_map(|check| check.condition.objects()));
-            if namesakes(oids, &old, database).iter().any(|existing| is_stricter(&old, existing)) {
-                changed.push(describe(&old));
-            }
+            of_rows.extend(domain.checks.iter().map(|check| check.condition.clone()));
+        }
+        if namesakes(oids, &old, database).iter().any(|existing| is_stricter(&old, existing)) {
+            changed.push(describe(&old));
         }
     }
-    let (mut keys, mut rows) = (Comparison::new(oids, root, database), Comparison::new(oids, root, database));
-    if let Some(name) = keys.first_changed(of_keys) {
+    let comparison = |certainty| Comparison::new(oids, root, database, certainty);
+    let mut keys = comparison(Certainty::Certain);
+    if let Some(name) = keys.first_changed(&of_keys) {
         return Err(changed_keys(&name));
     }
-    changed.extend(rows.first_changed(of_rows));
+    keys.doubts
+        .extend(comparison(Certainty::Possible).first_changed(&of_keys).map(|name| format!("the changed {name}")));
+    changed.extend(comparison(Certainty::Possible).first_changed(&of_rows));
     let of_rows = changed.iter().map(|name| format!("a check of the rows against the changed {name}"));
     Ok(keys.doubts.iter().map(|it| format!("a check of the keys against {it}")).chain(of_rows).collect())
 }
 
 pub(super) fn changed_keys(name: &str) -> SqlError {
-    let message = format!("the table needs {name}, which has another definition than in the backup");
-    SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
-        .with_detail("It has computed the keys of an index or of the partitions.")
-        .with_hint(RESTORE_THE_DATABASE)
+    redefined(name).with_detail("It has computed the keys of an index or of the partitions.")
+}
+
+/// The changes that a comparison finds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Certainty {
+    /// An object that is used computes something else.
+    Certain,
+    /// Also those that matter only to some uses: the fields of a row type, what a name in a body may mean, and the text search
+    /// objects that a row may name.
+    Possible,
 }
 
 struct Comparison<'a> {
@@ -63,20 +71,26 @@ struct Comparison<'a> {
     root: &'a Table,
     /// The database into which the table is restored.
     database: Oid,
+    certainty: Certainty,
     seen: BTreeSet<DescriptorId>,
     /// Describes what may or may not have given other results.
     doubts: BTreeSet<String>,
 }
 
 impl<'a> Comparison<'a> {
-    fn new(oids: &'a Renumbering<'a>, root: &'a Table, database: Oid) -> Comparison<'a> {
+    fn new(oids: &'a Renumbering<'a>, root: &'a Table, database: Oid, certainty: Certainty) -> Comparison<'a> {
         let own = oids.source.partition_tree(root).into_iter().chain([root]);
         let seen = own.map(|table| (DescriptorKind::Relation, table.oid)).collect();
-        Comparison { oids, root, database, seen, doubts: BTreeSet::new() }
+        Comparison { oids, root, database, certainty, seen, doubts: BTreeSet::new() }
     }
 
-    /// Describes an object that `roots` use and whose counterpart differs. A missing one gives no wrong results.
-    fn first_changed(&mut self, roots: Vec<ObjectId>) -> Option<String> {
+    /// Describes an object that the expressions use and whose counterpart differs. A missing one gives no wrong results.
+    fn first_changed(&mut self, expressions: &[StoredExpr]) -> Option<String> {
+        let mut roots: Vec<ObjectId> = expressions.iter().flat_map(StoredExpr::objects).collect();
+        if self.certainty == Certainty::Possible {
+            roots
+                .extend(expressions.iter().flat_map(StoredExpr::operand_types).flat_map(|ty| self.reached_through(ty)));
+        }
         let mut pending: Vec<DescriptorId> = roots.into_iter().map(ObjectId::descriptor).collect();
         while !pending.is_empty() {
             while let Some(id) = pending.pop() {
@@ -91,30 +105,67 @@ impl<'a> Comparison<'a> {
         None
     }
 
+    /// The definition of a type, or the text search objects that its values may name.
+    fn reached_through(&self, ty: SqlType) -> Vec<ObjectId> {
+        let Some(kind) = TextSearchKind::of_type(ty) else { return Vec::from_iter(ObjectId::of_type(ty.oid)) };
+        let objects = self.oids.source.text_search_objects(self.root.database, kind);
+        objects.iter().map(|it| ObjectId::TextSearch(it.oid)).collect()
+    }
+
     /// Compares one object, and adds those that it uses to `pending`.
     fn visit(&mut self, (kind, oid): DescriptorId, pending: &mut Vec<DescriptorId>) -> Result<(), String> {
         if !self.seen.insert((kind, oid)) {
             return Ok(());
         }
         let Some((_, old)) = self.oids.source.get(kind, oid).filter(|_| computes(kind)) else { return Ok(()) };
+        let (wanted, counterparts) = (without_oids(&old), self.counterparts(&old));
+        let has_other_fields =
+            |existing: &Descriptor| self.certainty == Certainty::Possible && fields(&old) != fields(existing);
+        if !counterparts.is_empty() && counterparts.iter().all(has_other_fields) {
+            return Err(describe(&old));
+        }
         if matches!(&old, Descriptor::Relation(table) if !matches!(table.kind, RelationKind::Composite)) {
             self.doubts.insert(describe(&old));
             return Ok(());
         }
-        let wanted = without_oids(&old);
-        let mut counterparts: Vec<_> = namesakes(self.oids, &old, self.database).iter().map(without_oids).collect();
-        counterparts.retain(|it| inputs(it) == inputs(&wanted));
-        if !counterparts.is_empty() && !counterparts.iter().any(|existing| is_equivalent(&wanted, existing)) {
+        let is_same =
+            |existing: &Descriptor| is_equivalent(&wanted, &without_oids(existing)) && !self.is_rebound(&old, existing);
+        if !counterparts.is_empty() && !counterparts.iter().any(is_same) {
             return Err(describe(&old));
         }
-        // The conditions of a domain can refuse a value, but not change it.
-        let is_type = kind == DescriptorKind::Type;
-        let used = old.dependencies().into_iter().map(|edge| edge.referenced.descriptor());
-        pending.extend(used.filter(|(kind, _)| !is_type || *kind != DescriptorKind::Routine));
-        if let Descriptor::Routine(routine) = &old {
-            pending.extend(named_in(self.oids.source, routine));
-        }
+        pending.extend(bound_to(&old).into_iter().chain(named_in(self.oids.source, &old)));
         Ok(())
+    }
+
+    /// The objects of the cluster that have the name of one in the backup, and may be the same overload.
+    fn counterparts(&self, old: &Descriptor) -> Vec<Descriptor> {
+        let (wanted, mut found) = (inputs(&without_oids(old)), namesakes(self.oids, old, self.database));
+        found.retain(|it| inputs(&without_oids(it)) == wanted);
+        found
+    }
+
+    /// True if a routine or an operator uses other objects than in the backup, which an equal text does not rule out.
+    fn is_rebound(&self, old: &Descriptor, existing: &Descriptor) -> bool {
+        if !matches!(old, Descriptor::Routine(_) | Descriptor::Operator(_)) {
+            return false;
+        }
+        let (source, target) = (self.oids.source, self.oids.target);
+        let counterparts = |(kind, oid): DescriptorId| -> Vec<DescriptorId> {
+            source.get(kind, oid).iter().flat_map(|(_, it)| self.counterparts(it)).map(|it| it.id()).collect()
+        };
+        let bound = bound_to(existing);
+        match self.certainty {
+            Certainty::Certain => {
+                let mut before = bound_to(old).into_iter().map(counterparts);
+                before.any(|it| !it.is_empty() && !it.iter().any(|id| bound.contains(id)))
+            }
+            Certainty::Possible => {
+                let before = bound_to(old).into_iter().chain(named_in(source, old));
+                let before: BTreeSet<DescriptorId> = before.flat_map(counterparts).collect();
+                let mut now = bound.into_iter().chain(named_in(target, existing));
+                now.any(|(kind, oid)| target.get(kind, oid).is_some() && !before.contains(&(kind, oid)))
+            }
+        }
     }
 
     /// A body may use any cast between the types that it knows, without naming it.
@@ -141,6 +192,19 @@ impl<'a> Comparison<'a> {
 fn computes(kind: DescriptorKind) -> bool {
     use DescriptorKind::{Collation, Operator, Relation, Routine, TextSearch, Type};
     matches!(kind, Routine | Operator | Collation | TextSearch | Type | Relation)
+}
+
+/// The objects that take part in the results of another one. The conditions of a domain can refuse a value, but not change it.
+fn bound_to(descriptor: &Descriptor) -> Vec<DescriptorId> {
+    let is_type = descriptor.kind() == DescriptorKind::Type;
+    let used = descriptor.dependencies().into_iter().map(|edge| edge.referenced.descriptor());
+    used.filter(|(kind, _)| computes(*kind) && (!is_type || *kind != DescriptorKind::Routine)).collect()
+}
+
+/// The names of the fields of a row type. Any other object has none.
+fn fields(descriptor: &Descriptor) -> Vec<&str> {
+    let Descriptor::Relation(relation) = descriptor else { return Vec::new() };
+    relation.visible_columns().map(|field| field.name.as_str()).collect()
 }
 
 fn is_equivalent(wanted: &Descriptor, existing: &Descriptor) -> bool {
@@ -173,7 +237,9 @@ fn body(routine: &RoutineDescriptor) -> Vec<&str> {
     statements.map(|statement| statement.text.as_str()).chain([routine.source.trim()]).collect()
 }
 
-fn named_in(catalog: &Catalog, routine: &RoutineDescriptor) -> Vec<DescriptorId> {
+/// The objects whose names occur in the body of a routine.
+fn named_in(catalog: &Catalog, user: &Descriptor) -> Vec<DescriptorId> {
+    let Descriptor::Routine(routine) = user else { return Vec::new() };
     let mut text = BodyText::default();
     text.add(routine);
     let is_named = |descriptor: &&Descriptor| {

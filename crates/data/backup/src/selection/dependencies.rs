@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, StoredExpr, Table,
+    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, Parameter, RoutineDescriptor, StoredExpr, Table,
     TableDescriptor, TypeDefinition,
 };
 use sqlstate::{SqlError, SqlResult};
@@ -13,7 +13,7 @@ use types::{Oid, SqlType};
 use super::lookup::describe;
 use super::oids::{Renumbering, defining_object, mentions, translate};
 
-pub(super) const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";
+const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";
 
 /// Maps an object of the backup to its counterpart in `database`.
 pub(super) fn identify(oids: &mut Renumbering<'_>, oid: Oid, database: Oid) -> SqlResult<()> {
@@ -27,13 +27,14 @@ pub(super) fn identify(oids: &mut Renumbering<'_>, oid: Oid, database: Oid) -> S
     }
     let wanted = oids.apply(&old);
     let namesakes = namesakes(oids, &old, database);
-    let problem = match namesakes.iter().find(|existing| fits(&wanted, existing)) {
-        Some(existing) => return map(oids, object, &old, existing),
-        None if namesakes.is_empty() => (sqlstate::UNDEFINED_OBJECT, "does not exist"),
-        None => (sqlstate::DATATYPE_MISMATCH, "has another definition than in the backup"),
-    };
-    let message = format!("the table needs {}, which {}", describe(&old), problem.1);
-    Err(SqlError::new(problem.0, message).with_hint(RESTORE_THE_DATABASE))
+    match namesakes.iter().find(|existing| fits(&wanted, existing)) {
+        Some(existing) => map(oids, object, &old, existing),
+        None if namesakes.is_empty() => {
+            let message = format!("the table needs {}, which does not exist", describe(&old));
+            Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(RESTORE_THE_DATABASE))
+        }
+        None => Err(redefined(&describe(&old))),
+    }
 }
 
 fn map(oids: &mut Renumbering<'_>, object: ObjectId, old: &Descriptor, existing: &Descriptor) -> SqlResult<()> {
@@ -52,6 +53,37 @@ pub(super) fn widened_row_types<'c>(oids: &Renumbering<'c>) -> Vec<&'c Table> {
         (oids.is_existing(new.oid) && columns(new).len() > columns(old).len()).then_some(new)
     });
     widened.collect()
+}
+
+/// Fails if a mapped range type has bounds of one of the `widened` types. Those are stored without the ids of their fields.
+pub(super) fn refuse_widened_bounds(oids: &Renumbering<'_>, widened: &[&Table]) -> SqlResult<()> {
+    let target = oids.target;
+    let contains_widened = |ty: Oid| {
+        let mut pending = Vec::from_iter(ObjectId::of_type(ty));
+        while let Some((kind, oid)) = pending.pop().map(ObjectId::descriptor) {
+            if widened.iter().any(|it| it.oid == oid) {
+                return true;
+            }
+            let parts = target.get(kind, oid).map(|(_, it)| signature(&it)).unwrap_or_default();
+            pending.extend(parts.into_iter().filter_map(ObjectId::of_type));
+        }
+        false
+    };
+    for descriptor in target.descriptors().filter(|_| !widened.is_empty()) {
+        if let Descriptor::Type(ty) = descriptor
+            && let TypeDefinition::Range(range) = &ty.kind
+            && oids.is_existing(defining_object(ty.oid))
+            && contains_widened(range.subtype)
+        {
+            return Err(redefined(&describe(descriptor)));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn redefined(name: &str) -> SqlError {
+    let message = format!("the table needs {name}, which has another definition than in the backup");
+    SqlError::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(RESTORE_THE_DATABASE)
 }
 
 pub(super) fn require_extensions(oids: &mut Renumbering<'_>, member: &Descriptor, database: Oid) -> SqlResult<()> {
@@ -128,6 +160,14 @@ pub(super) fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
                 == (existing.is_icu, &existing.locale, existing.deterministic)
         }
         (Descriptor::TextSearch(wanted), Descriptor::TextSearch(existing)) => wanted.definition == existing.definition,
+        (Descriptor::Routine(old), Descriptor::Routine(new)) => {
+            let keeps = |(old, new): (&Parameter, &Parameter)| {
+                old.is_input() == new.is_input() && (old.default.is_none() || new.default.is_some())
+            };
+            (old.kind_name(), old.returns_set, routine_types(old))
+                == (new.kind_name(), new.returns_set, routine_types(new))
+                && old.parameters.iter().zip(&new.parameters).all(keeps)
+        }
         _ => signature(wanted) == signature(existing),
     }
 }
@@ -141,8 +181,14 @@ pub(super) fn without_oids(descriptor: &Descriptor) -> Descriptor {
     descriptor.remapped(&mut |oid| translate(&blanks, oid))
 }
 
-/// True if a domain promises a condition that the values in the backup may violate.
+/// True if a type promises a condition that the values in the backup may violate.
 pub(super) fn is_stricter(old: &Descriptor, existing: &Descriptor) -> bool {
+    if let (Descriptor::Relation(old), Descriptor::Relation(new)) = (old, existing) {
+        return old
+            .visible_columns()
+            .zip(new.visible_columns())
+            .any(|(old, new)| old.domain.is_none() && new.domain.is_some());
+    }
     let held_then = conditions(old, true);
     conditions(existing, true).iter().any(|it| !held_then.contains(it))
 }

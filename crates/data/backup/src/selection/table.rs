@@ -41,6 +41,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     oids.retire_missing(&mut named, namesakes::all_objects(oids.source, root.database));
     let stored_oids = StoredOids::find(oids.source, &members, named, oids.is_strict);
     let (target, widened) = (oids.target, dependencies::widened_row_types(&oids));
+    dependencies::refuse_widened_bounds(&oids, &widened)?;
     let mut restored = oids.finish(&members);
     for (position, descriptor) in restored.descriptors.iter_mut().enumerate() {
         if let Descriptor::Relation(table) = descriptor {

@@ -176,6 +176,17 @@ impl StoredExpr {
         objects
     }
 
+    /// The types of the operands that it uses as a whole, apart from constants.
+    pub fn operand_types(&self) -> Vec<SqlType> {
+        let mut types = Vec::new();
+        self.visit(|expr| {
+            if !matches!(expr, Expr::Field { .. }) {
+                types.extend(expr.children().into_iter().filter(|it| !matches!(it, Expr::Const { .. })).map(Expr::ty));
+            }
+        });
+        types
+    }
+
     fn visit(&self, mut visitor: impl FnMut(&Expr)) {
         if let Some(tree) = self.tree() {
             tree.walk(&mut visitor);
