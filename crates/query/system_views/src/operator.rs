@@ -1,12 +1,12 @@
 //! `pg_operator`, `pg_cast`, `pg_am`, `pg_opclass` and `pg_opfamily`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::tsv::{lines, number};
 use catalog::virtual_relations::{VirtualRelation, by_name};
-use catalog::{IndexMethod, ObjectId, OperatorClass, OperatorDescriptor};
+use catalog::{IndexMethod, ObjectId, OperatorClass, OperatorDescriptor, ShellOperator};
 use types::casts::{self, CastEntry};
 use types::operators::{self, OperatorEntry};
 use types::{CastMethod, Oid, Row};
@@ -30,11 +30,17 @@ pub(super) fn operators(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
     rows
 }
 
-/// A descriptor can name only an older operator as its commutator or negator. The link holds in both directions, and ends when
-/// either operator is dropped.
+/// The operators and their shells. The link to a commutator or negator holds in both directions, and ends when either operator is
+/// dropped.
 fn user_operators(cx: &VirtualContext<'_>) -> Vec<OperatorDescriptor> {
-    let stored = cx.catalog.operators(cx.database());
-    let exists = |oid: &Oid| cx.catalog.operator(*oid).is_some() || operators::by_oid(*oid).is_some();
+    let mut stored = Vec::new();
+    for operator in cx.catalog.operators(cx.database()) {
+        let shells = operator.shells.iter().filter(|shell| cx.catalog.schema_by_oid(shell.schema).is_some());
+        stored.push(OperatorDescriptor::clone(operator));
+        stored.extend(shells.map(|shell| describe_shell(shell, operator)));
+    }
+    let listed: BTreeSet<Oid> = stored.iter().map(|operator| operator.oid).collect();
+    let exists = |oid: &Oid| listed.contains(oid) || operators::by_oid(*oid).is_some();
     let (mut commutators, mut negators) = (BTreeMap::new(), BTreeMap::new());
     for operator in stored.iter().rev() {
         commutators.extend(operator.commutator.map(|other| (other, operator.oid)));
@@ -43,9 +49,31 @@ fn user_operators(cx: &VirtualContext<'_>) -> Vec<OperatorDescriptor> {
     let linked = stored.into_iter().map(|operator| OperatorDescriptor {
         commutator: operator.commutator.filter(exists).or(commutators.get(&operator.oid).copied()),
         negator: operator.negator.filter(exists).or(negators.get(&operator.oid).copied()),
-        ..OperatorDescriptor::clone(operator)
+        ..operator
     });
     linked.collect()
+}
+
+fn describe_shell(shell: &ShellOperator, named_by: &OperatorDescriptor) -> OperatorDescriptor {
+    let ShellOperator { oid, schema, name, left, right } = shell.clone();
+    OperatorDescriptor {
+        oid,
+        database: named_by.database,
+        schema,
+        name,
+        owner: named_by.owner,
+        left,
+        right,
+        result: Oid(0),
+        function: Oid(0),
+        commutator: None,
+        negator: None,
+        restrict: None,
+        join: None,
+        hashes: false,
+        merges: false,
+        shells: Vec::new(),
+    }
 }
 
 /// A built-in operator in the form of a user-defined one.
@@ -66,6 +94,7 @@ fn describe(entry: &OperatorEntry, schema: Oid) -> OperatorDescriptor {
         join: Some(function(entry.join)),
         hashes: entry.can_hash,
         merges: entry.can_merge,
+        shells: Vec::new(),
     }
 }
 

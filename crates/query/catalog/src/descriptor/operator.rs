@@ -23,6 +23,25 @@ pub struct OperatorDescriptor {
     pub join: Option<Oid>,
     pub hashes: bool,
     pub merges: bool,
+    /// The commutator and the negator, while they do not exist.
+    pub shells: Vec<ShellOperator>,
+}
+
+/// An operator that has been named but not created. `pg_operator` lists it, so that a dump keeps the name.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ShellOperator {
+    pub oid: Oid,
+    pub schema: Oid,
+    pub name: String,
+    pub left: Option<Oid>,
+    pub right: Oid,
+}
+
+impl ShellOperator {
+    pub fn stands_for(&self, operator: &OperatorDescriptor) -> bool {
+        (self.schema, &self.name, self.left, self.right)
+            == (operator.schema, &operator.name, operator.left, operator.right)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -342,8 +342,9 @@ codes!(Volatility { 1 Immutable, 2 Stable, 3 Volatile });
 codes!(ArgMode { 1 In, 2 Out, 3 InOut, 4 Variadic, 5 Table });
 record!(OperatorDescriptor {
     1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 left, 7 right, 8 result, 9 function, 10 commutator, 11 negator,
-    12 restrict, 13 join, 14 hashes, 15 merges,
+    12 restrict, 13 join, 14 hashes, 15 merges, 16 shells,
 });
+record!(ShellOperator { 1 oid, 2 schema, 3 name, 4 left, 5 right });
 record!(CastDescriptor { 1 oid, 2 database, 3 from, 4 to, 5 context, 6 conversion });
 codes!(CastContext { 1 Implicit, 2 Assignment, 3 Explicit });
 variants!(CastConversion { 1 Function { 1 0: oid }, 2 InOut {}, 3 Binary {} });

@@ -1,6 +1,6 @@
 //! CREATE OPERATOR.
 
-use catalog::OperatorDescriptor;
+use catalog::{OperatorDescriptor, ShellOperator};
 use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectName, ObjectReference, Signature};
@@ -73,11 +73,6 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     };
     let function = signature::exact(editor, &function, &left.into_iter().chain([right]).collect::<Vec<_>>())?;
     let (schema, oid) = (editor.creation_schema(name).await?, editor.oid().await?);
-    // PostgreSQL creates a placeholder for a related operator that does not exist yet. These are only planner hints.
-    let related = |attribute, left: Option<Oid>, right| -> SqlResult<Option<Oid>> {
-        let Some(related) = list.name(attribute)? else { return Ok(None) };
-        Ok(find(editor, editor.qualifier(&related)?, related.name.as_str(), left, right))
-    };
     let estimator = |attribute| -> SqlResult<Option<Oid>> {
         Ok(list
             .text(attribute)?
@@ -87,7 +82,7 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     let is_own_name =
         |other: ObjectName| other.name.text == name.name.text && schema_of(&other).is_none_or(is_own_schema);
     let is_own_commutator = left == Some(right) && list.name("commutator")?.is_some_and(is_own_name);
-    let operator = OperatorDescriptor {
+    let mut operator = OperatorDescriptor {
         oid,
         database: editor.database(),
         schema,
@@ -97,18 +92,59 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
         right,
         result: function.result(),
         function: Oid(function.id().0),
-        commutator: if is_own_commutator {
-            Some(oid)
-        } else {
-            related("commutator", Some(right), left.unwrap_or(right))?
-        },
-        negator: related("negator", left, right)?,
+        commutator: is_own_commutator.then_some(oid),
+        negator: None,
         restrict: estimator("restrict")?,
         join: estimator("join")?,
         hashes: list.flag("hashes")?,
         merges: list.flag("merges")?,
+        shells: Vec::new(),
     };
+    if let Some(name) = list.name("commutator")?.filter(|_| !is_own_commutator) {
+        operator.commutator = related(editor, &mut operator, &name, Some(right), left.unwrap_or(right)).await?;
+    }
+    if let Some(name) = list.name("negator")? {
+        operator.negator = related(editor, &mut operator, &name, left, right).await?;
+    }
     check_free(editor, &operator)?;
+    replace_shells(editor, &operator);
     editor.save(operator);
     Ok(())
+}
+
+/// The OID of a commutator or negator. If that does not exist, `operator` gets a shell for it.
+async fn related(
+    editor: &mut Editor<'_>,
+    operator: &mut OperatorDescriptor,
+    name: &ObjectName,
+    left: Option<Oid>,
+    right: Oid,
+) -> SqlResult<Option<Oid>> {
+    let qualifier = editor.qualifier(name)?;
+    if let Some(oid) = find(editor, qualifier, name.name.as_str(), left, right) {
+        return Ok(Some(oid));
+    }
+    let schema = qualifier.map_or_else(|| editor.default_schema(), |schema| editor.schema_named(schema));
+    let Ok(schema) = schema else { return Ok(None) };
+    let shell = ShellOperator { oid: editor.oid().await?, schema, name: name.name.text.clone(), left, right };
+    if shell.stands_for(operator) {
+        return Ok(None);
+    }
+    let oid = shell.oid;
+    operator.shells.push(shell);
+    Ok(Some(oid))
+}
+
+/// Links the operators that have named `created` before it existed.
+fn replace_shells(editor: &mut Editor<'_>, created: &OperatorDescriptor) {
+    let operators = editor.catalog.operators(editor.database()).into_iter();
+    let waiting = operators.filter(|operator| operator.shells.iter().any(|shell| shell.stands_for(created)));
+    let waiting: Vec<OperatorDescriptor> = waiting.map(|operator| OperatorDescriptor::clone(operator)).collect();
+    for mut operator in waiting {
+        for shell in operator.shells.extract_if(.., |shell| shell.stands_for(created)) {
+            let links = operator.commutator.iter_mut().chain(&mut operator.negator);
+            links.filter(|link| **link == shell.oid).for_each(|link| *link = created.oid);
+        }
+        editor.save(operator);
+    }
 }
