@@ -140,6 +140,6 @@ pub(super) fn default_text(
     table: &TableDescriptor,
     column: &ColumnDescriptor,
 ) -> Option<String> {
-    let generated = || column.generated.as_ref().map(|expr| deparser.expression(expr, table));
+    let generated = || deparser.generation_expression(column, table);
     column.default.as_ref().map(|expr| deparser.default_expression(expr)).or_else(generated)
 }

@@ -14,7 +14,9 @@ impl Deparser<'_> {
             Datum::Bool(_) | Datum::Int4(_) | Datum::Numeric(_) => !literal.starts_with('\''),
             _ => ty.oid == SqlType::UNKNOWN.oid,
         };
-        if is_self_typed { literal } else { format!("{literal}::{}", self.type_name(ty.base())) }
+        // Only the modifier of an interval is part of its constant. Others are applied by a cast.
+        let ty = if matches!(value, Datum::Interval(_)) { ty } else { ty.base() };
+        if is_self_typed { literal } else { format!("{literal}::{}", self.type_name(ty)) }
     }
 
     /// A literal without a cast.

@@ -18,7 +18,7 @@ use types::{Oid, Settings};
 
 use self::expression::{Columns, ExprWriter};
 pub use self::relation::action_keywords;
-use crate::descriptor::{StoredExpr, TableDescriptor};
+use crate::descriptor::{ColumnDescriptor, StoredExpr, TableDescriptor};
 use crate::snapshot::{Catalog, CatalogDefinitions, SearchPath};
 
 /// Prints with the current names of objects, qualified where the search path would not find them.
@@ -70,6 +70,18 @@ impl<'a> Deparser<'a> {
             Some(Expr::CheckDomain { arg, .. }) => ExprWriter::print(self, Columns::Value, arg),
             _ => self.value_expression(expr),
         }
+    }
+
+    /// The expression of a generated column. Its conversion to the column's domain is left out, because a written cast would
+    /// truncate the values that the column refuses.
+    pub fn generation_expression(self, column: &ColumnDescriptor, table: &TableDescriptor) -> Option<String> {
+        let expr = column.generated.as_ref()?;
+        Some(match expr.tree() {
+            Some(Expr::CheckDomain { arg, .. }) if column.domain.is_some() => {
+                ExprWriter::print(self, Columns::Table(table), arg)
+            }
+            _ => self.expression(expr, table),
+        })
     }
 
     /// A trigger's WHEN condition.

@@ -146,7 +146,8 @@ impl QueryWriter<'_> {
         self.push(" SELECT");
         self.enter_all(&select.from);
         let outputs = self.outputs(&select.targets);
-        let known = known(&outputs, &select.targets);
+        let known =
+            if select.targets.iter().all(|target| self.has_known_outputs(&target.expr)) { outputs.len() } else { 0 };
         match &select.distinct {
             Distinctness::All => {}
             Distinctness::Distinct => self.push(" DISTINCT"),
@@ -203,11 +204,21 @@ impl QueryWriter<'_> {
         Some(fields.collect())
     }
 
+    /// False for the `(row).*` of a `record`, whose fields are not stored. The positions of the outputs are then unknown.
+    fn has_known_outputs(&self, target: &ast::Expr) -> bool {
+        let ExprKind::FieldStar(row) = &target.kind else { return true };
+        self.expansion(row.at).is_some() || matches!(self.referent(target.at), Some(Referent::Star(_)))
+    }
+
     pub(super) fn outputs(&mut self, targets: &[Target]) -> Vec<Output> {
         let mut outputs = Vec::new();
         for Target { expr, alias } in targets {
             let alias = alias.as_ref().map(|alias| alias.text.clone());
-            if let Some(fields) = self.former_fields(expr) {
+            let fields = match expr.kind {
+                ExprKind::FieldStar(_) => self.expanded_fields(expr),
+                _ => self.former_fields(expr),
+            };
+            if let Some(fields) = fields {
                 outputs.extend(fields);
                 continue;
             }
@@ -408,9 +419,4 @@ fn expanded_row(star: &ast::Expr) -> Option<&ast::Expr> {
         ExprKind::Star(_) => Some(star),
         _ => None,
     }
-}
-
-/// The number of outputs, or 0 if `(row).*` makes their positions unknown.
-fn known(outputs: &[Output], targets: &[Target]) -> usize {
-    if targets.iter().any(|target| matches!(target.expr.kind, ExprKind::FieldStar(_))) { 0 } else { outputs.len() }
 }
