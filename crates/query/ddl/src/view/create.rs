@@ -73,14 +73,16 @@ pub fn uses_temporary(editor: &Editor<'_>, query: &StoredQuery) -> bool {
     query.depends_on.iter().any(|object| editor.is_temporary(*object))
 }
 
-/// In earlier releases, `x::numeric` kept the modifier and the domain of `x`, and `ARRAY[x]` lost the domain. A view of such a
-/// release may change in these ways when it is replaced, so that the statement that created it can run again.
+/// In earlier releases, `x::numeric` kept the modifier and the domain of `x`, `ARRAY[x]` lost the domain, and `ARRAY(SELECT x)` the
+/// modifier. A view of such a release may change in these ways when it is replaced, so that the statement that created it can
+/// run again.
 fn with_current_column_types(editor: &Editor<'_>, old: &TableDescriptor, query: &Plan) -> TableDescriptor {
     let mut view = old.clone();
     if old.query().is_some_and(|stored| stored.choices.is_none()) {
         for (position, column) in view.columns.iter_mut().enumerate().take(query.result_fields().len()) {
             let new = ColumnType::of_output(editor, query, position).declared;
-            if new.oid == column.ty.oid && [-1, column.ty.typmod].contains(&new.typmod) {
+            let may_gain_modifier = column.ty.typmod < 0 && column.ty.element().is_some();
+            if new.oid == column.ty.oid && (may_gain_modifier || [-1, column.ty.typmod].contains(&new.typmod)) {
                 (column.ty.typmod, column.domain) = (new.typmod, None);
             } else if column.domain.is_none()
                 && editor.definitions().erase_domain(new).oid == column.ty.oid

@@ -306,10 +306,29 @@ impl Binder<'_> {
         Ok(collation.filter(|_| common.is_collatable()).map_or(common, |collation| common.with_collation(collation)))
     }
 
+    /// The type of values with the common type `ty` and these declarations. The modifier of a domain's base type is lost with
+    /// the domain.
+    pub(super) fn combined_type(&self, ty: SqlType, declarations: impl Iterator<Item = Option<SqlType>>) -> SqlType {
+        if ty.typmod < 0 {
+            return ty;
+        }
+        let declarations: Vec<Option<SqlType>> = declarations.collect();
+        if declarations.iter().all(|declared| *declared == declarations[0]) { ty } else { self.passed_on(ty, false) }
+    }
+
+    /// The type of a construct that passes on values of type `ty`. `keeps_modifier` is PostgreSQL's rule for the construct.
+    ///
+    /// A recursive term must have the modifiers of the non-recursive term. Earlier releases had other rules, so each term gets
+    /// the type with which the query is valid.
+    pub(super) fn passed_on(&self, ty: SqlType, keeps_modifier: bool) -> SqlType {
+        if holds_records(ty) || self.is_in_recursive_term().unwrap_or(keeps_modifier) { ty } else { ty.with_typmod(-1) }
+    }
+
     /// Converts all expressions to their common type.
     pub(super) fn unify(&mut self, exprs: Vec<(Expr, ast::At)>, construct: &str) -> SqlResult<(Vec<Expr>, SqlType)> {
         let types: Vec<SqlType> = exprs.iter().map(|(expr, _)| expr.ty()).collect();
         let ty = self.common_type(&types, construct, |position| exprs[position].1)?;
+        let ty = self.combined_type(ty, exprs.iter().map(|(expr, _)| self.declaration(expr)));
         let mut converted = Vec::with_capacity(exprs.len());
         for (expr, at) in exprs {
             converted.push(self.try_coerce(expr, ty.base(), CastContext::Implicit, at)?.map_err(|expr| {

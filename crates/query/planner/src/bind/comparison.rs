@@ -258,7 +258,7 @@ impl Binder<'_> {
 
     pub(super) fn null_if(&mut self, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
         let (left, right, found) = self.equality_operands(None, left, right, "NULLIF", at)?;
-        let ty = left.ty();
+        let ty = if self.declared_type(&left).is_domain() { self.passed_on(left.ty(), false) } else { left.ty() };
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals: equals.id, ty });
         }
@@ -392,8 +392,9 @@ impl Binder<'_> {
         let is_short = items.len() <= lift::IN_LIST_MAX;
         for (item, written) in items {
             let at = written.at;
-            // A literal such as 'pg_class' must be read as the common type, not as the type of the operator.
-            let item = if common.is_string() { item } else { self.implicit(item, common, at)? };
+            // A literal such as 'pg_class' must be read as the common type, not as the type of the operator. So must a parameter.
+            let is_verbatim = common.is_string() && !matches!(item, Expr::Param { ty: SqlType::UNKNOWN, .. });
+            let item = if is_verbatim { item } else { self.implicit(item, common, at)? };
             let mut item = self.implicit(item, SqlType::from(found.right), at)?;
             if is_short {
                 self.lift_beside(&mut item, written, &left);

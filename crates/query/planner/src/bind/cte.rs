@@ -4,6 +4,7 @@
 //! each CTE after those that it reads.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::rc::Rc;
 
 use types::{Definitions, SqlType};
@@ -54,6 +55,7 @@ struct RecursiveWith {
     first: usize,
     /// The number of enclosing levels.
     levels: usize,
+    enclosing_ctes: Vec<usize>,
 }
 
 /// The query of a CTE that has the form `left UNION right`.
@@ -84,12 +86,36 @@ impl Binder<'_> {
         for CteInScope { name, id, state } in self.scopes.ctes.drain(outside..) {
             if let CteState::Bound { plan, order, .. } = state {
                 let mut written = with.iter().flat_map(|with| &with.ctes);
-                let materialized = written.find(|cte| cte.name.text == name).and_then(|cte| cte.materialized);
-                ctes.push((order, Cte { id, name, plan: *plan, materialized }));
+                let written = written.find(|cte| cte.name.text == name);
+                let is_query = written.is_some_and(|cte| matches!(cte.statement, PreparableStatement::Query(_)));
+                let materialized = written.and_then(|cte| cte.materialized);
+                ctes.push((order, is_query, Cte { id, name, plan: *plan, materialized }));
             }
         }
-        ctes.sort_by_key(|(order, _)| *order);
-        Ok(with_ctes(ctes.into_iter().map(|(_, cte)| cte).collect(), body))
+        // A query that nothing reads is left out, and needs no privileges. A CTE is decided before those that it reads.
+        ctes.sort_by_key(|(order, ..)| Reverse(*order));
+        ctes.retain(|(_, is_query, cte)| {
+            let is_needed = !is_query || self.findings.needs.is_cte_read(cte.id);
+            if !is_needed {
+                self.findings.needs.forget_cte(cte.id);
+            }
+            is_needed
+        });
+        Ok(with_ctes(ctes.into_iter().rev().map(|(.., cte)| cte).collect(), body))
+    }
+
+    /// Runs `bind` on the text of the CTE `id`, whose clause is within the CTEs `enclosing`.
+    fn in_cte(
+        &mut self,
+        id: usize,
+        mut enclosing: Vec<usize>,
+        bind: impl FnOnce(&mut Self) -> SqlResult<Plan>,
+    ) -> SqlResult<Plan> {
+        enclosing.push(id);
+        let outside = std::mem::replace(&mut self.findings.needs.enclosing_ctes, enclosing);
+        let plan = bind(self);
+        self.findings.needs.enclosing_ctes = outside;
+        plan
     }
 
     fn check_with(&self, with: &ast::With) -> SqlResult<()> {
@@ -110,7 +136,8 @@ impl Binder<'_> {
     fn plain_with(&mut self, with: &ast::With) -> SqlResult<()> {
         for cte in &with.ctes {
             let id = self.new_cte();
-            let plan = self.cte_statement(cte)?;
+            let plan =
+                self.in_cte(id, self.findings.needs.enclosing_ctes.clone(), |binder| binder.cte_statement(cte))?;
             let state = self.bound_state(cte, plan)?;
             self.scopes.ctes.push(CteInScope { name: cte.name.text.clone(), id, state });
         }
@@ -165,6 +192,7 @@ impl Binder<'_> {
         let CteInScope { id, state, .. } = &mut self.scopes.ctes[position];
         let (code, message) = match state {
             CteState::Bound { plan, returns_rows: true, has_reader, .. } => {
+                self.findings.needs.refer_to_cte(*id);
                 let node = Node::CteScan { id: *id };
                 // The first reader shares the ids of the CTE, which can then be inlined without a projection.
                 return Ok(Some(match std::mem::replace(has_reader, true) {
@@ -206,6 +234,15 @@ impl Binder<'_> {
         })
     }
 
+    /// `None` outside both terms of a recursive query.
+    pub(super) fn is_in_recursive_term(&self) -> Option<bool> {
+        self.scopes.ctes.iter().rev().find_map(|cte| match cte.state {
+            CteState::RecursiveTerm { .. } => Some(true),
+            CteState::Binding(Part::NonRecursiveTerm) => Some(false),
+            _ => None,
+        })
+    }
+
     /// The number of trailing columns of the CTE `name` that `*` leaves out.
     pub(super) fn unexpanded_columns(&self, name: &ast::Name) -> usize {
         match self.scopes.ctes.iter().rfind(|cte| cte.name == name.text) {
@@ -216,7 +253,8 @@ impl Binder<'_> {
 
     fn recursive_with(&mut self, with: &ast::With) -> SqlResult<()> {
         let first = self.scopes.ctes.len();
-        let clause = Rc::new(RecursiveWith { ctes: with.ctes.clone(), first, levels: self.scopes.levels.len() });
+        let (levels, enclosing_ctes) = (self.scopes.levels.len(), self.findings.needs.enclosing_ctes.clone());
+        let clause = Rc::new(RecursiveWith { ctes: with.ctes.clone(), first, levels, enclosing_ctes });
         for cte in &with.ctes {
             let id = self.new_cte();
             self.scopes.ctes.push(CteInScope {
@@ -240,7 +278,9 @@ impl Binder<'_> {
         let active = (clause.first..self.scopes.ctes.len()).find(is_active);
         let waiting = active.map(|other| (other, self.set_state(other, CteState::Waiting)));
         let cte = &clause.ctes[position - clause.first];
-        let state = stacker::maybe_grow(128 << 10, 2 << 20, || self.recursive_cte(position, cte))
+        let bind = |binder: &mut Self| stacker::maybe_grow(128 << 10, 2 << 20, || binder.recursive_cte(position, cte));
+        let state = self
+            .in_cte(self.scopes.ctes[position].id, clause.enclosing_ctes.clone(), bind)
             .and_then(|plan| self.bound_state(cte, plan));
         // Callers that unwind from an error still expect their levels.
         self.scopes.levels.truncate(clause.levels);
@@ -372,7 +412,8 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<()> {
         let overall = self.common_type(&[base, step], "UNION", |_| at)?;
-        if overall.oid == base.oid && (overall.typmod == base.typmod || holds_records(base)) {
+        // The release that checked a stored query may have derived other modifiers.
+        if overall.oid == base.oid && (overall.typmod == base.typmod || holds_records(base) || self.is_stored()) {
             return Ok(());
         }
         let name_of = |ty: SqlType| self.definitions().format_type(ty.oid, Some(ty.typmod));

@@ -105,7 +105,7 @@ impl<'a> Environment<'a> {
         Environment { literal_context: Some((context, array_nulls)), ..self }
     }
 
-    /// Reads the literals of an ON CONFLICT target in this context. The plan is then valid only under its settings.
+    /// Reads in this context the literals that may have to match those of an index. The plan is then valid only under its settings.
     pub fn match_indexes_in(self, context: EvalContext<'a>) -> Environment<'a> {
         Environment { index_context: Some(context), ..self }
     }

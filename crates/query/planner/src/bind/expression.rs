@@ -246,6 +246,7 @@ impl Binder<'_> {
         }
         let (mut results, ty) = self.unify(results, "CASE")?;
         let otherwise = case.otherwise.is_some().then(|| Box::new(results.remove(0)));
+        let ty = if otherwise.is_some() { ty } else { self.passed_on(ty, false) };
         Ok(Expr::Case { whens: conditions.into_iter().zip(results).collect(), otherwise, ty })
     }
 

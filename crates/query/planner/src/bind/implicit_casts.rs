@@ -18,6 +18,8 @@ impl Binder<'_> {
         if self.recorder.is_none() {
             return;
         }
+        // A polymorphic operator that passes a domain on takes its operands as they are.
+        let passes_domain = matches!(bound, Expr::Call { .. }) && self.declaration(bound).is_some();
         for (operand, bound) in operands(written, bound) {
             let ty = bound.ty();
             if is_untyped(ty) || ty.category() == TypeCategory::Pseudo {
@@ -27,7 +29,9 @@ impl Binder<'_> {
                 (ExprKind::Null, Expr::Const { .. }) => {
                     self.record(operand.at, None, || Referent::Literal(StoredExpr::new(bound.clone())));
                 }
-                (kind, _) if is_implicit_cast(bound) || self.is_domain_operand(written, kind, bound) => {
+                (kind, _)
+                    if is_implicit_cast(bound) || !passes_domain && self.is_domain_operand(written, kind, bound) =>
+                {
                     self.record(StoredQuery::cast_position(operand.at), None, || Referent::Type(ty.oid));
                 }
                 _ => {}

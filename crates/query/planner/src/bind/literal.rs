@@ -4,16 +4,17 @@ use std::sync::{Arc, LazyLock};
 
 use catalog::quote::split_name;
 use catalog::{Referent, StoredExpr, StoredQuery, Table};
-use functions::Expr;
+use functions::{Expr, PostponedChecks};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use types::casts::CastContext;
 use types::{
-    CastMethod, DateOrder, DateStyle, Datum, EvalContext, Numeric, Oid, Settings, SqlType, Volatility, WithDefinitions,
+    CastMethod, DateOrder, DateStyle, Datum, Definitions, EvalContext, Numeric, Oid, Settings, SqlType, UserType,
+    Volatility, WithDefinitions,
 };
 
+use super::Binder;
 use super::coerce::{cast, with_modifier};
-use super::{Binder, Bound};
 use crate::plan::{Node, Plan, deeper};
 
 /// `42`, `4200000000`, `4.2`: the smallest of int4, int8 and numeric that holds it, as PostgreSQL has it.
@@ -64,28 +65,45 @@ impl Binder<'_> {
         Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN }
     }
 
+    pub(super) fn position_of_literal(&self, literal: &Expr) -> Option<ast::At> {
+        let Expr::Const { value: Datum::Text(text), .. } = literal else { return None };
+        self.position_of_text(text)
+    }
+
+    fn position_of_text(&self, text: &Arc<str>) -> Option<ast::At> {
+        self.literals.positions.get(&Arc::as_ptr(text).addr()).map(|(_, at)| *at)
+    }
+
     /// Converts a string literal to a type. `at` is the position of the construct that requires the type.
     ///
     /// A literal whose meaning depends on settings is read by a cast when the plan runs, so that the plan can be cached.
-    /// In a definition, every literal is read at once.
+    /// In a definition, every literal is read at once, unless the check of a domain in it calls a routine.
     pub(super) fn typed_literal(
         &mut self,
-        text: Arc<str>,
+        mut text: Arc<str>,
         to: SqlType,
         context: CastContext,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let own_position = self.literals.positions.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
+        let own_position = self.position_of_text(&text);
         let ty = parsed_as(to);
         let stored_at = |at: ast::At| match self.referent(at) {
             Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => Some(stored),
             _ => None,
         };
-        let mut value =
-            match own_position.and_then(|at| stored_at(at).or_else(|| stored_at(StoredQuery::second_position(at)))) {
-                Some(stored) => stored.value().cloned(),
-                None => self.read_literal(&text, ty).map_err(self.placed(own_position.unwrap_or(at)))?,
-            };
+        let mut checks = PostponedChecks::default();
+        let mut value = match own_position
+            .and_then(|at| stored_at(at).or_else(|| stored_at(StoredQuery::second_position(at))))
+        {
+            Some(stored) => stored.value().cloned(),
+            None => checks.collect(|| self.read_literal(&text, ty)).map_err(self.placed(own_position.unwrap_or(at)))?,
+        };
+        // The cast runs the checks. It gets a text that has this meaning in every session.
+        if let Some(unchecked) = value.take_if(|_| !checks.is_empty())
+            && let Some(session) = self.environment.session
+        {
+            text = unchecked.text_form(ty, &EvalContext { settings: &Settings::default(), ..session })?.into();
+        }
         if value.is_none() && depends_on_settings(&text, ty) {
             self.findings.has_dependent_literals = true;
             // A literal that refers to the clock is read at each execution, unless that would change the meaning of its NULLs.
@@ -202,51 +220,69 @@ fn parsed_as(to: SqlType) -> SqlType {
     if to.oid == SqlType::INTERVAL.oid { to } else { to.base() }
 }
 
-impl Bound {
+impl Binder<'_> {
     /// Reads the literals that may have to match a constant in an index or in a child table's check, as in
-    /// `valid_to = 'infinity'`. The plan is then valid only under the settings of `context`.
-    pub fn read_indexed_literals(&mut self, context: &EvalContext<'_>) {
-        fn visit(plan: &mut Plan, context: &EvalContext<'_>) {
-            plan.node.exprs_mut(&mut |expr| read_deferred(expr, context));
-            plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| visit(input, context)));
+    /// `valid_to = 'infinity'`.
+    pub(super) fn read_indexed_literals(&self, plan: &mut Plan) {
+        fn visit(binder: &Binder<'_>, plan: &mut Plan, context: &EvalContext<'_>) {
+            plan.node.exprs_mut(&mut |expr| binder.read_deferred(expr, context));
+            plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| visit(binder, input, context)));
         }
+        let Some(context) = &self.environment.index_context else { return };
+        let is_deferred = |ty: SqlType| {
+            ty == SqlType::REGCLASS || !has_fixed_input(ty.element().unwrap_or(ty)) && self.is_plannable(ty)
+        };
         let has_constant =
-            |expr: Expr| expr.any(&mut |part| matches!(part, Expr::Const { ty, .. } if needs_only_settings(*ty)));
+            |expr: Expr| expr.any(&mut |part| matches!(part, Expr::Const { ty, .. } if is_deferred(*ty)));
         let has_constants = |table: &Table| {
             let mut stored = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
             // The checks of children are not known yet.
             table.had_children && table.partition_scheme().is_none()
                 || stored.any(|it| it.to_expr().is_ok_and(has_constant))
         };
-        if self.plan.nodes().filter_map(Node::scan).any(|scan| has_constants(&scan.table)) {
-            visit(&mut self.plan, context);
+        if plan.nodes().filter_map(Node::scan).any(|scan| has_constants(&scan.table)) {
+            visit(self, plan, context);
         }
     }
-}
 
-/// Reads the literals that [`Binder::typed_literal`] has left to a cast, unless they depend on the clock or the catalog.
-pub(super) fn read_deferred(expr: &mut Expr, context: &EvalContext<'_>) {
-    expr.walk_mut(&mut |part| {
-        if let Expr::Cast { arg, ty: to, explicit, .. } = part
-            && let Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN } = &**arg
-            && needs_only_settings(*to)
-            && !reads_clock(text)
-            // The cast reports an error in the text.
-            && let Ok(value) = Datum::parse(text, parsed_as(*to), context)
-            && !value.is_addition()
-        {
-            let written = if *explicit { CastContext::Explicit } else { CastContext::Implicit };
-            *part = with_modifier(Expr::Const { value, ty: parsed_as(*to) }, *to, written);
+    /// Reads the literals that [`Binder::typed_literal`] has left to a cast, if their values stay the same while the plan is valid.
+    pub(super) fn read_deferred(&self, expr: &mut Expr, context: &EvalContext<'_>) {
+        expr.walk_mut(&mut |part| {
+            if let Expr::Cast { arg, ty: to, explicit, .. } = part
+                && let Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN } = &**arg
+                && let Some(value) = self.value_in_plan(text, parsed_as(*to), context)
+            {
+                let written = if *explicit { CastContext::Explicit } else { CastContext::Implicit };
+                *part = with_modifier(Expr::Const { value, ty: parsed_as(*to) }, *to, written);
+            }
+        });
+    }
+
+    /// `None` also for invalid text, whose error the cast reports.
+    fn value_in_plan(&self, text: &str, ty: SqlType, context: &EvalContext<'_>) -> Option<Datum> {
+        let read = || Datum::parse(text, ty, context).ok();
+        if ty == SqlType::REGCLASS {
+            // The binder's own lookup makes the plan depend on the name. The input function checks privileges.
+            let named = Datum::Oid(self.relation_named(text)?.0);
+            return read().filter(|value| value.is_identical(&named));
         }
-    });
-}
+        (self.is_plannable(ty) && !reads_clock(text)).then(read)?.filter(|value| !value.is_addition())
+    }
 
-/// Whether the input function of a type may read settings, but not the catalog. That of `timetz` also reads today's offset.
-fn needs_only_settings(ty: SqlType) -> bool {
-    let ty = ty.element().unwrap_or(ty).base();
-    is_time(ty) && ty != SqlType::TIMETZ
-        || ty == SqlType::MONEY
-        || ty.entry().is_some() && types::range_keys::is_range(ty)
+    /// Whether the input function of a type reads at most the settings and the types on which a plan depends. That of `timetz` also
+    /// reads today's offset, and that of a domain runs its checks.
+    fn is_plannable(&self, ty: SqlType) -> bool {
+        let ty = ty.element().unwrap_or(ty).base();
+        if ty.is_composite() {
+            let has_plannable_fields =
+                |row: Arc<UserType>| row.attributes().iter().all(|it| deeper(|| self.is_plannable(it.ty)));
+            return self.definitions().user_type(ty.oid).is_some_and(has_plannable_fields);
+        }
+        is_time(ty) && ty != SqlType::TIMETZ
+            || ty == SqlType::MONEY
+            || ty.entry().is_some() && types::range_keys::is_range(ty)
+            || has_fixed_input(ty)
+    }
 }
 
 /// Whether an input function has refused the text itself. Other errors may come from the lack of a session: a field may
@@ -305,7 +341,7 @@ impl types::Environment for WithArrayNulls<'_> {
         self.session.oid_of_name(kind, name)
     }
 
-    fn definitions(&self) -> &dyn types::Definitions {
+    fn definitions(&self) -> &dyn Definitions {
         self.session.definitions()
     }
 
@@ -357,6 +393,11 @@ fn means_one_thing(text: &str, ty: SqlType) -> bool {
             let bytes = text.trim_start().as_bytes();
             bytes.len() >= 10 && bytes[..4].iter().all(u8::is_ascii_digit) && bytes[4] == b'-' && bytes[7] == b'-'
         }
+        // A numeric offset takes the place of the session's time zone.
+        (SqlType::TIMETZ, _) => text.split_once(['+', '-']).is_some_and(|(time, offset)| {
+            let is_numeric = |part: &str| part.trim().chars().all(|c| c.is_ascii_digit() || matches!(c, ':' | '.'));
+            time.contains(':') && is_numeric(time) && is_numeric(offset)
+        }),
         (_, Some(element)) => has_fixed_input(element) && !mentions_null(text),
         (ty, None) => has_fixed_input(ty),
     }

@@ -225,6 +225,7 @@ impl<'a> Binder<'a> {
         let columns = if self.environment.variables.is_some() { &plan.result_node().ids[..] } else { &[] };
         let declarations = columns.iter().map(|id| self.output_domain(&plan, *id)).collect();
         shape::normalise(&mut plan);
+        self.read_indexed_literals(&mut plan);
         self.mark_constant_copies();
         self.slots.settle_plan(&mut plan);
         let of_cursors = self.findings.current_of.iter_mut().flat_map(|clause| &mut clause.slots);

@@ -14,6 +14,10 @@ use super::scope::{Column, Scope};
 #[derive(Default)]
 pub(super) struct Needs {
     relations: Vec<RelationNeeds>,
+    /// The ids of the CTEs whose text encloses the current position.
+    pub enclosing_ctes: Vec<usize>,
+    /// Each reference to a CTE, with the CTEs that enclose it.
+    cte_references: Vec<(usize, Vec<usize>)>,
     /// The functions, aggregates and procedures that are called.
     pub routines: BTreeSet<Oid>,
     /// The support functions of the aggregates that are called, each with the aggregate's owner.
@@ -31,16 +35,35 @@ struct RelationNeeds {
     privileges: Privileges,
     /// The attribute numbers of the columns that are used, each with the privilege that the use needs.
     columns: BTreeSet<(Privileges, i16)>,
+    enclosing_ctes: Vec<usize>,
 }
 
 impl Needs {
     pub fn mention(&mut self, table: &Table, role: Option<Oid>, privileges: Privileges) -> Mention {
-        self.relations.push(RelationNeeds { table: table.clone(), role, privileges, columns: BTreeSet::new() });
+        let (table, enclosing_ctes) = (table.clone(), self.enclosing_ctes.clone());
+        self.relations.push(RelationNeeds { table, role, privileges, columns: BTreeSet::new(), enclosing_ctes });
         Mention(self.relations.len() - 1)
+    }
+
+    pub fn refer_to_cte(&mut self, id: usize) {
+        self.cte_references.push((id, self.enclosing_ctes.clone()));
+    }
+
+    pub fn is_cte_read(&self, id: usize) -> bool {
+        self.cte_references.iter().any(|(referenced, _)| *referenced == id)
+    }
+
+    /// Forgets the relations and CTEs that a CTE mentions. The caller must leave that CTE out of the plan.
+    pub fn forget_cte(&mut self, id: usize) {
+        self.cte_references.retain(|(_, enclosing)| !enclosing.contains(&id));
+        for relation in self.relations.iter_mut().filter(|relation| relation.enclosing_ctes.contains(&id)) {
+            relation.privileges = Privileges::NONE;
+        }
     }
 
     /// Adds the needs of an inlined function.
     pub fn append(&mut self, mut other: Needs) {
+        other.relations.iter_mut().for_each(|relation| relation.enclosing_ctes.clone_from(&self.enclosing_ctes));
         self.relations.append(&mut other.relations);
         self.routines.append(&mut other.routines);
         self.support_functions.append(&mut other.support_functions);

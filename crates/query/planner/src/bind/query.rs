@@ -149,6 +149,9 @@ impl Binder<'_> {
         let mut types = Vec::with_capacity(left.result_fields().len());
         for (column, (a, b)) in left.result_fields().iter().zip(right.result_fields()).enumerate() {
             let common = self.common_type(&[a.ty, b.ty], word, |_| place(column))?;
+            let declarations =
+                [&left, &right].into_iter().map(|it| self.output_domain(it, it.result_node().ids[column]));
+            let common = self.combined_type(common, declarations);
             if kind != SetKind::Union || !all {
                 self.require_equality(common, place(column))?;
             }

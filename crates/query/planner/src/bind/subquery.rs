@@ -14,7 +14,6 @@ use super::lookup::QualifiedName;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
 use super::query::RowUse;
-use super::row::holds_records;
 use super::stage::has_subquery;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
@@ -157,13 +156,7 @@ impl Binder<'_> {
             inner = self.ids.project(inner, vec![value]);
         }
         let ty = if element.nested_element().is_some() { element } else { self.array_type(element, at)? };
-        Ok(self.pend(
-            query.fingerprint,
-            inner,
-            bindings,
-            ApplyKind::Array,
-            if holds_records(ty) { ty } else { ty.base().with_collation(ty.collation) },
-        ))
+        Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Array, self.passed_on(ty, true)))
     }
 
     pub(super) fn in_query(

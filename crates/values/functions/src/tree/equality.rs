@@ -1,16 +1,80 @@
 //! Structural equality of expressions: for GROUP BY, index expressions and common subexpressions.
 
-use super::{Expr, SliceBounds};
+use types::{CastMethod, Datum, SqlType, casts, operators};
+
+use super::{Expr, Quantifier, SliceBounds};
 
 impl Expr {
-    /// Whether both expressions compute the same value in the same way.
+    /// Whether both expressions compute the same value in the same way. Spellings that PostgreSQL parses into the same tree
+    /// are the same, so a definition also equals its printed form.
     pub fn same_as(&self, other: &Expr) -> bool {
         if !same_node(self, other) {
-            return false;
+            return abbreviates(self, other) || abbreviates(other, self);
         }
-        let (own, others) = (self.children(), other.children());
+        let (own, others) = (operands(self), operands(other));
         own.len() == others.len() && own.iter().zip(others).all(|(a, b)| a.same_as(b))
     }
+}
+
+/// The children without an `ELSE NULL`, and `(a AND b) AND c` as one list.
+fn operands(expr: &Expr) -> Vec<&Expr> {
+    let mut children = expr.children();
+    match (expr, children.first().copied()) {
+        (Expr::Case { otherwise: Some(otherwise), .. }, _)
+            if matches!(**otherwise, Expr::Const { value: Datum::Null, .. }) =>
+        {
+            children.pop();
+        }
+        (Expr::And(_), Some(first @ Expr::And(_))) | (Expr::Or(_), Some(first @ Expr::Or(_))) => {
+            children.splice(..1, operands(first));
+        }
+        _ => {}
+    }
+    children
+}
+
+/// Whether `short` is an `IN` or an `IS NOT DISTINCT FROM`, and `long` is the expression that it stands for.
+fn abbreviates(short: &Expr, long: &Expr) -> bool {
+    match (short, long) {
+        (Expr::InList { left, list, equals, negated }, Expr::AnyAll { left: operand, array, operator, quantifier }) => {
+            let function = if *negated { operators::negator(*equals) } else { Some(*equals) };
+            function == Some(*operator)
+                && *negated == (*quantifier == Quantifier::All)
+                && left.same_as(operand)
+                && are_elements_of(list, array)
+        }
+        (Expr::IsDistinct { left, right, equals, negated: true }, Expr::Not(test)) => {
+            matches!(&**test, Expr::IsDistinct { left: a, right: b, equals: function, negated: false }
+                if equals == function && left.same_as(a) && right.same_as(b))
+        }
+        _ => false,
+    }
+}
+
+/// Whether `list` has the values of the elements of `array`. An operator takes both as the same type.
+fn are_elements_of(list: &[Expr], array: &Expr) -> bool {
+    let has_value =
+        |item: &Expr, wanted: &Datum| matches!(item, Expr::Const { value, .. } if value.is_identical(wanted));
+    match array {
+        Expr::Const { value: Datum::Array(array), .. } => {
+            list.len() == array.elements.len() && list.iter().zip(&array.elements).all(|(item, it)| has_value(item, it))
+        }
+        Expr::Array { elements, .. } => {
+            let is_same = |(item, element): (&Expr, &Expr)| match element {
+                _ if element.ty().element().is_some() => false,
+                Expr::Const { value, .. } => has_value(item, value),
+                _ => item.same_as(element),
+            };
+            list.len() == elements.len() && list.iter().zip(elements).all(is_same)
+        }
+        Expr::Cast { arg, ty, .. } => relabels_elements(arg.ty(), *ty) && are_elements_of(list, arg),
+        _ => false,
+    }
+}
+
+fn relabels_elements(from: SqlType, to: SqlType) -> bool {
+    let cast = from.element().zip(to.element()).and_then(|(from, to)| casts::find(from.oid, to.oid));
+    to.typmod < 0 && cast.is_some_and(|cast| cast.method == CastMethod::Relabel)
 }
 
 /// Compares everything but the operands.
@@ -18,7 +82,7 @@ fn same_node(a: &Expr, b: &Expr) -> bool {
     use Expr::*;
     // `date(x)` calls the function of the cast `x::date`.
     if let (Cast { arg, ty, .. }, Call { function, .. }) | (Call { function, .. }, Cast { arg, ty, .. }) = (a, b) {
-        let cast = types::casts::find(arg.ty().oid, ty.oid);
+        let cast = casts::find(arg.ty().oid, ty.oid);
         return a.ty() == b.ty() && cast.is_some_and(|cast| cast.function == Some(*function));
     }
     if std::mem::discriminant(a) != std::mem::discriminant(b) || a.builtin_function() != b.builtin_function() {
@@ -45,6 +109,10 @@ fn same_node(a: &Expr, b: &Expr) -> bool {
         (AnyAll { quantifier: a, .. }, AnyAll { quantifier: b, .. }) => a == b,
         (Slice { bounds: a, .. }, Slice { bounds: b, .. })
         | (SetSlice { bounds: a, .. }, SetSlice { bounds: b, .. }) => given_bounds(a).eq(given_bounds(b)),
+        // These apply no modifier, and earlier releases derived other ones.
+        (Case { .. } | Coalesce { .. } | NullIf { .. } | Array { .. }, _) => {
+            a.ty().with_typmod(-1) == b.ty().with_typmod(-1)
+        }
         _ => a.ty() == b.ty(),
     }
 }

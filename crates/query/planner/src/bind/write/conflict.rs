@@ -12,7 +12,6 @@ use types::{EvalContext, SqlType};
 use super::target::Target;
 use crate::bind::Binder;
 use crate::bind::columns::Positions;
-use crate::bind::literal::read_deferred;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
@@ -167,7 +166,7 @@ impl Binder<'_> {
         let context = self.environment.index_context.unwrap_or(EvalContext::detached());
         for expr in keys.iter_mut().chain(&mut known) {
             expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
-            read_deferred(expr, &context);
+            self.read_deferred(expr, &context);
         }
         let classes = items.iter().map(|item| self.operator_class(item)).collect::<SqlResult<Vec<_>>>()?;
         let (mut arbiters, mut has_parameters) = (Vec::new(), false);
