@@ -109,6 +109,11 @@ pub trait Host: Send + Sync {
         false
     }
 
+    /// Whether the transaction has deferred a check of this constraint, so that rows may violate it for now.
+    fn is_check_pending(&self, _constraint: Oid) -> bool {
+        false
+    }
+
     /// Restores the session's present settings when the result is dropped.
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
         None

@@ -100,10 +100,9 @@ struct Checker<'a> {
 impl Checker<'_> {
     async fn check(&self) -> SqlResult<()> {
         let (ctx, table) = (self.ctx, &self.plan.table);
-        let keys = table
-            .foreign_keys
-            .iter()
-            .filter(|key| key.validated && !table.is_newer_constraint(key.oid) && !self.is_pending(Some(key.oid)));
+        let keys = table.foreign_keys.iter().filter(|key| {
+            key.validated && !table.is_newer_constraint(key.oid) && !ctx.shared.host.is_check_pending(key.oid)
+        });
         let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
         let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
         let (of_vectors, others): (Vec<&IndexPlan>, Vec<&IndexPlan>) =
@@ -190,11 +189,6 @@ impl Checker<'_> {
         }
     }
 
-    /// Whether the constraint is deferred and has yet to be checked.
-    fn is_pending(&self, constraint: Option<types::Oid>) -> bool {
-        constraint.zip(self.ctx.shared.deferred.as_ref()).is_some_and(|(oid, deferred)| deferred.has_pending(oid))
-    }
-
     /// Decodes an entry of the primary index and checks the row by itself.
     async fn check_row(&self, key: &Key, value: &[u8]) -> SqlResult<Row> {
         let (ctx, plan) = (self.ctx, self.plan);
@@ -269,7 +263,8 @@ impl Checker<'_> {
 
     async fn check_exclusion(&self, index: &IndexPlan, rows: &[Row]) -> SqlResult<()> {
         let descriptor = index.descriptor();
-        if index.has_exclusion() && !self.is_pending(descriptor.constraint) {
+        if index.has_exclusion() && !descriptor.constraint.is_some_and(|oid| self.ctx.shared.host.is_check_pending(oid))
+        {
             let kind = if descriptor.unique { "unique" } else { "exclusion" };
             let checked = check_exclusion(self.ctx, index, &Vec::from_iter(rows), ExclusionRead::Snapshot).await;
             checked.map_err(|error| self.violation(kind, &descriptor.name, error))?;

@@ -18,10 +18,10 @@ use types::Row;
 use types::modules::range::Ranges;
 
 use self::search::{Conflict, Probe, Search};
-use super::latest::{self, CLAIM, row_lock};
+use super::latest::{self, CLAIM, QueuedForCheck, row_lock};
 use super::plan::{Exclusion, ExclusionScope, IndexPlan, missing, position_of};
+use crate::Context;
 use crate::row_format::IndexFormat;
-use crate::{BATCH_ROWS, Context};
 
 /// The rows that are checked together. Each entry that is read is compared with all of them that share its prefix.
 const CHECKED_ROWS: usize = 256;
@@ -215,9 +215,9 @@ pub(super) async fn is_violated(
     row_keys: &[Key],
     read: ExclusionRead,
 ) -> SqlResult<bool> {
-    for row_keys in row_keys.chunks(BATCH_ROWS) {
-        let found = latest::rows(ctx, index.table(), row_keys, None, &|at| index.columns.contains(&at)).await?;
-        let rows: Vec<&Row> = found.iter().map(|(_, row)| row).collect();
+    let mut queued = QueuedForCheck::new(ctx, index.table(), row_keys);
+    while let Some(rows) = queued.next(ctx, &index.columns).await? {
+        let rows = Vec::from_iter(&rows);
         if find_conflict(ctx, index, &rows, read).await?.is_some() {
             return Ok(true);
         }
@@ -227,9 +227,9 @@ pub(super) async fn is_violated(
 
 /// Checks a deferrable constraint for those of these rows that still exist.
 pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key], read: ExclusionRead) -> SqlResult<()> {
-    for row_keys in row_keys.chunks(BATCH_ROWS) {
-        let found = latest::rows(ctx, index.table(), row_keys, None, &|at| index.columns.contains(&at)).await?;
-        let rows: Vec<&Row> = found.iter().map(|(_, row)| row).collect();
+    let mut queued = QueuedForCheck::new(ctx, index.table(), row_keys);
+    while let Some(rows) = queued.next(ctx, &index.columns).await? {
+        let rows = Vec::from_iter(&rows);
         check_exclusion(ctx, index, &rows, read).await?;
     }
     Ok(())

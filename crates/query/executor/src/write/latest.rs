@@ -7,9 +7,9 @@ use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, ScanSpec};
 use types::Row;
 
-use crate::Context;
 use crate::large_values::{Wanted, missing_chunk, try_load};
 use crate::row_format::TableFormat;
+use crate::{BATCH_ROWS, Context};
 
 /// Locks a key whether it exists or not, so that concurrent writers of one unique key wait for each other.
 pub(super) const CLAIM: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::Update) };
@@ -53,6 +53,37 @@ pub(super) async fn rows(
     let values = get(ctx, &keys, lock).await?;
     let rows = decode(ctx, format, &keys, values, wanted).await?;
     Ok(keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?))).collect())
+}
+
+/// A cursor over the rows for which a check was queued, and that still exist.
+pub(super) struct QueuedForCheck<'a> {
+    format: &'a TableFormat,
+    keys: std::slice::Chunks<'a, Key>,
+    /// Set if the table has been rewritten. The keys then no longer identify its rows, so all rows are read.
+    all: Option<Box<txn::Scan>>,
+}
+
+impl<'a> QueuedForCheck<'a> {
+    pub fn new(ctx: &Context, format: &'a TableFormat, keys: &'a [Key]) -> QueuedForCheck<'a> {
+        let primary = format.primary();
+        let is_rewritten = keys.iter().any(|key| !key.starts_with(primary.prefix()));
+        let all = is_rewritten.then(|| Box::new(ctx.txn().scan(scan_spec(ctx, primary.span()))));
+        QueuedForCheck { format, keys: keys.chunks(BATCH_ROWS), all }
+    }
+
+    /// The next rows; `None` at the end. Only these `columns` have their large values.
+    pub async fn next(&mut self, ctx: &Context, columns: &[usize]) -> SqlResult<Option<Vec<Row>>> {
+        ctx.yield_if_due().await?;
+        let (keys, values): (Vec<Key>, _) = match &mut self.all {
+            Some(scan) => Box::pin(scan.next_page()).await?.into_iter().map(|it| (it.key, Some(it.value))).unzip(),
+            None => {
+                let Some(keys) = self.keys.next() else { return Ok(None) };
+                (keys.to_vec(), get(ctx, keys, None).await?)
+            }
+        };
+        let rows = decode(ctx, self.format, &keys, values, &|at| columns.contains(&at)).await?;
+        Ok((!keys.is_empty()).then(|| rows.into_iter().flatten().collect()))
+    }
 }
 
 /// Decodes the `values` that were found under `keys`. If a large value has been replaced since, its row is read again.

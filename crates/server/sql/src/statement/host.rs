@@ -295,6 +295,10 @@ impl Host for SessionHost {
         })
     }
 
+    fn is_check_pending(&self, constraint: Oid) -> bool {
+        self.cx.session.block_is(|block| block.deferred.has_pending(constraint))
+    }
+
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
         Some(Box::new((self.cx.preserve_settings(), self.functions.settings.preserve())))
     }

@@ -14,7 +14,7 @@ use types::{BuiltIn, CastMethod, Datum, Oid, Row, SqlType};
 
 use super::parents::ParentRead;
 use crate::write::deferred::Constraint;
-use crate::write::latest;
+use crate::write::latest::QueuedForCheck;
 use crate::write::plan::{ChildColumns, ForeignKey, Parents, missing, position_of};
 use crate::{BATCH_ROWS, Context};
 
@@ -136,32 +136,11 @@ impl ForeignKey {
 
     /// 23503 unless those of these child rows that still exist have their parents.
     pub async fn check_children(&self, ctx: &Context, row_keys: &[Key]) -> SqlResult<()> {
-        // The table has been rewritten, and its rows have new keys. These keys no longer identify them, so all rows are
-        // checked.
-        if row_keys.iter().any(|key| !key.starts_with(self.child.format.primary().prefix())) {
-            return Box::pin(self.check_all_children(ctx)).await;
-        }
-        for row_keys in row_keys.chunks(BATCH_ROWS) {
-            let rows =
-                latest::rows(ctx, &self.child.format, row_keys, None, &|at| self.child.columns.contains(&at)).await?;
-            self.check_rows(ctx, rows.iter().map(|(_, row)| row).collect(), ParentRead::Locked).await?;
+        let mut queued = QueuedForCheck::new(ctx, &self.child.format, row_keys);
+        while let Some(rows) = queued.next(ctx, &self.child.columns).await? {
+            self.check_rows(ctx, rows.iter().collect(), ParentRead::Locked).await?;
         }
         Ok(())
-    }
-
-    async fn check_all_children(&self, ctx: &Context) -> SqlResult<()> {
-        let format = &self.child.format;
-        let mut scan = ctx.txn().scan(latest::scan_spec(ctx, format.primary().span()));
-        loop {
-            ctx.yield_if_due().await?;
-            let page = scan.next_page().await?;
-            if page.is_empty() {
-                return Ok(());
-            }
-            let (keys, values): (Vec<Key>, _) = page.into_iter().map(|entry| (entry.key, Some(entry.value))).unzip();
-            let rows = latest::decode(ctx, format, &keys, values, &|at| self.child.columns.contains(&at)).await?;
-            self.check_rows(ctx, rows.iter().flatten().collect(), ParentRead::Locked).await?;
-        }
     }
 
     /// The references that have no parent row, in their order.
