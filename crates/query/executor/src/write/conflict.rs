@@ -33,7 +33,6 @@ pub(super) struct Upsert<'a> {
     pub writer: &'a Writer,
     /// Not locked while a subquery of DO UPDATE runs, because that may read a data-modifying CTE.
     pub queue: &'a SharedQueue,
-    pub is_row_at_a_time: bool,
 }
 
 /// An insertion that has passed the BEFORE triggers and the checks.
@@ -129,10 +128,8 @@ impl Upsert<'_> {
         ctx.txn().release_awaited(keys.take_unused()).await?;
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
         if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
-            // A nested statement, or a CTE that a subquery reads, may have inserted a key that was absent.
-            let may_be_outdated = self.is_row_at_a_time
-                || self.writer.has_nested_commands(ctx)
-                || matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
+            // A CTE that a subquery reads may have inserted a key that was absent.
+            let may_be_outdated = matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
             let known_absent = if may_be_outdated { &[][..] } else { &keys.absent };
             if self.writer.policies.is_some() {
                 self.writer.check_policies(ctx, changes.iter().filter(|change| change.old.is_some()).collect()).await?;

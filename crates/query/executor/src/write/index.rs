@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{Catalog, IndexDescriptor};
+use functions::Expr;
 use keyspace::Key;
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
@@ -46,12 +47,16 @@ impl IndexPlan {
         let exclusion = Exclusion::of(descriptor, &format.indexes[number])?;
         debug_assert_eq!(stages.has_any(Stage::Exclusion), exclusion.is_some());
         debug_assert_eq!(stages.has_any(Stage::PrimaryKey | Stage::UniqueEntries), format.indexes[number].unique);
+        let predicate = descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?;
+        let expressions: Vec<Expr> =
+            descriptor.expressions.iter().map(|stored| evaluable(ctx, table, stored)).collect::<SqlResult<_>>()?;
         Ok(IndexPlan {
             table: format.clone(),
             number,
             columns: used.chain(primary_key).collect::<SqlResult<_>>()?,
-            predicate: descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?,
-            expressions: descriptor.expressions.iter().map(|it| evaluable(ctx, table, it)).collect::<SqlResult<_>>()?,
+            calls_routine: predicate.iter().chain(&expressions).any(Expr::calls_routine),
+            predicate,
+            expressions,
             inverted: inverted_classes(table, descriptor),
             vector: VectorFormat::of(format, descriptor).map(Box::new),
             exclusion,

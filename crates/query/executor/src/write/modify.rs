@@ -196,7 +196,9 @@ impl Modification {
         // An update computes its new rows here, so RETURNING would see the sequence values of later rows.
         let observes_updates = matches!(node.operation, Operation::Update(_) | Operation::Merge(_))
             && node.returning.iter().any(observes_sequences);
-        let stages = root.stages.for_statement(&node) | Stage::NestedStatements.when(observes_updates);
+        // A subquery of DO UPDATE can make a data-modifying CTE run, which must find the earlier rows stored.
+        let drives_writes = node.inputs().skip(1).any(|subplan| subplans.scope.drives_writes(subplan));
+        let stages = root.stages.for_statement(&node) | Stage::NestedStatements.when(observes_updates || drives_writes);
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
         let policies = Policies::of(&node, &subplans);
         let writer =
@@ -206,8 +208,9 @@ impl Modification {
             Box::pin(queue.lock().await.begin(ctx, &writer.root, &writer.assigned, &node.operation.events())).await?;
         }
         // Those triggers may have changed the counter.
-        let batches_counter =
-            may_batch_counter(ctx, &node, &writer.root) && ctx.fast_paths().take(FastPath::BatchedCounter);
+        let batches_counter = !drives_writes
+            && may_batch_counter(ctx, &node, &writer.root)
+            && ctx.fast_paths().take(FastPath::BatchedCounter);
         let stages = stages - Stage::NestedStatements.when(batches_counter);
         let (may_repeat_rows, is_last_write) = (false, false);
         let waiting = InputRows::default();
@@ -427,7 +430,6 @@ impl Modification {
             subplans: &self.subplans,
             writer: &self.writer,
             queue: &self.queue,
-            is_row_at_a_time: self.is_row_at_a_time(),
         }
         .run(ctx, proposed)
         .await

@@ -160,6 +160,8 @@ pub(crate) struct IndexPlan {
     pub(super) columns: Vec<usize>,
     pub(super) predicate: Option<Expr>,
     pub(super) expressions: Vec<Expr>,
+    /// The predicate or an expression may call a user function.
+    pub(super) calls_routine: bool,
     /// For an inverted index: how each key part is split into terms.
     pub(super) inverted: Vec<OperatorClass>,
     pub(super) vector: Option<Box<VectorFormat>>,

@@ -9,8 +9,8 @@ use catalog::IndexState;
 use env::FastPath;
 use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
-use sqlstate::SqlResult;
-use txn::{LockMode, Snapshot};
+use sqlstate::{SqlError, SqlResult};
+use txn::{LockMode, Snapshot, WrittenBy};
 use types::Row;
 
 use super::change::{Change, differ};
@@ -27,7 +27,7 @@ use crate::large_values::{OldRow, ValueWriter};
 pub(super) struct StoreOptions<'a> {
     /// A row may claim a key that a later row of the batch frees. This lets one UPDATE swap unique keys.
     pub allows_swaps: bool,
-    /// Sorted keys that the caller has locked and found absent.
+    /// Sorted keys that the caller has locked and found absent. They count only if no nested statement has run.
     pub known_absent: &'a [Key],
     /// The transaction commits right after this batch, so its commit may do the uniqueness check.
     pub is_last_write: bool,
@@ -68,6 +68,8 @@ struct Writes<'t> {
     values: ValueWriter<'t>,
     /// The stored form of each change's old row. Empty if none can have large values.
     old_rows: Vec<Option<Bytes>>,
+    /// The remaining results of [`entries_by_routines`].
+    computed: std::vec::IntoIter<[Entries; 2]>,
     bytes: Encoded,
     /// Buffered first, because another row may claim a freed key.
     removed: SmallVec<[Write; 2]>,
@@ -78,13 +80,26 @@ struct Writes<'t> {
 }
 
 /// Stores the changes as writes of the command that has `snapshot`.
+///
+/// A user function can run statements whatever its declared volatility. So all such functions are called first, and nothing
+/// that is checked afterwards can change before the writes are buffered.
 pub(super) async fn store(
     ctx: &Context,
     snapshot: Snapshot,
     changes: &[Change],
-    options: StoreOptions<'_>,
+    mut options: StoreOptions<'_>,
 ) -> SqlResult<()> {
     let mut writes = Writes::for_changes(changes.len(), ValueWriter::new(ctx.txn(), snapshot));
+    if changes.iter().any(|change| change.plan.stages.has_any(Stage::ComputedEntries)) {
+        writes.computed = Box::pin(entries_by_routines(ctx, changes)).await?.into_iter();
+    }
+    if has_nested_commands(ctx, snapshot) {
+        for change in changes {
+            check_unmodified(ctx, snapshot, change, if change.new.is_some() { "updated" } else { "deleted" })?;
+        }
+        // Those commands may have buffered a row under a key that was absent, which the commit would not notice either.
+        (options.known_absent, options.is_last_write) = (&[], false);
+    }
     if ctx.has_met_large_values() {
         writes.old_rows = Box::pin(stored_old_rows(ctx, changes)).await?;
     }
@@ -103,9 +118,7 @@ pub(super) async fn store(
     }
     let claims = writes.unique_by_key(&writes.written);
     // The commit must report a duplicate exactly as the statement would, although it knows only the key.
-    // It would not notice a row that a nested statement has buffered under that key.
     let is_checked_at_commit = options.is_last_write
-        && ctx.txn().snapshot().command == snapshot.command
         && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
         && !ctx.txn().may_inherit(writes.key(claims[0]))
         && ctx.fast_paths().take(FastPath::CheckAtCommit)
@@ -133,6 +146,54 @@ pub(super) async fn store(
     Ok(ctx.txn().put_batch(snapshot, packed)?)
 }
 
+/// Whether a nested statement has run since the command that has `snapshot` began.
+pub(super) fn has_nested_commands(ctx: &Context, snapshot: Snapshot) -> bool {
+    ctx.txn().snapshot().command != snapshot.command
+}
+
+/// 27000 if a nested statement has changed the old row. Index entries derived from that row would be wrong.
+pub(super) fn check_unmodified(ctx: &Context, snapshot: Snapshot, change: &Change, action: &str) -> SqlResult<()> {
+    let Some(old) = change.old.as_ref().filter(|_| change.plan.stores_rows()) else { return Ok(()) };
+    let key = change.old_key.clone().map_or_else(|| change.plan.row_key(old), Ok)?;
+    if ctx.txn().written_since(snapshot, &key)? != Some(WrittenBy::LaterCommand) {
+        return Ok(());
+    }
+    let message = format!("tuple to be {action} was already modified by an operation triggered by the current command");
+    Err(SqlError::new(sqlstate::TRIGGERED_DATA_CHANGE_VIOLATION, message)
+        .with_hint("Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows."))
+}
+
+/// The secondary indexes in which a change may have other entries than before, with their positions.
+fn affected_indexes(change: &Change) -> impl Iterator<Item = (usize, &IndexPlan)> {
+    let indexes = change.plan.indexes.iter().enumerate().skip(1);
+    indexes.filter(|(_, index)| change.pair().is_none_or(|(old, new)| differ(old, new, &index.columns)))
+}
+
+/// The entries of the old and of the new row.
+async fn entries_of(ctx: &Context, index: &IndexPlan, change: &Change) -> SqlResult<[Entries; 2]> {
+    let mut entries = [Entries::new(), Entries::new()];
+    for (entries, row) in entries.iter_mut().zip([&change.old, &change.new]) {
+        if let Some(row) = row {
+            *entries = index.entries(ctx, row).await?;
+        }
+    }
+    Ok(entries)
+}
+
+/// The entries in the affected indexes that call user functions, in the order of the changes and then of the indexes.
+async fn entries_by_routines(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<[Entries; 2]>> {
+    let mut computed = Vec::new();
+    for change in changes {
+        for (_, index) in affected_indexes(change) {
+            if index.calls_routine {
+                ctx.step().await?;
+                computed.push(entries_of(ctx, index, change).await?);
+            }
+        }
+    }
+    Ok(computed)
+}
+
 /// Reads the old rows again, for their references. They are locked, so asking for the lock saves a fresh timestamp.
 async fn stored_old_rows(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<Option<Bytes>>> {
     let (mut numbers, mut keys) = (Vec::new(), Vec::new());
@@ -156,6 +217,7 @@ impl<'t> Writes<'t> {
         Writes {
             values,
             old_rows: Vec::new(),
+            computed: Default::default(),
             bytes: Encoded::for_rows(count),
             removed: SmallVec::new(),
             written,
@@ -183,16 +245,11 @@ impl<'t> Writes<'t> {
         ctx.step().await?;
         let first_written = self.written.len();
         let mut moves_key = self.add_row(number, change)?;
-        for (position, index) in change.plan.indexes.iter().enumerate().skip(1) {
-            if change.pair().is_some_and(|(old, new)| !differ(old, new, &index.columns)) {
-                continue;
-            }
-            let mut entries = [Entries::new(), Entries::new()];
-            for (entries, row) in entries.iter_mut().zip([&change.old, &change.new]) {
-                if let Some(row) = row {
-                    *entries = index.entries(ctx, row).await?;
-                }
-            }
+        for (position, index) in affected_indexes(change) {
+            let entries = match index.calls_routine {
+                true => self.computed.next().expect("the entries were computed in this order"),
+                false => entries_of(ctx, index, change).await?,
+            };
             let [old, new] = index.entries_to_write(entries);
             if index.descriptor().state == IndexState::WriteOnly && old.first().is_some_and(|entry| entry.is_unique) {
                 self.unverified.push(Unverified { change: number, index: position, old, new });

@@ -9,7 +9,7 @@ use env::FastPath;
 use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
 use sqlstate::{SqlError, SqlResult};
-use txn::{Snapshot, WrittenBy};
+use txn::Snapshot;
 use types::{Datum, Oid};
 
 use super::after::AfterQueue;
@@ -20,7 +20,7 @@ use super::plan::WritePlan;
 use super::policy::Policies;
 use super::published::note_changes;
 use super::stages::Stage;
-use super::store::{StoreOptions, store};
+use super::store::{StoreOptions, check_unmodified, has_nested_commands, store};
 use super::trigger::Firing;
 use crate::Context;
 use crate::large_values::{ALL, is_unread};
@@ -177,7 +177,7 @@ impl Writer {
         if candidates.is_empty() {
             return Ok(true);
         }
-        self.check_unmodified(ctx, change, "updated")?;
+        check_unmodified(ctx, self.snapshot, change, "updated")?;
         if let Some(new) = &mut change.new {
             plan.generated.iter().for_each(|(position, _)| new[*position] = Datum::Null);
         }
@@ -198,20 +198,6 @@ impl Writer {
         Ok(true)
     }
 
-    /// 27000 if a nested statement has changed the old row. Index entries derived from that row would be wrong.
-    fn check_unmodified(&self, ctx: &Context, change: &Change, action: &str) -> SqlResult<()> {
-        let Some(old) = change.old.as_ref().filter(|_| change.plan.stores_rows()) else { return Ok(()) };
-        let key = change.old_key.clone().map_or_else(|| change.plan.row_key(old), Ok)?;
-        if ctx.txn().written_since(self.snapshot, &key)? != Some(WrittenBy::LaterCommand) {
-            return Ok(());
-        }
-        let message =
-            format!("tuple to be {action} was already modified by an operation triggered by the current command");
-        Err(SqlError::new(sqlstate::TRIGGERED_DATA_CHANGE_VIOLATION, message).with_hint(
-            "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
-        ))
-    }
-
     /// Checks the new rows of `changes` against the row-security policies.
     pub async fn check_policies(&self, ctx: &Context, changes: Vec<&Change>) -> SqlResult<()> {
         let Some(policies) = &self.policies else { return Ok(()) };
@@ -226,15 +212,10 @@ impl Writer {
 
     /// Whether a nested statement has run since the command began.
     pub fn has_nested_commands(&self, ctx: &Context) -> bool {
-        ctx.txn().snapshot().command != self.snapshot.command
+        has_nested_commands(ctx, self.snapshot)
     }
 
     async fn store_changes(&self, ctx: &Context, changes: &[Change], options: StoreOptions<'_>) -> SqlResult<()> {
-        if changes.iter().any(|change| change.old.is_some()) && self.has_nested_commands(ctx) {
-            for change in changes {
-                self.check_unmodified(ctx, change, if change.new.is_some() { "updated" } else { "deleted" })?;
-            }
-        }
         changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
         note_changes(ctx, changes)?;
         store(ctx, self.snapshot, changes, StoreOptions { may_be_read: !self.is_load, ..options }).await
@@ -298,6 +279,10 @@ impl Writer {
         let plan = &changes[0].plan;
         let read = if self.is_load { ExclusionRead::Snapshot } else { ExclusionRead::Locked };
         for (number, index) in plan.indexes.iter().enumerate().filter(|(_, index)| index.exclusion.is_some()) {
+            // A pending check covers all rows of a table that has been rewritten.
+            if self.is_load && index.descriptor().constraint.is_some_and(|oid| ctx.shared.host.is_check_pending(oid)) {
+                continue;
+            }
             let is_affected =
                 |change: &&Change| change.pair().is_none_or(|(old, new)| differ(old, new, &index.columns));
             let rows: Vec<_> = changes.iter().filter(is_affected).filter_map(|change| change.new.as_ref()).collect();
