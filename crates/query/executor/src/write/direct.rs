@@ -14,7 +14,7 @@ use super::stages::{Stage, Stages};
 use super::writer::{Writer, row_id};
 use crate::batch::COMPUTED_BYTES;
 use crate::large_values::ValueWriter;
-use crate::{Batch, Context};
+use crate::{Batch, Context, may_wait};
 
 /// The direct path for a batch of this many rows of a statement that needs `stages`.
 pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, rows: usize) -> Option<FastPath> {
@@ -28,10 +28,13 @@ pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, rows: usize) ->
 }
 
 /// Whether the transaction consists of the insertion of one row, with no check but uniqueness after it.
+///
+/// Until the commit a duplicate hides the committed row, which may grant access. So RETURNING must be unable to read tables.
 pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, stages: Stages) -> bool {
     ctx.shared.autocommit
         && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
         && stages.permit(FastPath::CheckAtCommit)
+        && !node.returning.iter().any(may_wait)
         && ctx.fast_paths().are_enabled()
 }
 
