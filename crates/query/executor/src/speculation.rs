@@ -32,8 +32,10 @@ struct Allowance<'c> {
 
 /// Whether the plan can run early, twice, and beside others without a visible difference. A routine cannot, because the
 /// session has one call stack.
-pub fn is_pure(plan: &Plan) -> bool {
-    plan.is_repeatable() && !plan.calls_routine() && plan.nodes().filter_map(Node::scan).all(|scan| scan.lock.is_none())
+pub fn is_pure(ctx: &Context, plan: &Plan) -> bool {
+    plan.is_repeatable()
+        && !plan.calls_routine(&ctx.shared.catalog)
+        && plan.nodes().filter_map(Node::scan).all(|scan| scan.lock.is_none())
 }
 
 /// Returns the results of the first future and of any number of those that follow it.

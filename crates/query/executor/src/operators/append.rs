@@ -77,7 +77,7 @@ impl Operator for Append {
                 self.pending.extend(wanted.into_iter().map(|input| node.map(|node| &node.inputs[input])));
             }
             if let Some((keys, meter)) = self.order.take() {
-                let reads_together = self.pending.iter().all(|input| merge::is_plain_read(input));
+                let reads_together = self.pending.iter().all(|input| merge::is_plain_read(ctx, input));
                 let inputs =
                     std::mem::take(&mut self.pending).iter().map(|input| self.open(input)).collect::<SqlResult<_>>()?;
                 let merge = MergeAppend::new(ctx, inputs, keys, self.width, meter);

@@ -17,6 +17,7 @@ pub mod failure;
 pub mod index;
 mod key_range;
 mod properties;
+mod routine_calls;
 mod walk;
 pub mod write;
 

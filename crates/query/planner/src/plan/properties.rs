@@ -1,6 +1,6 @@
 //! What can be told about a plan without running it.
 
-use functions::{Aggregate, Expr, Volatility};
+use functions::{Aggregate, Volatility};
 use types::SqlType;
 
 use super::expression::{
@@ -56,18 +56,6 @@ impl Plan {
     /// Whether an expression can tell how many rows a write of the same statement has got through.
     pub fn observes_writes(&self) -> bool {
         self.calls_volatile_routine() || self.any_expr(reads_last_value)
-    }
-
-    /// Whether any node may call a user-defined function.
-    pub fn calls_routine(&self) -> bool {
-        self.nodes().any(|node| {
-            node.any_expr(Expr::calls_routine)
-                || node.set_calls().any(|call| match call.function {
-                    Callee::Routine(_) => true,
-                    Callee::Builtin(function) => functions::PostponedChecks::arise_in(function, call.result()),
-                })
-                || node.aggregates().any(|call| call.user.is_some())
-        })
     }
 }
 

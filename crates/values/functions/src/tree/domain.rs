@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use sqlstate::{SqlError, SqlResult};
-use types::{CastMethod, Datum, DomainConstraints, EvalContext, FunctionId, Oid, SqlType};
+use types::{CastMethod, Datum, DomainConstraints, EvalContext, FunctionId, Oid, SqlType, procs};
 
 use super::Expr;
 
@@ -120,15 +120,14 @@ impl PostponedChecks {
         }
     }
 
-    /// The same for a call of a built-in function.
+    /// The same for a call of a built-in function. It does so if it makes a row of the caller's type from a document.
     pub fn arise_in(function: FunctionId, result: SqlType) -> bool {
-        match function.0 {
-            // `json[b]_populate_record[set]`, and hstore's `populate_record`.
-            3209 | 3475 | 3960 | 3961 | 9126 => true,
-            // `json[b]_to_record[set]`.
-            3204 | 3205 | 3490 | 3491 => may_contain_domain(result),
-            _ => false,
-        }
+        let is_document = |ty: &Oid| matches!(SqlType::from(*ty), SqlType::JSON | SqlType::JSONB | SqlType::HSTORE);
+        procs::by_id(function).is_some_and(|entry| {
+            let is_open = entry.result == SqlType::ANYELEMENT.oid
+                || entry.result == SqlType::RECORD.oid && may_contain_domain(result);
+            is_open && entry.args.iter().any(is_document)
+        })
     }
 
     pub fn is_empty(&self) -> bool {

@@ -54,10 +54,10 @@ impl MergeInput {
 }
 
 /// Whether the plan has no effects and holds only a page at a time, so that many can run at once.
-pub fn is_plain_read(plan: &Plan) -> bool {
+pub fn is_plain_read(ctx: &Context, plan: &Plan) -> bool {
     let streams =
         |node: &Node| matches!(node, Node::Scan(_) | Node::Project { .. } | Node::Filter { .. } | Node::Limit { .. });
-    plan.nodes().all(streams) && is_pure(plan)
+    plan.nodes().all(streams) && is_pure(ctx, plan)
 }
 
 impl MergeAppend {

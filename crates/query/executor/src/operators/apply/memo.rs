@@ -2,11 +2,13 @@
 
 use std::hash::BuildHasher;
 
-use env::{FastPath, FastPaths};
+use env::FastPath;
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
 use planner::plan::{Apply, ApplyKind};
 use types::{Datum, spilled};
+
+use crate::Context;
 
 /// A memo that has grown to this size starts again with the next batch of outer rows.
 const BYTES_MAX: usize = 1 << 20;
@@ -29,12 +31,12 @@ pub struct Memo {
 
 impl Memo {
     /// `None` unless the subquery's value depends on nothing but its bindings.
-    pub fn of(apply: &Apply, fast_paths: &FastPaths) -> Option<Memo> {
+    pub fn of(ctx: &Context, apply: &Apply) -> Option<Memo> {
         let is_function = !apply.bindings.is_empty()
-            && fast_paths.allow(FastPath::SubqueryMemo, apply.outer.rows as usize)
+            && ctx.fast_paths().allow(FastPath::SubqueryMemo, apply.outer.rows as usize)
             && matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Exists | ApplyKind::Array)
             && apply.inner.is_repeatable()
-            && !apply.inner.calls_routine();
+            && !apply.inner.calls_routine(&ctx.shared.catalog);
         is_function.then(Memo::default)
     }
 

@@ -193,7 +193,7 @@ fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
     let stops_early =
         matches!(subquery.node.kind, ApplyKind::Exists) || inner.nodes().any(|node| matches!(node, Node::Limit { .. }));
     let gains = largest_scan.is_some_and(|rows| stops_early || rows < FastPath::ParallelScan.threshold());
-    if !gains || !subquery.is_correlated() || subquery.evaluator != Evaluator::Synchronous || !is_pure(inner) {
+    if !gains || !subquery.is_correlated() || subquery.evaluator != Evaluator::Synchronous || !is_pure(ctx, inner) {
         return 1;
     }
     width.min(WIDTH_MAX)

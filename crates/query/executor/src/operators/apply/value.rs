@@ -73,7 +73,7 @@ impl SubqueryValue {
     /// Starts no subquery once the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         if !std::mem::replace(&mut self.is_started, true) {
-            self.memo = Memo::of(&self.subquery.node, ctx.fast_paths());
+            self.memo = Memo::of(ctx, &self.subquery.node);
         }
         while let Some(row) = self.outer.next(ctx, &mut self.subquery, self.memo.as_mut()).await? {
             ctx.step().await?;

@@ -27,7 +27,7 @@ impl Candidates {
         let tables = plan.nodes().filter_map(Node::scan).map(|scan| &scan.table).filter(|table| is_skipping(table));
         // A second use of the table, in a subquery or a self-join, is an ordinary read.
         let untracked =
-            tables.filter(|it| is_only_read(plan, it)).filter_map(|it| it.storage()).map(table_span).collect();
+            tables.filter(|it| is_only_read(ctx, plan, it)).filter_map(|it| it.storage()).map(table_span).collect();
         Candidates { input: BufferedInput::new(input), untracked, read_at: ctx.txn().timestamp().at }
     }
 
@@ -50,9 +50,9 @@ impl Candidates {
 }
 
 /// Whether exactly one operator in `plan` can read the table. A CTE or a user-defined function may read any.
-fn is_only_read(plan: &Plan, table: &Table) -> bool {
+fn is_only_read(ctx: &Context, plan: &Plan, table: &Table) -> bool {
     let may_read = |node: &&Node| {
         matches!(node, Node::CteScan { .. }) || node.scan().is_some_and(|scan| scan.table.oid == table.oid)
     };
-    plan.nodes().filter(may_read).count() == 1 && !plan.calls_routine()
+    plan.nodes().filter(may_read).count() == 1 && !plan.calls_routine(&ctx.shared.catalog)
 }
