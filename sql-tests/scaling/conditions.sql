@@ -14,6 +14,8 @@ PREPARE of_owners (int[]) AS SELECT * FROM unnest($1) wanted JOIN task ON owner 
 PREPARE listed (int[], text) AS SELECT * FROM task
     WHERE (array_length($1, 1) IS NULL OR owner = ANY ($1)) AND ($2::int IS NULL OR id = $2::int);
 PREPARE page (int) AS SELECT * FROM task WHERE owner = coalesce($1, owner) ORDER BY name LIMIT 30;
+PREPARE carried (int, text) AS WITH p AS (SELECT $1 AS owner, $2 AS name) SELECT t.* FROM task t, p
+    WHERE (p.owner IS NULL OR t.owner = p.owner) AND ((SELECT name FROM p) IS NULL OR t.name = (SELECT name FROM p));
 CREATE VIEW owned WITH (security_barrier) AS SELECT * FROM task t WHERE EXISTS (SELECT FROM task u WHERE u.id = t.owner);
 -- measured
 EXECUTE of_owners ('{3, 5, 8}');
@@ -40,3 +42,12 @@ EXECUTE page (NULL);
 SELECT max(id) FROM owned;
 SELECT max(id) FROM task WHERE owner NOT IN (SELECT links[1] FROM task WHERE id < 5);
 SELECT * FROM task t FULL JOIN task u USING (id) FULL JOIN task v USING (id) WHERE id = 7;
+EXECUTE carried (7, NULL);
+EXECUTE carried (NULL, 'n00007');
+SELECT * FROM task WHERE id < coalesce((SELECT id FROM task WHERE name = ''), (SELECT id FROM task WHERE name = 'n00007'));
+SELECT * FROM task WHERE id = (SELECT 5 + (random() * 0)::int) OR owner = 3;
+SELECT (SELECT jsonb_populate_record(u, '{"state": "new"}') FROM task u WHERE u.owner = t.id ORDER BY u.id LIMIT 1) FROM task t WHERE t.id < 40;
+SELECT * FROM task WHERE id = CASE WHEN EXISTS (SELECT FROM task WHERE name = 'n00007') THEN 7 END;
+SELECT * FROM task t LEFT JOIN task u ON u.id IN (SELECT id FROM task WHERE owner = t.id ORDER BY id LIMIT 2) WHERE t.id < 3;
+SELECT * FROM task t WHERE EXISTS (
+    SELECT FROM task u WHERE u.name = 'n00040' AND u.owner = t.id AND EXISTS (SELECT FROM task v WHERE v.id = u.id + 1 AND v.state = t.state));
