@@ -3,12 +3,13 @@
 use std::sync::atomic::Ordering;
 
 use env::FastPath;
-use keyspace::{PackedWrite, compare_keys};
+use keyspace::{Key, PackedWrite, compare_keys};
 use planner::plan::write::Operation;
 use planner::plan::{Modify, Node};
 use sqlstate::SqlResult;
 
 use super::encoded::Encoded;
+use super::latest;
 use super::plan::{IndexPlan, WritePlan, missing};
 use super::stages::{Stage, Stages};
 use super::writer::{Writer, row_id};
@@ -95,6 +96,14 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
         (key, PackedWrite { must_be_absent: entry.is_unique, ..write })
     });
     txn.put_batch(writer.snapshot, writes)?;
+    if !writer.is_load && !claims.is_empty() && !ctx.shared.host.may_replace_rows(&plan.table) {
+        let unique: Vec<usize> = (0..entries.len()).filter(|at| entries[*at].is_unique).collect();
+        let keys: Vec<Key> = unique.iter().map(|at| bytes.get(&entries[*at].key).into()).collect();
+        if let Some(position) = latest::first_hidden(ctx, keys).await? {
+            let (index, row) = (unique[position] / count, rows.row(unique[position] % count).to_vec());
+            return Err(plan.indexes[index].duplicate(ctx, &row).await);
+        }
+    }
     if plan.stages.has_any(Stage::Published) {
         txn.reserve_positions(count);
     }

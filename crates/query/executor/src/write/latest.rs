@@ -39,6 +39,15 @@ pub(super) async fn check_reused(ctx: &Context, mut keys: Vec<Key>) -> SqlResult
     Ok(())
 }
 
+/// The position of the first key that has a committed entry beneath the transaction's own.
+///
+/// Keys that are locked implicitly were absent at the snapshot. Until the commit, each would hide a row that was committed since,
+/// and that row may grant access. So a session that could not replace such a row calls this after it has buffered the keys.
+pub(super) async fn first_hidden(ctx: &Context, keys: Vec<Key>) -> SqlResult<Option<usize>> {
+    let found = ctx.txn().get_latest(ctx.snapshot().without_own_writes(), &keys, None).await?;
+    Ok(found.iter().position(Option::is_some))
+}
+
 /// The rows with these primary keys that still exist, each with its key. Only the `wanted` columns have their large values.
 pub(super) async fn rows(
     ctx: &Context,

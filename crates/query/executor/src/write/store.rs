@@ -121,13 +121,12 @@ pub(super) async fn store(
     let is_checked_at_commit = options.is_last_write
         && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
         && !ctx.txn().may_inherit(writes.key(claims[0]))
-        && ctx.fast_paths().take(FastPath::CheckAtCommit)
-        || writes.may_claim_unlocked(ctx, &claims, options).await?;
+        && ctx.fast_paths().take(FastPath::CheckAtCommit);
+    let is_unlocked = !is_checked_at_commit && writes.may_claim_unlocked(ctx, &claims, options).await?;
+    let is_checked_at_commit = is_checked_at_commit || is_unlocked;
     let is_checked_later = is_checked_at_commit || writes.postpone_claims(ctx, &claims, changes, options)?;
     if !is_checked_later && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
-        let change = &changes[write.change];
-        let row = change.new.as_ref().expect("a new row claims the key");
-        return Err(Box::pin(change.plan.indexes[write.index].duplicate(ctx, row)).await);
+        return Err(Box::pin(duplicate(ctx, changes, write)).await);
     }
     if !is_checked_later && options.may_be_read && !claims.is_empty() && ctx.txn().has_checked_above_snapshot() {
         let mut keys = Vec::new();
@@ -143,7 +142,29 @@ pub(super) async fn store(
         let must_be_absent = is_checked_at_commit && write.is_unique;
         (writes.key(write), PackedWrite { value, changes_key: write.changes_key, must_be_absent, is_locked: false })
     });
-    Ok(ctx.txn().put_batch(snapshot, packed)?)
+    ctx.txn().put_batch(snapshot, packed)?;
+    if is_unlocked && options.may_be_read && !may_replace_rows(ctx, changes) {
+        let mut keys = Vec::with_capacity(claims.len());
+        for claim in &claims {
+            keys.push(Key::from(writes.key(claim)));
+        }
+        if let Some(position) = Box::pin(latest::first_hidden(ctx, keys)).await? {
+            return Err(Box::pin(duplicate(ctx, changes, claims[position])).await);
+        }
+    }
+    Ok(())
+}
+
+/// 23505 for a write whose key is taken.
+async fn duplicate(ctx: &Context, changes: &[Change], claim: &Write) -> SqlError {
+    let change = &changes[claim.change];
+    change.plan.indexes[claim.index].duplicate(ctx, change.new.as_ref().expect("a new row claims the key")).await
+}
+
+/// Whether the session could replace every row of the changed tables.
+fn may_replace_rows(ctx: &Context, changes: &[Change]) -> bool {
+    let mut by_table = changes.chunk_by(|a, b| a.plan.table.oid == b.plan.table.oid);
+    by_table.all(|changes| ctx.shared.host.may_replace_rows(&changes[0].plan.table))
 }
 
 /// Whether a nested statement has run since the command that has `snapshot` began.
