@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Referent, SearchPath, StoredQuery};
+use catalog::{Catalog, Referent, SearchPath, StoredQuery, TableDescriptor};
 use functions::resolve::{Resolver, is_polymorphic};
 use functions::{Aggregate, Expr};
 use sqlstate::SqlResult;
@@ -32,6 +32,15 @@ type Inputs<'i> = &'i mut dyn FnMut(&Expr) -> Option<SqlType>;
 pub fn declared_output_type(catalog: &Catalog, plan: &Plan, column: usize) -> SqlType {
     let ty = plan.result_fields()[column].ty;
     Tracer::new(catalog, Vec::new(), &|_| None).result(plan, column).filter(|it| has_domain(*it)).unwrap_or(ty)
+}
+
+/// The declared type of an expression over a row of `table`.
+pub fn declared_type_over(catalog: &Catalog, table: &TableDescriptor, expr: &Expr) -> SqlType {
+    let mut of_column = |input: &Expr| match input {
+        Expr::Column { index, .. } => table.row_columns().nth(*index)?.domain.map(SqlType::from),
+        _ => None,
+    };
+    of_expr(catalog, expr, &mut of_column).filter(|it| has_domain(*it)).unwrap_or_else(|| expr.ty())
 }
 
 /// A `record` of these columns with their declarations. `None` if none of them has a domain.

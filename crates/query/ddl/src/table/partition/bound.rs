@@ -3,8 +3,10 @@
 use std::cmp::Ordering;
 
 use catalog::{
-    IndexColumn, Partition, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, TableDescriptor,
+    ColumnDescriptor, IndexColumn, Partition, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum,
+    StoredExpr, TableDescriptor,
 };
+use planner::bind::declared_type_over;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, PartitionBoundKind, RangeBound};
 use types::casts::CastContext;
@@ -20,7 +22,7 @@ pub async fn bind(
     written: &ast::PartitionBound,
 ) -> SqlResult<PartitionBound> {
     let scheme = parent.partition_scheme().expect("the caller has checked the parent");
-    let key = Key::of(editor, parent, scheme);
+    let key = Key::of(editor, parent, scheme)?;
     let bound = match (&written.kind, scheme.strategy) {
         (PartitionBoundKind::Default, PartitionStrategy::Hash) => {
             return Err(SqlError::new(
@@ -89,25 +91,36 @@ fn hash(scheme: &PartitionScheme, modulus: i32, remainder: i32) -> SqlResult<Par
     Ok(PartitionBound::Hash { modulus, remainder })
 }
 
-/// The name, type and rule of each part of a partition key.
-struct Key(Vec<(String, SqlType, Option<KeyRule>)>);
+struct Key(Vec<KeyPart>);
+
+struct KeyPart {
+    name: String,
+    ty: SqlType,
+    /// The type before its domain was erased. A bound must satisfy that domain.
+    declared: SqlType,
+    rule: Option<KeyRule>,
+}
 
 impl Key {
-    fn of(editor: &Editor<'_>, table: &TableDescriptor, scheme: &PartitionScheme) -> Key {
+    fn of(editor: &Editor<'_>, table: &TableDescriptor, scheme: &PartitionScheme) -> SqlResult<Key> {
         let name = |part: &IndexColumn| match scheme.expression(part) {
             Some(expression) => editor.deparser().expression(expression, table),
             None => table.column(part.column).map_or_else(String::new, |column| column.name.clone()),
         };
         let parts = scheme.columns.iter().map(|part| {
             let ty = method::key_type(table, &scheme.expressions, part);
-            (name(part), ty, scheme.key_format.rule(ty, &editor.definitions()))
+            let declared = match scheme.expression(part) {
+                Some(expression) => declared_type_over(&editor.catalog, table, &expression.over_row(table)?),
+                None => table.column(part.column).map_or(ty, ColumnDescriptor::declared_type),
+            };
+            Ok(KeyPart { name: name(part), ty, declared, rule: scheme.key_format.rule(ty, &editor.definitions()) })
         });
-        Key(parts.collect())
+        parts.collect::<SqlResult<_>>().map(Key)
     }
 
     async fn value(&self, editor: &Editor<'_>, position: usize, written: &ast::Expr) -> SqlResult<StoredExpr> {
-        let (name, ty, _) = &self.0[position];
-        let value = editor.bind_key_value(written, name, *ty, CastContext::Assignment)?;
+        let KeyPart { name, ty, declared, .. } = &self.0[position];
+        let value = editor.bind_key_value(written, name, *declared, CastContext::Assignment)?;
         Ok(StoredExpr::constant(editor.evaluate(value).await?, *ty))
     }
 
@@ -158,8 +171,8 @@ impl Key {
     fn compare(&self, position: usize, a: &StoredExpr, b: &StoredExpr) -> Ordering {
         match [a, b].map(|constant| constant.value().filter(|value| !value.is_null())) {
             [Some(a), Some(b)] => match &self.0[position] {
-                (_, ty, Some(rule)) => types::compare(&rule.for_order(a), &rule.for_order(b), *ty),
-                (_, ty, None) => types::compare(a, b, *ty),
+                KeyPart { ty, rule: Some(rule), .. } => types::compare(&rule.for_order(a), &rule.for_order(b), *ty),
+                KeyPart { ty, rule: None, .. } => types::compare(a, b, *ty),
             },
             [a, b] => a.is_none().cmp(&b.is_none()),
         }
