@@ -102,6 +102,10 @@ impl Pair {
             });
             return Comparison { verdict, subject, reference: None };
         }
+        if statement.kind == Kind::Probe {
+            let verdict = subject.code().map_or(Verdict::Succeeded, |_| Verdict::Inconclusive);
+            return Comparison { verdict, subject, reference: None };
+        }
         let reference = self.reference.execute(statement).await;
         let verdict = match reference.fault() {
             Some(symptom) if self.reference_is_cairn => Verdict::Differs(symptom),

@@ -23,6 +23,8 @@ pub enum Kind {
     End,
     /// `CHECK TABLE`, which runs on the subject only and must succeed.
     Check,
+    /// A statement whose outcome SQL leaves open. It runs on the subject only, and may fail.
+    Probe,
 }
 
 /// What SQL leaves to the implementation in one statement.

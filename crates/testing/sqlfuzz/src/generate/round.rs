@@ -67,7 +67,10 @@ impl Round {
         if let Some(text) = self.prelude.next() {
             return Step { statement: Statement::new(Kind::Utility, text), change: Change::None };
         }
-        if self.steps == self.scenario_start
+        // A probe could leave deferred events, so that only the subject would fail to commit.
+        let must_wait = self.in_transaction() && self.scenario.as_slice().iter().any(|it| it.kind == Kind::Probe);
+        if self.steps >= self.scenario_start
+            && !must_wait
             && let Some(statement) = self.scenario.next()
         {
             return Step { statement, change: Change::None };

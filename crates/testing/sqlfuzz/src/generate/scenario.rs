@@ -2,7 +2,8 @@
 //!
 //! A rule starts with `name:`. Its alternatives are the words on that line, or the lines below it that are indented once. A
 //! line that is indented twice continues the previous one. `$name` stands for a random alternative of that rule.
-//! Every grammar has the rules `setup`, `change`, `query` and `cleanup`.
+//! Every grammar has the rules `setup` and `cleanup`. Between them run `change` and `query`, which are compared with the
+//! reference, or else `prepare`, `probe` and `check`, which run on the subject only.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ const SHARED: &str = include_str!("../../grammars/shared.txt");
 const RELATIONS_MAX: usize = 7;
 
 /// Each grammar, and whether it needs PostgreSQL 18.
-const GRAMMARS: [(&str, bool); 12] = [
+const GRAMMARS: [(&str, bool); 13] = [
     (include_str!("../../grammars/cube.txt"), false),
     (include_str!("../../grammars/definitions.txt"), false),
     (include_str!("../../grammars/domains.txt"), false),
@@ -23,6 +24,7 @@ const GRAMMARS: [(&str, bool); 12] = [
     (include_str!("../../grammars/intarray.txt"), false),
     (include_str!("../../grammars/large_objects.txt"), false),
     (include_str!("../../grammars/ltree.txt"), false),
+    (include_str!("../../grammars/nested_writes.txt"), false),
     (include_str!("../../grammars/newer_values.txt"), true),
     (include_str!("../../grammars/plans.txt"), false),
     (include_str!("../../grammars/settings.txt"), false),
@@ -34,12 +36,13 @@ pub(super) fn script(random: &mut Random, additions: bool) -> Vec<Statement> {
     let (text, _) =
         random.choose_where(&GRAMMARS, |(_, is_newer)| additions || !is_newer).expect("some need only version 15");
     let grammar = Grammar::parse(text);
-    let rules = ["setup"].into_iter().chain(["change", "query", "query"].repeat(4)).chain(["cleanup"]);
     let statement = |rule: &str| match rule {
         "query" => Statement::new(Kind::Query, grammar.query(random)),
+        "prepare" | "probe" => Statement::new(Kind::Probe, grammar.expand(rule, random)),
+        "check" => Statement::new(Kind::Check, grammar.expand(rule, random)),
         _ => Statement::new(Kind::Utility, grammar.expand(rule, random)),
     };
-    rules.map(statement).collect()
+    grammar.steps().map(statement).collect()
 }
 
 /// The alternatives of each rule.
@@ -58,6 +61,15 @@ impl Grammar {
             }
         }
         Grammar(rules.into_iter().collect())
+    }
+
+    /// The rule of each statement of a script.
+    fn steps(&self) -> impl Iterator<Item = &'static str> {
+        let body = match self.0.contains_key("probe") {
+            true => ["prepare", "probe", "check"].repeat(8),
+            false => ["change", "query", "query"].repeat(4),
+        };
+        ["setup"].into_iter().chain(body).chain(["cleanup"])
     }
 
     fn query(&self, random: &mut Random) -> String {
@@ -94,9 +106,9 @@ mod tests {
     #[test]
     fn every_rule_that_is_used_has_alternatives() {
         for (text, _) in GRAMMARS {
-            let Grammar(rules) = Grammar::parse(text);
-            substitute(&format!("$setup $change $query $cleanup {text}"), &mut |name| {
-                assert!(rules.get(name).is_some_and(|alternatives| !alternatives.is_empty()), "{name}");
+            let grammar = Grammar::parse(text);
+            substitute(&format!("${} {text}", Vec::from_iter(grammar.steps()).join(" $")), &mut |name| {
+                assert!(grammar.0.get(name).is_some_and(|alternatives| !alternatives.is_empty()), "{name}");
                 String::new()
             });
         }
