@@ -112,7 +112,7 @@ async fn ctid_targets(ctx: &Context, primary: &IndexFormat, values: &[Expr], out
     for value in ctx.compute(values, outer).await? {
         keys.extend(ctx.shared.ctids.resolve(&value, &ctx.shared.catalog)?);
     }
-    // The others are rows of other tables or partitions.
+    // Keys outside this span belong to other tables or partitions.
     keys.retain(|key| span.contains(key));
     Ok(Targets::of(primary, keys, Vec::new()))
 }

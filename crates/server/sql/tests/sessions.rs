@@ -6,8 +6,8 @@ use crate::support::{self, Answer, block_on, connect, run, server};
 use sql::SqlError;
 use sql::session::Session;
 
-/// Write skew: each reads what the other writes. Exactly one may commit; the other's COMMIT says 40001, and is not
-/// taken for a statement outside a block, which would be run again, do nothing, and be acknowledged.
+/// Write skew: each transaction reads what the other writes. Exactly one may commit, and the other's COMMIT fails with 40001.
+/// That COMMIT must not be retried like a statement outside a block, because it would then do nothing and be acknowledged.
 #[test]
 fn a_commit_that_fails_is_not_acknowledged() {
     block_on(async {
@@ -29,7 +29,7 @@ fn a_commit_that_fails_is_not_acknowledged() {
     });
 }
 
-/// A transaction that lies within one message runs again as a whole when another came between, and the client sees one answer.
+/// A transaction that is contained in one message is retried as a whole after a conflict, and the client sees one result.
 #[test]
 fn a_transaction_in_one_message_starts_over() {
     block_on(async {
@@ -54,7 +54,7 @@ fn a_transaction_in_one_message_starts_over() {
     });
 }
 
-/// What `COMMIT AND CHAIN` has committed is not done again when the transaction behind it meets another.
+/// The work that `COMMIT AND CHAIN` has committed is not repeated when the chained transaction meets a conflict.
 #[test]
 fn a_chained_transaction_does_not_start_over() {
     block_on(async {
@@ -80,7 +80,7 @@ fn a_chained_transaction_does_not_start_over() {
     });
 }
 
-/// What is set for the transaction of a message holds for all of its answer, also for rows that wait for the commit.
+/// A setting for the transaction of a message applies to its whole result, including rows that are buffered until the commit.
 #[test]
 fn the_settings_of_a_message_end_after_its_response() {
     block_on(async {
@@ -96,7 +96,7 @@ fn the_settings_of_a_message_end_after_its_response() {
     });
 }
 
-/// What is wrong with the data of COPY says where it is.
+/// An error in the data of COPY names its line.
 #[test]
 fn copy_names_the_line() {
     block_on(async {
@@ -116,7 +116,7 @@ fn copy_names_the_line() {
     });
 }
 
-/// Garbage collection stays below what open transactions may still read.
+/// The GC threshold stays below the timestamps at which open transactions may still read.
 #[test]
 fn the_oldest_read_is_that_of_the_oldest_open_transaction() {
     block_on(async {
@@ -136,7 +136,7 @@ fn the_oldest_read_is_that_of_the_oldest_open_transaction() {
     });
 }
 
-/// What a transaction has locked shows while it is open, in our words and in PostgreSQL's.
+/// The locks of an open transaction are visible in Cairn's views and in PostgreSQL's.
 #[test]
 fn locks_and_transactions_can_be_seen() {
     block_on(async {
@@ -159,7 +159,8 @@ fn locks_and_transactions_can_be_seen() {
     });
 }
 
-/// A parent that is taken away, and a child whose check waits, meet in either order: one of the two transactions fails, at each level.
+/// The deletion of a parent races with a child whose check is deferred. In either order and at each isolation level, one of the
+/// two transactions fails.
 #[test]
 fn a_deferred_child_and_its_parents_end_exclude_each_other() {
     block_on(async {
@@ -177,7 +178,7 @@ fn a_deferred_child_and_its_parents_end_exclude_each_other() {
                 run(&mut one, "INSERT INTO child VALUES (1)").await.unwrap();
                 run(&mut two, "DELETE FROM parent").await.unwrap();
                 let (first, second) = if parent_first { (&mut two, &mut one) } else { (&mut one, &mut two) };
-                // Who commits second may wait for the first.
+                // The transaction that commits second may wait for the first.
                 let (kept, refused) = tokio::join!(run(first, "COMMIT"), run(second, "COMMIT"));
                 let outcomes = [kept, refused].map(|outcome| outcome.err().map(|error| error.state().to_owned()));
                 let failed = outcomes.iter().flatten().count();
@@ -189,7 +190,7 @@ fn a_deferred_child_and_its_parents_end_exclude_each_other() {
     });
 }
 
-/// What others have committed by the time of COMMIT counts, also where the transaction's snapshot is older.
+/// A deferred check sees what other transactions have committed by the time of COMMIT, even if its snapshot is older.
 #[test]
 fn a_deferred_check_sees_the_rows_at_commit() {
     block_on(async {
@@ -221,7 +222,7 @@ fn an_index_is_built_while_rows_change() {
         };
         let write = async {
             for at in 0..200 {
-                // Rows before and behind the place that the build has come to; codes change owners.
+                // Changes rows on both sides of the build's position, and moves codes between rows.
                 let (one, other) = (at * 97 % 20000 + 1, at * 31 % 20000 + 1);
                 let text = format!(
                     "BEGIN; UPDATE item SET code = -{at} WHERE id = {one}; UPDATE item SET note = note + 1 WHERE id = {other};
@@ -246,7 +247,7 @@ fn an_index_is_built_while_rows_change() {
     });
 }
 
-/// Who has written to the table and goes on writing is waited for; others can write meanwhile.
+/// The build waits for an open transaction that has written to the table. Other transactions can write meanwhile.
 #[test]
 fn an_index_that_is_built_beside_them_waits_for_open_writers() {
     block_on(async {
@@ -276,7 +277,7 @@ fn an_index_that_is_built_beside_them_waits_for_open_writers() {
     });
 }
 
-/// A statement that waited for a change of its table uses the table as it is then, and any later change of the catalog finds that so.
+/// A statement that has waited for a schema change uses the new definition, so an unrelated later change does not abort it.
 #[test]
 fn a_writer_that_waited_for_a_schema_change_commits_after_it() {
     block_on(async {
@@ -295,7 +296,7 @@ fn a_writer_that_waited_for_a_schema_change_commits_after_it() {
             let (updated, ()) = tokio::join!(run(&mut writer, "UPDATE item SET code = code + 1"), end);
             assert_eq!(updated.unwrap().tags, ["UPDATE 1"], "{level}");
             run(&mut changer, &format!("CREATE TABLE another{round} (a int)")).await.unwrap();
-            // A later statement moves to a later number, and has the schema compared.
+            // A later statement moves to a later timestamp, which makes the transaction compare the schema.
             run(&mut writer, "UPDATE item SET code = code + 1").await.unwrap();
             assert_eq!(run(&mut writer, "COMMIT").await.unwrap().tags, ["COMMIT"], "{level}");
         }
@@ -324,8 +325,8 @@ fn an_index_that_cannot_be_built_is_gone() {
     });
 }
 
-/// One row by its key, prepared, alone in its transaction: the short way gives what the long one does, and knows when it must not be
-/// taken.
+/// A prepared point read that is alone in its transaction takes a fast path. That must return the same rows as the general path,
+/// and must not be taken where it does not apply.
 #[test]
 fn a_point_read_returns_the_current_row() {
     block_on(async {
@@ -352,7 +353,7 @@ fn a_point_read_returns_the_current_row() {
 
         run(&mut two, "UPDATE t SET c = 2 WHERE b = 'x'").await.unwrap();
         assert_eq!(ask(&mut one, [Some("1"), Some("x")]).await.unwrap().0, [row(Some("2"), "x")]);
-        // Within a transaction it sees what that has written, and what was when it began.
+        // Within a transaction the read sees the transaction's snapshot and its own writes.
         run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; UPDATE t SET c = 3 WHERE b = 'x'").await.unwrap();
         run(&mut two, "UPDATE t SET c = 7 WHERE b = 'y'").await.unwrap();
         assert_eq!(ask(&mut one, [Some("1"), Some("x")]).await.unwrap().0, [row(Some("3"), "x")]);
@@ -366,8 +367,7 @@ fn a_point_read_returns_the_current_row() {
     });
 }
 
-/// A table that is being made is not there yet, or has all that it is made with: who inserts meanwhile gets its
-/// defaults.
+/// A table that is being created is either invisible or complete, so a concurrent insert gets its defaults.
 #[test]
 fn a_new_table_is_there_as_a_whole() {
     block_on(async {
@@ -433,8 +433,8 @@ fn a_restart_of_a_sequence_waits_for_its_users() {
     });
 }
 
-/// A key that was free when a statement looked, and is taken when it writes, is a conflict: alone, or first in its block,
-/// the statement runs again. One that was taken all the time is a duplicate.
+/// A key that was free when a statement read it, and is taken when the statement writes, is a conflict. The statement is retried
+/// if it is alone or first in its block. A key that was taken all along is a duplicate.
 #[test]
 fn a_pushed_statement_commits_at_a_later_timestamp() {
     block_on(async {

@@ -21,10 +21,11 @@ use super::slot::{self, Holder, Slot};
 use crate::Lsn;
 use crate::service::Service;
 
-/// The pause between two looks at an active slot.
+/// The interval at which an active slot is polled.
 const WAIT_POLL: Duration = Duration::from_millis(100);
 
-/// How often a consumer looks at an active slot again. Releasing one takes a commit, which a client that reconnects can overtake.
+/// How many times a consumer polls an active slot again. Releasing a slot takes a commit, which a client that reconnects can
+/// overtake.
 const RELEASE_POLLS: u32 = 10;
 
 /// The temporary slots of a session, which it holds until it ends.

@@ -65,7 +65,7 @@ impl Catalog {
             }
             match &entry.descriptor {
                 dropped if self.lends_privileges(dropped) && !self.is_column_type(id.1) => catalog.remove(id.0, id.1),
-                // Any of its grants may have been revoked before it was dropped.
+                // The relation has been dropped since, and any of its grants may have been revoked first, so none is kept.
                 Descriptor::Relation(table) if is_historic || self.lends_privileges(&entry.descriptor) => {
                     catalog.put(entry.committed, without_grants(table));
                 }

@@ -55,7 +55,7 @@ pub async fn load(editor: &mut Editor<'_>, view: &Table, mut tables: TableUses) 
     let circuit = Circuit::of(&editor.catalog, view, &|| host.check_cancellation())?;
     for source in &circuit.sources {
         tables.add(source, TableUse::Read);
-        // This loads them for the executor.
+        // Fetching the statistics loads them into the node's cache for the executor.
         host.statistics(source).await?;
     }
     host.lock_for_query(&tables).await?;

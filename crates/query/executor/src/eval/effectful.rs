@@ -30,7 +30,8 @@ pub fn may_wait(expr: &Expr) -> bool {
 fn function_may_wait(function: FunctionId) -> bool {
     functions::by_id(function).is_some_and(|entry| match entry.volatility {
         Volatility::Immutable => false,
-        // The first ask all nodes for their counters.
+        // `pg_stat_get_*` requests the counters of all nodes, and the privileges of a large object are stored outside
+        // the catalog.
         Volatility::Stable => entry.source.starts_with("pg_stat_get_") || entry.name == "has_largeobject_privilege",
         Volatility::Volatile => true,
     })

@@ -1,8 +1,8 @@
 //! A scan whose filter reads settings that may change between two of its rows.
 //!
 //! The ranges filter far ahead of the consumer, under the settings with which the scan began. Few consumers change a setting that
-//! matters, so the scan lets them. After such a change it reads its spans once more without a filter, passes over the rows that
-//! it has returned, and tests each further row in its turn. Both reads have the same snapshot and the same order.
+//! matters, so this is usually correct. After such a change it reads its spans once more without a filter, passes over the rows
+//! that it has returned, and tests each further row in its turn. Both reads have the same snapshot and the same order.
 
 use functions::Expr;
 use planner::plan;
@@ -161,7 +161,7 @@ impl Operator for WatchedScan {
                         let batch = self.buffered.next_batch(self.step.rows());
                         match (&mut self.pushed, &batch) {
                             (Some(pushed), Some(batch)) => pushed.returned += batch.len(),
-                            // No later change revives a scan that has ended.
+                            // A later change of settings does not restart a scan that has ended.
                             _ => self.pushed = None,
                         }
                         return Ok(batch);

@@ -71,7 +71,7 @@ fn runs_statements_between_rows(node: &plan::Modify) -> bool {
 
 /// Whether the node has a [`Counter`] that may run ahead of the writes, given its present value and the table.
 fn may_batch_counter(ctx: &Context, node: &plan::Modify, root: &WritePlan) -> bool {
-    /// A count that is ahead must not overflow.
+    /// The highest initial count. It leaves a margin, so that increments which run ahead of the writes cannot overflow.
     const START_MAX: i32 = i32::MAX / 2;
     let Some(counter) = Counter::of(node) else { return false };
     // The general path raises the error of a value that is no integer.
@@ -268,11 +268,11 @@ impl Modification {
         returned: &mut Batch,
     ) -> SqlResult<bool> {
         let (mut bytes, is_single) = (0, returns_single_rows(&self.node, &self.subplans));
-        // Beside `set_config`, the input may compute its rows singly.
+        // If the statement calls `set_config`, the input may return one row at a time, so its batches are combined.
         let gathers_input = self.subplans.scope.stepping.is_change_certain()
             && matches!(self.node.operation, Operation::Insert(Some(_)))
             && !(is_single || self.is_row_at_a_time() || self.needs_single_rows(ctx));
-        // Returning rows ends the batch of claims.
+        // Returning rows ends the batch of claims, so keep writing while that batch is open.
         while returned.is_empty() || !is_single && claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {
             if let Some(row) = self.waiting.next() {
                 returned.append(self.process(ctx, vec![row]).await?);
@@ -282,7 +282,7 @@ impl Modification {
             let batch = if gathers_input { Box::pin(input.next_full(ctx)).await? } else { input.next(ctx).await? };
             let Some(mut batch) = batch else { return Ok(true) };
             drop(as_role);
-            // The table's functions must not choose the search path under which that role computes the next rows.
+            // The table's functions must not choose the search path under which `input_role` computes the next rows.
             let _settings = self.node.input_role.and_then(|_| ctx.shared.host.preserve_settings());
             if input.is_final() && !self.is_last_write {
                 let Some(declined) = self.write_directly(ctx, batch).await? else { continue };

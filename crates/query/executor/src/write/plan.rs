@@ -208,7 +208,7 @@ pub(super) enum ColumnSource {
         value: Expr,
         inputs: Vec<usize>,
     },
-    /// The table loses its primary key.
+    /// A new hidden row id, because the table loses its primary key.
     RowId,
     /// A new column without a default, or a generated column, which is filled in later.
     Null,

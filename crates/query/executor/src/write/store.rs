@@ -215,7 +215,8 @@ async fn entries_by_routines(ctx: &Context, changes: &[Change]) -> SqlResult<Vec
     Ok(computed)
 }
 
-/// Reads the old rows again, for their references. They are locked, so asking for the lock saves a fresh timestamp.
+/// Reads the old rows again, for their references to large values. The rows are locked already, but a locking read needs no
+/// fresh timestamp.
 async fn stored_old_rows(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<Option<Bytes>>> {
     let (mut numbers, mut keys) = (Vec::new(), Vec::new());
     for (number, change) in changes.iter().enumerate() {

@@ -30,7 +30,7 @@ pub(super) struct FunctionCall {
     pub ty: SqlType,
 }
 
-/// What the syntax of a call turns out to mean.
+/// The result of binding something that has the syntax of a call.
 pub(super) enum Called {
     Function(FunctionCall),
     /// An aggregate, a window function, a function-style cast or a field selection.

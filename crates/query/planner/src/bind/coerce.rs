@@ -102,7 +102,7 @@ impl Binder<'_> {
         if coercion.is_some() {
             self.record_cast(from, to);
         } else if self.is_of_earlier_release() {
-            // That release converted the elements of an array without the function of their cast.
+            // Earlier releases converted the elements of an array without the function of their cast.
             coercion = Resolver::new(&types::BuiltIn).coercion(from.oid, to.oid, context);
         }
         Ok(match coercion {

@@ -25,7 +25,7 @@ use crate::plan::{ApplyKind, Callee, Node, Plan, SetCall, SetExpr, WindowCall, W
 /// The most plan nodes that are visited for one value. Nested expressions that repeat a column multiply the paths.
 const STEPS_MAX: usize = 256;
 
-/// Tells the declaration of a column or a parameter.
+/// A function that returns the declaration of a column or a parameter.
 type Inputs<'i> = &'i mut dyn FnMut(&Expr) -> Option<SqlType>;
 
 /// The declared type of an output column of a plan that the binder has made.
@@ -168,7 +168,8 @@ impl Binder<'_> {
         column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
     }
 
-    /// That of a variable, or of the outer query's column that fills a slot. Earlier releases chose overloads without the latter.
+    /// The declaration of a variable, or of the outer query's column that fills a slot. Earlier releases ignored the latter when
+    /// they chose overloads.
     fn slot_declaration(&self, slot: usize) -> Option<SqlType> {
         let of_level = |level: &Level| match level.bindings.iter().find(|(known, _)| *known == slot)? {
             (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => self.declaration_in(level, *index),

@@ -17,7 +17,8 @@ use super::Binder;
 use super::coerce::{cast, with_modifier};
 use crate::plan::{Node, Plan, deeper};
 
-/// `42`, `4200000000`, `4.2`: the smallest of int4, int8 and numeric that holds it, as PostgreSQL has it.
+/// Binds a numeric literal, such as `42`, `4200000000` or `4.2`. As in PostgreSQL, its type is the smallest of int4, int8 and
+/// numeric that holds it.
 pub(super) fn number(digits: &str) -> Expr {
     if let Ok(value) = digits.parse::<i32>() {
         return integer(value);
@@ -236,7 +237,7 @@ impl Binder<'_> {
             |expr: Expr| expr.any(&mut |part| matches!(part, Expr::Const { ty, .. } if is_deferred(*ty)));
         let has_constants = |table: &Table| {
             let mut stored = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
-            // The checks of children are not known yet.
+            // The check constraints of inheritance children are not known yet, so any parent may have such a constant.
             table.had_children && table.partition_scheme().is_none()
                 || stored.any(|it| it.to_expr().is_ok_and(has_constant))
         };
@@ -388,7 +389,7 @@ fn depends_on_settings(text: &str, ty: SqlType) -> bool {
 /// Whether the text has the same meaning under all settings.
 fn means_one_thing(text: &str, ty: SqlType) -> bool {
     match (ty.base(), ty.element()) {
-        // The year first leaves no doubt about day and month.
+        // If the year comes first, the order of day and month is unambiguous.
         (SqlType::DATE | SqlType::TIMESTAMP, _) => {
             let bytes = text.trim_start().as_bytes();
             bytes.len() >= 10 && bytes[..4].iter().all(u8::is_ascii_digit) && bytes[4] == b'-' && bytes[7] == b'-'

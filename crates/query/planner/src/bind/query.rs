@@ -62,7 +62,7 @@ impl Binder<'_> {
                 let operands = (self.open_query(left)?, self.open_query(right)?);
                 self.set_operation(*kind, *all, operands, right, *at)?
             }
-            // The clauses around the parentheses read the columns.
+            // ORDER BY and LIMIT outside the parentheses may read the columns, so these are kept even under EXISTS.
             QueryBody::Nested(inner) if row_use == RowUse::Existence => self.open_query(inner)?,
             QueryBody::Nested(inner) => self.with_and_body(inner, row_use)?,
         };

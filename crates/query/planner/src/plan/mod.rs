@@ -64,7 +64,7 @@ impl Clone for Plan {
 pub struct Field {
     pub name: String,
     pub ty: SqlType,
-    /// Table OID and attribute number where it is a plain column (RowDescription carries them).
+    /// The table OID and attribute number, if the field is a plain column. RowDescription carries them.
     pub origin: Option<(Oid, i16)>,
 }
 
@@ -198,7 +198,7 @@ pub enum Node {
 pub struct Scan {
     pub table: Table,
     pub index: IndexId,
-    /// Output: these columns, in this order; system columns come last.
+    /// The output columns, in order. System columns come last.
     pub columns: Vec<ColumnId>,
     pub ranges: KeyRanges,
     /// Over the output columns. Ranges evaluate it unless the transaction has written in the span.
@@ -311,7 +311,7 @@ pub struct Join {
     pub right: Box<Plan>,
     /// Equalities `left = right` (each over its own side) by which rows are hashed. Without any, the join is a nested loop.
     pub equal: Vec<JoinKey>,
-    /// The remaining condition, over left row ++ right row.
+    /// The remaining condition, over the left row followed by the right row.
     pub condition: Option<Expr>,
 }
 
@@ -340,15 +340,15 @@ impl JoinKey {
     }
 }
 
-/// A subquery evaluated per row of the outer side. Output: the outer row, then what `kind` says.
+/// A subquery that is evaluated for each outer row. The output is the outer row, followed by columns that depend on `kind`.
 #[derive(Clone, Debug)]
 pub struct Apply {
     pub outer: Box<Plan>,
     pub inner: Box<Plan>,
-    /// Parameter slot ← expression over the outer row.
+    /// Each parameter slot, with the expression over the outer row that fills it.
     pub bindings: Vec<(usize, Expr)>,
     pub kind: ApplyKind,
-    /// Run the inner plan only for rows where this holds (a subquery inside a CASE branch); else NULL.
+    /// The inner plan runs only for rows where this holds, as for a subquery in a CASE branch. Other rows get NULL.
     pub guard: Option<Expr>,
 }
 

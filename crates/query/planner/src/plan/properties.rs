@@ -1,4 +1,4 @@
-//! What can be told about a plan without running it.
+//! The properties of a plan that are known without running it.
 
 use functions::{Aggregate, Volatility};
 use types::SqlType;

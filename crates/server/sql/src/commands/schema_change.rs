@@ -70,7 +70,7 @@ impl<'a> Change<'a> {
         matches!(self, Change::RewriteStep(RewriteStep::Begin { .. } | RewriteStep::Finish { .. }))
     }
 
-    /// Turns the expiry of [`GIVE_WAY_TIMEOUT`] into an error after which the job runs again.
+    /// Turns the expiry of [`GIVE_WAY_TIMEOUT`] into a serialization failure, so that the job is retried.
     fn postponed(self, error: SqlError) -> SqlError {
         if !self.gives_way() || error.state() != sqlstate::LOCK_NOT_AVAILABLE {
             return error;
@@ -268,7 +268,7 @@ struct Work<'a> {
     command: Option<Command<'a>>,
     analysis: Option<&'a Analysis>,
     wants_report: bool,
-    /// Makes the change fail before it rewrites a table, and is set then.
+    /// If present, the change sets this flag and fails when it is about to rewrite a table.
     stops_at_rewrite: Option<&'a AtomicBool>,
 }
 
@@ -508,7 +508,7 @@ impl DdlHost for Host<'_> {
     fn stored_setting(&self, catalog: &Catalog, set: &SetVariable) -> SqlResult<Option<(String, String)>> {
         let Some(text) = variable::assigned_text(self.cx, catalog, set)? else { return Ok(None) };
         let name = settings::stored_name(catalog, &set.name, &text)?;
-        // No error, so that a dump can be restored before its groups exist.
+        // An unknown group is only a warning, so that a dump can be restored before its groups exist.
         if name == crate::services::resource_groups::MEMBERSHIP
             && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)
         {

@@ -152,7 +152,7 @@ impl Session {
             return out.empty_query();
         }
         self.check_block(&prepared)?;
-        // COPY may consume the Sync, so the announcement must not outlast this Execute.
+        // COPY may consume the Sync, so `sync_follows` is valid only for this Execute.
         let commits = std::mem::take(&mut self.sync_follows) || prepared.commits_at_once() && !self.context.has_block();
         let placement = Placement { is_alone: commits && !self.context.has_block(), commits, in_message: false };
         // A point read has one row at most, so it gains nothing from being suspended.

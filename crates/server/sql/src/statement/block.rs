@@ -86,7 +86,7 @@ pub struct Open {
     pub announcer: Arc<Announcer>,
 }
 
-/// The extent of the block's work to do at commit.
+/// How much work the block had queued for its commit at a savepoint.
 #[derive(Clone)]
 pub struct BlockMark {
     after_commit: usize,

@@ -242,7 +242,7 @@ impl Position<'_> {
 
     async fn forward(&mut self, count: u64) -> SqlResult<Vec<Row>> {
         let mut out = Vec::new();
-        // Rows that were read before it went back.
+        // After scrolling back, the cursor first returns the rows that it has already read.
         if let Some(seen) = &self.cursor.seen {
             let from = (self.cursor.position as usize).min(seen.len());
             let to = from.saturating_add(usize::try_from(count).unwrap_or(usize::MAX)).min(seen.len());
@@ -251,7 +251,7 @@ impl Position<'_> {
         while (out.len() as u64) < count {
             let step = (count - out.len() as u64).min(STEP as u64) as usize;
             let Some(rows) = self.cx.guard(self.execution.resume_with_keys(step)).await? else {
-                // After the last row, which is one further than on it.
+                // The cursor ends up after the last row, whose position is one more than that of the last row.
                 self.cursor.position += out.len() as u64 + u64::from(!self.cursor.at_end(out.len() as u64));
                 self.cursor.current = None;
                 self.cursor.is_past_end = !self.cursor.is_scrollable();
@@ -279,7 +279,7 @@ impl Position<'_> {
         let first = last.saturating_sub(count);
         let mut rows = seen.rows()[first as usize..last as usize].to_vec();
         rows.reverse();
-        // On the last row returned; before the first one if there were not enough.
+        // The cursor ends up on the last row returned, or before the first row if there were too few.
         self.cursor.position = if last - first < count { 0 } else { first + 1 };
         Ok(rows)
     }

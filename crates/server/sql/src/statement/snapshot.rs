@@ -98,7 +98,8 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         let client = &server.config.txn;
         let txn = match (stale, prefetched.take(), beginning.take()) {
             (_, _, Some(Beginning::Forwarded(ticket))) => client.begin_forwarded(ticket, options),
-            // Its gateway could not find a transaction with another id.
+            // A proxy cannot begin again under a new id, because the gateway knows the transaction only by the present
+            // one.
             _ if cx.state().is_proxy() => {
                 return Err(SqlError::new(
                     sqlstate::SERIALIZATION_FAILURE,

@@ -1,4 +1,4 @@
-//! A server over a cluster in one process, and the answers of its sessions as text.
+//! A server over a cluster in one process, and the results of its sessions as text.
 
 use std::sync::Arc;
 

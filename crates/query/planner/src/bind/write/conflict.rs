@@ -27,7 +27,7 @@ impl Binder<'_> {
         target: &mut Target,
         alias: Option<&ast::Name>,
     ) -> SqlResult<OnConflict> {
-        // The existing row, the proposed row and an ordinal.
+        // The working table has the existing row, the proposed row and an ordinal.
         let (id, row) = (self.new_cte(), target.row_fields());
         let ordinal = Field { name: "ordinal".to_owned(), ty: SqlType::INT8, origin: None };
         let rows = self.ids.define(Node::WorkingTable { id }, [&row[..], &row[..], &[ordinal][..]].concat());
@@ -78,7 +78,7 @@ impl Binder<'_> {
         scope: Scope,
         rows: RowQuery,
     ) -> SqlResult<ConflictAction> {
-        // The ids of the two rows are consecutive.
+        // The column ids of the proposed row directly follow those of the existing one.
         let mut excluded = scope.clone().renumbered(&mut |id| id + target.old_row.len());
         (excluded.relations[0].name, excluded.relations[0].schema) = ("excluded".to_owned(), None);
         let ((mut assignments, mut condition), level) =

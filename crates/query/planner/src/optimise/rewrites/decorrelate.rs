@@ -163,7 +163,7 @@ fn join_for(apply: &Apply, value: bool, cx: &PassContext<'_>) -> Option<(JoinKin
     if value != all {
         return Some((JoinKind::Semi, Some(decides)));
     }
-    // The other result needs it to be false for every row, which a NULL prevents.
+    // Requiring ANY to be false, or ALL to be true, needs `decides` to be false for every row. A NULL prevents that.
     let is_never_unknown = are_hashed(&decides)
         && left.iter().all(|operand| is_never_null(operand, &apply.outer))
         && right.iter().all(|column| is_never_null(column, &apply.inner));

@@ -246,7 +246,7 @@ mod tests {
         let memory = Budget::new(0);
         let (connection, mut broker) = tokio::join!(Connection::open(&address, None, None, &memory), accept);
         let connection = connection.unwrap();
-        // The buffers of the sockets cannot hold it.
+        // The request is too large for the socket buffers, so it cannot be sent completely.
         let value = Some(vec![0; 32 << 20]);
         let record = Record { key: None, value, headers: Vec::new(), timestamp_delta: 0, offset_delta: 0 };
         let batches = Batches::from([("t".to_owned(), vec![(0, vec![record])])]);

@@ -147,7 +147,8 @@ impl Kafka {
         session.connections.retain(|address, _| *address == broker || members.contains(address));
         for (partitions, leaders) in self.topics.values_mut().zip(leaders) {
             if partitions.len() != leaders.len() {
-                // Keys move, so a partition may now be given an earlier message that it does not have.
+                // A new partition count reassigns the keys, so the acknowledgements are reset: a partition may now need an
+                // earlier message.
                 *partitions = vec![Partition::default(); leaders.len()];
             }
             for (partition, leader) in partitions.iter_mut().zip(leaders) {
