@@ -39,6 +39,10 @@ SELECT * FROM (SELECT id, row_number() OVER (PARTITION BY state ORDER BY id DESC
 EXECUTE listed ('{3, 5}', NULL);
 EXECUTE listed ('{}', '7');
 EXECUTE page (NULL);
+-- requests: 20
+SELECT * FROM task t WHERE t.id < 9 AND EXISTS (
+    SELECT FROM task u WHERE u.owner = t.id AND EXISTS (SELECT FROM task v WHERE v.owner > u.owner AND v.id <> t.id)
+        AND EXISTS (SELECT FROM task w WHERE w.owner = u.id AND w.id + t.id < 0));
 SELECT max(id) FROM owned;
 SELECT max(id) FROM task WHERE owner NOT IN (SELECT links[1] FROM task WHERE id < 5);
 SELECT * FROM task t FULL JOIN task u USING (id) FULL JOIN task v USING (id) WHERE id = 7;
@@ -46,6 +50,8 @@ EXECUTE carried (7, NULL);
 EXECUTE carried (NULL, 'n00007');
 SELECT * FROM task WHERE id < coalesce((SELECT id FROM task WHERE name = ''), (SELECT id FROM task WHERE name = 'n00007'));
 SELECT * FROM task WHERE id = (SELECT 5 + (random() * 0)::int) OR owner = 3;
+SELECT * FROM task WHERE id = (SELECT min(id) FROM task) + (SELECT (random() * 5)::int);
+SELECT * FROM task t, task u WHERE t.id = 7 AND u.id = t.owner + (SELECT (random() * 5)::int);
 SELECT (SELECT jsonb_populate_record(u, '{"state": "new"}') FROM task u WHERE u.owner = t.id ORDER BY u.id LIMIT 1) FROM task t WHERE t.id < 40;
 SELECT * FROM task WHERE id = CASE WHEN EXISTS (SELECT FROM task WHERE name = 'n00007') THEN 7 END;
 SELECT * FROM task t LEFT JOIN task u ON u.id IN (SELECT id FROM task WHERE owner = t.id ORDER BY id LIMIT 2) WHERE t.id < 3;

@@ -10,7 +10,7 @@ use planner::plan::expression::{is_row_free, is_volatile};
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, FunctionId, Row};
 
-pub use self::effectful::may_wait;
+pub use self::effectful::{immediate_value, may_wait};
 use super::Context;
 
 impl Context {

@@ -16,7 +16,7 @@ use types::{Datum, Row};
 use self::sorted_lists::with_sorted_lists;
 use crate::batch::{Batch, COMPUTED_BYTES};
 use crate::context::Context;
-use crate::eval::may_wait;
+use crate::eval::{immediate_value, may_wait};
 use crate::plan_ref::PlanRef;
 
 /// The number of rows that are evaluated synchronously between two checks for cancellation.
@@ -162,10 +162,7 @@ pub fn fold_constants(expr: &mut Expr, ctx: &Context) {
         deeper(|| fold_constants(part, ctx));
         is_constant &= matches!(part, Expr::Const { .. });
     });
-    if is_constant
-        && !may_wait(expr)
-        && let Ok(value) = expr.eval(&[], &ctx.eval())
-    {
+    if is_constant && let Some(value) = immediate_value(expr, ctx) {
         *expr = Expr::Const { value, ty: expr.ty() };
     }
 }

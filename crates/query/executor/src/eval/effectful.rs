@@ -14,16 +14,23 @@ use crate::{Context, row_bytes};
 pub fn may_wait(expr: &Expr) -> bool {
     match expr {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => false,
-        _ => expr.any(&mut |part| match part {
-            // Only this evaluator charges the results for an array's elements to the statement.
-            Expr::Routine { .. } | Expr::Let { each_element: true, .. } => true,
-            _ if PostponedChecks::arise_at(part) => true,
-            Expr::Call { function, args, .. } => {
-                function_may_wait(*function) || may_describe_large_object(*function, args)
-            }
-            Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
-            _ => false,
-        }),
+        _ => expr.any(&mut |part| node_may_wait(part) || PostponedChecks::arise_at(part)),
+    }
+}
+
+/// The value of an expression without columns, unless it has to wait or fails. Reading a row from text fails here if the check of a
+/// domain in it calls a routine.
+pub fn immediate_value(expr: &Expr, ctx: &Context) -> Option<Datum> {
+    if expr.any(&mut node_may_wait) { None } else { expr.eval(&[], &ctx.eval()).ok() }
+}
+
+fn node_may_wait(node: &Expr) -> bool {
+    match node {
+        // Only this evaluator charges the results for an array's elements to the statement.
+        Expr::Routine { .. } | Expr::Let { each_element: true, .. } => true,
+        Expr::Call { function, args, .. } => function_may_wait(*function) || may_describe_large_object(*function, args),
+        Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
+        _ => false,
     }
 }
 

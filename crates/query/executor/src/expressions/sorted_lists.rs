@@ -7,7 +7,7 @@ use functions::{Expr, Quantifier};
 use types::{ArrayValue, Datum, FunctionId, SqlType, compare, operators};
 
 use crate::context::Context;
-use crate::eval::may_wait;
+use crate::eval::immediate_value;
 use planner::plan::JoinKey;
 use planner::plan::expression::{boolean, is_row_free};
 
@@ -79,5 +79,5 @@ fn values_of_array(array: &Expr, ctx: &Context) -> Option<(SqlType, Vec<Datum>)>
 
 /// `None` if it depends on the row, has an effect, or fails: the error is raised if a row gets that far.
 fn constant_value(expr: &Expr, ctx: &Context) -> Option<Datum> {
-    if is_row_free(expr) && !may_wait(expr) { expr.eval(&[], &ctx.eval()).ok() } else { None }
+    if is_row_free(expr) { immediate_value(expr, ctx) } else { None }
 }

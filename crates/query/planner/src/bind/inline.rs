@@ -251,7 +251,7 @@ fn count_nodes(expr: &Expr, counts: impl Fn(&Expr) -> bool) -> usize {
 
 /// Whether an argument may be evaluated any number of times.
 fn is_cheap(arg: &Expr) -> bool {
-    arg.volatility() != Volatility::Volatile && !arg.calls_routine() && count_nodes(arg, |_| true) <= CHEAP_NODES_MAX
+    arg.volatility() != Volatility::Volatile && !arg.names_routine() && count_nodes(arg, |_| true) <= CHEAP_NODES_MAX
 }
 
 /// Whether a node is NULL whenever one of its operands is.

@@ -19,7 +19,7 @@ impl Binder<'_> {
     pub(super) fn inline_table_function(&mut self, call: &SetCall) -> Option<(Plan, Expr)> {
         let (Callee::Routine(callee), &[ty]) = (&call.function, &call.columns[..]) else { return None };
         let routine = self.catalog().routine(callee.oid)?;
-        let is_repeatable = |arg: &Expr| !is_volatile(arg) && !arg.calls_routine();
+        let is_repeatable = |arg: &Expr| !is_volatile(arg) && !arg.names_routine();
         if !self.may_inline(routine)
             || routine.strict
             || routine.volatility == Volatility::Volatile

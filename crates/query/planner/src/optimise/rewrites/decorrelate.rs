@@ -108,10 +108,10 @@ fn semi_join(input: &mut Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Op
     Some(join.forwarding(|_| true).with_column(result, boolean(value)).filtered(remaining))
 }
 
-/// Like [`pull_join_conditions`], for a subquery in which duplicates do not matter and a further subquery refers to the outer row.
+/// Like [`pull_join_conditions`], for an EXISTS in which a further subquery refers to the outer row.
 fn pull_from_nested(apply: &mut Apply, cx: &mut PassContext<'_>) -> Option<Vec<Expr>> {
     let mut joined = apply.inner.clone();
-    if !matches!(apply.kind, ApplyKind::Exists) || !join_nested_subqueries(&mut joined, &bound_by(apply)) {
+    if !matches!(apply.kind, ApplyKind::Exists) || !join_nested_subqueries(&mut joined, &bound_by(apply), cx) {
         return None;
     }
     let written = std::mem::replace(&mut apply.inner, joined);

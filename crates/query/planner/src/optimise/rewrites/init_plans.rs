@@ -62,14 +62,17 @@ fn hoist(input: &mut Plan, cx: &mut PassContext<'_>) -> (usize, Plan) {
     (slot, value)
 }
 
+/// The subquery that `plan` adds to its rows, if it has one value for all of them.
+fn uncorrelated_value(plan: &Plan) -> Option<&Apply> {
+    let Node::Apply(apply) = &plan.node else { return None };
+    let is_value = matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Exists | ApplyKind::Array);
+    if is_value && apply.bindings.is_empty() { Some(apply) } else { None }
+}
+
 /// The first of the uncorrelated subqueries that decide whether `input` runs, as in `id > coalesce((SELECT …), (SELECT …))`. Once they
 /// are parameters, `input` can run first too.
 fn guard_operand<'p>(input: &'p mut Plan, condition: &Expr) -> Option<&'p mut Plan> {
-    let is_constant = |plan: &Plan| {
-        matches!(&plan.node, Node::Apply(apply) if apply.bindings.is_empty()
-            && matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Exists | ApplyKind::Array)
-            && apply.inner.is_repeatable())
-    };
+    let is_constant = |plan: &Plan| uncorrelated_value(plan).is_some_and(|apply| apply.inner.is_repeatable());
     let Node::Apply(Apply { guard: Some(guard), outer, .. }) = &input.node else { return None };
     let may_be_key =
         |term: &Expr| refers_to(term, |id| id == input.ids[0]) && refers_to(term, |id| is_indexed(outer, id));
@@ -138,15 +141,32 @@ fn may_run_early(input: &Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Sq
     if is_unique_on(&apply.outer, &ColumnSet::default()) && apply.outer.nodes().filter_map(Node::scan).count() == 1 {
         return Ok(false);
     }
-    let parameter = Expr::Param { index: slot, ty: input.fields[0].ty };
-    let rows = Plan::clone(&apply.outer).forwarding(|_| true).with_column(id, parameter);
-    let mut trial = rows.filtered(terms.cloned());
+    // The subqueries below become parameters next, as in `id = (SELECT …) + (SELECT …)`.
+    let (mut rows, mut values) = (input, Vec::new());
+    while let Some(subquery) = uncorrelated_value(rows) {
+        values.push(rows.ids[0]);
+        rows = &*subquery.outer;
+    }
+    let with_parameters = |mut term: Expr| {
+        term.walk_mut(&mut |part| {
+            if let Expr::Column { index, ty } = *part
+                && values.contains(&index)
+            {
+                *part = Expr::Param { index: slot, ty };
+            }
+        });
+        term
+    };
+    let mut trial = Plan::clone(rows).filtered(terms.cloned().map(with_parameters));
     push_filters(&mut trial, cx)?;
     Ok(is_searched_by(&trial, slot))
 }
 
-/// Whether a scan can find its rows by the value of the slot.
+/// Whether a scan can find its rows by the value of the slot, or a join may look them up by it.
 fn is_searched_by(plan: &Plan, slot: usize) -> bool {
+    if matches!(&plan.node, Node::Join(join) if join.condition.iter().any(|it| has_slot(it, &[slot]))) {
+        return true;
+    }
     match TableScan::of(plan) {
         Some(table) => table.conditions().iter().any(|term| is_key_condition(term, table, slot)),
         None => plan.node.input_list().into_iter().any(|input| deeper(|| is_searched_by(input, slot))),

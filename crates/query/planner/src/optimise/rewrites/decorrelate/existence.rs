@@ -4,7 +4,10 @@ use functions::Expr;
 use sqlstate::SqlResult;
 use types::Datum;
 
+use super::pull::without_correlation;
+use crate::optimise::analysis::sargs::conditions_of;
 use crate::optimise::analysis::slots::{has_slot, refers_to_slots};
+use crate::optimise::analysis::uniqueness::matches_at_most_one;
 use crate::optimise::logical::PassContext;
 use crate::optimise::rewrites::prune::prune;
 use crate::plan::{Append, ApplyKind, Join, JoinKind, Node, Plan, SetKind, deeper};
@@ -42,24 +45,34 @@ fn remove_final_steps(plan: &mut Plan) {
     }
 }
 
-/// Turns the semi joins whose subqueries refer to `slots` into inner joins, out of which conditions can move. That only repeats rows.
+/// Turns the semi joins whose subqueries refer to `slots` into inner joins, out of which conditions can move, if that repeats no row.
 /// Returns whether there were any.
-pub fn join_nested_subqueries(plan: &mut Plan, slots: &[usize]) -> bool {
+pub fn join_nested_subqueries(plan: &mut Plan, slots: &[usize], cx: &mut PassContext<'_>) -> bool {
     let mut is_changed = false;
     let inputs = match &mut plan.node {
         Node::Join(join) if join.kind == JoinKind::Semi => {
-            is_changed = join.condition.iter().any(|it| has_slot(it, slots)) || refers_to_slots(&join.right, slots);
+            let is_correlated =
+                join.condition.iter().any(|it| has_slot(it, slots)) || refers_to_slots(&join.right, slots);
+            is_changed = is_correlated && has_one_match(join, slots, cx);
             join.kind = if is_changed { JoinKind::Inner } else { JoinKind::Semi };
-            1 + usize::from(is_changed)
+            1
         }
         Node::Join(Join { kind: JoinKind::Inner, .. }) => 2,
         Node::Join(Join { kind: JoinKind::Anti, .. }) | Node::Project { .. } | Node::Filter { .. } => 1,
         _ => 0,
     };
     for input in plan.node.inputs_mut().into_iter().take(inputs) {
-        is_changed |= deeper(|| join_nested_subqueries(input, slots));
+        is_changed |= deeper(|| join_nested_subqueries(input, slots, cx));
     }
     is_changed
+}
+
+/// Whether each left row has at most one match, even without the conditions that refer to `slots`.
+fn has_one_match(join: &Join, slots: &[usize], cx: &mut PassContext<'_>) -> bool {
+    let terms = join.condition.iter().flat_map(conditions_of);
+    let remaining: Vec<Expr> = terms.filter(|term| !has_slot(term, slots)).cloned().collect();
+    without_correlation(&join.right, slots, cx)
+        .is_some_and(|(right, _)| matches_at_most_one(&right, &join.left.output_set(), &remaining))
 }
 
 /// Turns UNION into UNION ALL.
