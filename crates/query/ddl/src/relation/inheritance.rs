@@ -108,9 +108,6 @@ pub fn check_child(editor: &Editor<'_>, parent: &TableDescriptor, table: &TableD
         let column =
             table.column_named(name).ok_or_else(|| mismatch(format!("child table is missing column \"{name}\"")))?;
         check_column(table, column, wanted)?;
-        if column.generated.is_none() && wanted.generated.is_some() {
-            return Err(mismatch(format!("column \"{name}\" in child table must be a generated column")));
-        }
         if wanted.not_null && !column.not_null {
             return Err(mismatch(format!("column \"{name}\" in child table must be marked NOT NULL")));
         }
@@ -132,8 +129,7 @@ pub fn check_child(editor: &Editor<'_>, parent: &TableDescriptor, table: &TableD
     Ok(())
 }
 
-/// Fails unless a column of `child` can stand for the parent's column `wanted`. A scan of the parent reads a stored generated
-/// column like a plain one, but computes a virtual one for all children alike.
+/// Fails unless a column of `child` can stand for the parent's column `wanted`.
 pub fn check_column(child: &TableDescriptor, column: &ColumnDescriptor, wanted: &ColumnDescriptor) -> SqlResult<()> {
     let (child, name) = (&child.name, &column.name);
     if (column.domain, column.ty.oid, column.ty.typmod) != (wanted.domain, wanted.ty.oid, wanted.ty.typmod) {
@@ -144,7 +140,7 @@ pub fn check_column(child: &TableDescriptor, column: &ColumnDescriptor, wanted: 
         return Err(SqlError::new(sqlstate::COLLATION_MISMATCH, message));
     }
     let problem = match (column.generated.is_some(), wanted.generated.is_some()) {
-        (false, true) if wanted.is_virtual => "in child table must be a generated column",
+        (false, true) => "in child table must be a generated column",
         (true, false) if column.is_virtual => "in child table must not be a generated column",
         _ if column.is_virtual != wanted.is_virtual => "inherits from generated column of different kind",
         _ => return Ok(()),

@@ -43,12 +43,8 @@ impl WritePlan {
                 (parent, nulls)
             }
         };
-        let positions = &self.members[&member.table.oid];
-        change.new = change.new.take().map(|mut new| {
-            // A generated column gets no value from the statement. In the member it may be a plain one, which keeps its value.
-            self.generated.iter().for_each(|(at, _)| new[*at] = stored[positions[*at]].clone());
-            assign(&stored, positions.iter().copied(), new)
-        });
+        let positions = self.members[&member.table.oid].iter().copied();
+        change.new = change.new.take().map(|new| assign(&stored, positions, new));
         change.old = change.old.is_some().then_some(stored);
         change.plan = member;
         Ok(())
