@@ -286,12 +286,9 @@ impl Binder<'_> {
     pub(super) fn function_call(
         &mut self,
         found: FunctionMatch,
-        mut args: Vec<Expr>,
+        args: Vec<Expr>,
         at: ast::At,
     ) -> SqlResult<FunctionCall> {
-        if found.args.iter().copied().eq((0..args.len()).map(ArgSource::Given)) {
-            self.share_domain(found.function.id(), &mut Vec::from_iter(&mut args), &found.arg_types, at)?;
-        }
         let mut given: Vec<Option<Expr>> = args.into_iter().map(Some).collect();
         let mut args = Vec::with_capacity(found.args.len());
         for (source, ty) in found.args.iter().zip(&found.arg_types) {

@@ -9,12 +9,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Referent, SearchPath, StoredQuery, TableDescriptor};
+use catalog::{Catalog, SearchPath, TableDescriptor};
 use functions::resolve::{Resolver, is_polymorphic};
 use functions::{Aggregate, Expr};
 use sqlstate::SqlResult;
 use syntax::ast::At;
-use types::procs::FunctionEntry;
 use types::{Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
@@ -95,35 +94,6 @@ impl Binder<'_> {
         };
         let mut tracer = Tracer::new(self.catalog(), self.bound_ctes().collect(), &slots);
         tracer.subquery(kind, inner, ty)
-    }
-
-    /// Converts the untyped literals that are passed to a built-in function which returns values of its polymorphic arguments. They
-    /// take the domain of the other arguments, so that the result has it too.
-    pub(super) fn share_domain(
-        &mut self,
-        function: FunctionId,
-        args: &mut [&mut Expr],
-        types: &[Oid],
-        at: At,
-    ) -> SqlResult<()> {
-        let is_literal = |arg: &Expr| matches!(arg, Expr::Const { ty: SqlType::UNKNOWN, .. });
-        if !args.iter().any(|arg| is_literal(arg)) || self.is_of_earlier_release() {
-            return Ok(());
-        }
-        let Some(entry) = passing_arguments(function) else { return Ok(()) };
-        let actual: Vec<Oid> = args.iter().map(|arg| self.declared_type(arg).oid).collect();
-        for ((arg, parameter), ty) in args.iter_mut().zip(entry.args.iter()).zip(types) {
-            if is_literal(arg)
-                && let Some(declared) = instantiated(self.catalog(), &actual, &entry.args, *parameter, (*ty).into())
-            {
-                // A stored query prints the literal with its base type, which would lose the domain.
-                if let Some(written) = self.position_of_literal(arg) {
-                    self.record(StoredQuery::cast_position(written), None, || Referent::Type(declared.oid));
-                }
-                **arg = self.implicit(Expr::clone(arg), declared, at)?;
-            }
-        }
-        Ok(())
     }
 
     /// The domain that arrays with these declarations share. Each is then one element of an array that collects them, except
@@ -229,12 +199,8 @@ fn of_set(catalog: &Catalog, call: &SetCall, inputs: Inputs<'_>) -> Option<SqlTy
     }
 }
 
-/// The built-in function, if it returns values of its arguments. The polymorphic ones do, except those that populate a row.
-fn passing_arguments(function: FunctionId) -> Option<&'static FunctionEntry> {
-    functions::by_id(function).filter(|it| is_polymorphic(it.result) && !it.name.contains("populate_"))
-}
-
-/// The arguments have passed the checks of their domain. The functions on ranges and enums take the base type.
+/// A polymorphic function returns values of its arguments, which have passed the checks of their domain. Those that
+/// populate a row make a new value, and those on ranges and enums take the base type.
 fn of_builtin(
     catalog: &Catalog,
     function: FunctionId,
@@ -242,7 +208,7 @@ fn of_builtin(
     ty: SqlType,
     inputs: Inputs<'_>,
 ) -> Option<SqlType> {
-    let entry = passing_arguments(function)?;
+    let entry = functions::by_id(function).filter(|it| is_polymorphic(it.result) && !it.name.contains("populate_"))?;
     let is_array = |oid: Oid| [SqlType::ANYARRAY.oid, SqlType::ANYCOMPATIBLEARRAY.oid].contains(&oid);
     let element = |(arg, parameter): (&Expr, &Oid)| {
         let declared = deeper(|| of_expr(catalog, arg, inputs))?;

@@ -66,11 +66,6 @@ impl Binder<'_> {
         Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN }
     }
 
-    pub(super) fn position_of_literal(&self, literal: &Expr) -> Option<ast::At> {
-        let Expr::Const { value: Datum::Text(text), .. } = literal else { return None };
-        self.position_of_text(text)
-    }
-
     fn position_of_text(&self, text: &Arc<str>) -> Option<ast::At> {
         self.literals.positions.get(&Arc::as_ptr(text).addr()).map(|(_, at)| *at)
     }
