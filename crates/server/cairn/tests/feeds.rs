@@ -273,3 +273,16 @@ fn a_feed_follows_the_fields_of_a_composite_type() {
     wait_until(|| !line().is_empty());
     assert_eq!(serde_json::from_str::<Value>(&line()).unwrap()["value"]["after"].to_string(), r#"{"b":2}"#);
 }
+
+#[test]
+fn a_whole_row_and_an_empty_array_survive_a_new_attribute_of_a_column() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(url, "CREATE TYPE part AS (a int); CREATE TABLE t (p part, ps part[])");
+    psql(url, "CREATE CHANGEFEED INTO 'file:out' AS SELECT t AS whole, coalesce(ps, '{}') AS ps FROM t");
+    psql(url, "ALTER TYPE part ADD ATTRIBUTE b int");
+    psql(url, "INSERT INTO t VALUES ('(1,2)')");
+    let line = || operator.shell("cat external/out/*.ndjson").unwrap_or_default();
+    wait_until(|| !line().is_empty());
+    assert_eq!(serde_json::from_str::<Value>(&line()).unwrap()["value"]["after"]["whole"]["p"]["b"], 2);
+}

@@ -5,7 +5,7 @@
 
 use catalog::{Catalog, Table};
 use functions::Expr;
-use types::SqlType;
+use types::{Datum, SqlType};
 
 use super::definition::{Attributes, FeedTable};
 
@@ -37,10 +37,11 @@ impl FeedTable {
                     None => fits = false,
                 }
             }
-            Expr::Const { value, .. } if value.is_null() => {}
-            Expr::Const { ty, .. } | Expr::Row { ty, .. } => {
-                fits &= !row_types_in(catalog, *ty).into_iter().any(has_changed)
-            }
+            Expr::Const { value: Datum::Null, .. } => {}
+            Expr::Const { value: Datum::Array(array), .. } if array.elements.iter().all(Datum::is_null) => {}
+            Expr::Const { ty, .. } => fits &= !row_types_in(catalog, *ty).into_iter().any(has_changed),
+            // The rows in its fields come from other nodes.
+            Expr::Row { ty, .. } => fits &= !catalog.relation_of_type(ty.oid).is_some_and(has_changed),
             _ => {}
         });
         fits
