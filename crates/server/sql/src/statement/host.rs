@@ -3,7 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
+use catalog::{
+    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, TableDescriptor, TriggerEvent,
+};
 use env::{BoxFuture, Budget};
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
@@ -288,9 +290,18 @@ impl Host for SessionHost {
             let principal = catalog.principal(state.database.oid, role);
             let mut ancestors =
                 std::iter::successors(Some(table), |table| Some(&**catalog.table(table.partition_of?)?));
-            ancestors.any(|table| {
-                let has = |privilege| principal.has(&Securable::Relation(table.oid), privilege);
-                has(Privileges::UPDATE) && has(Privileges::DELETE) && !principal.is_subject_to_policies(table)
+            ancestors.any(|named| {
+                let has = |privilege| principal.has(&Securable::Relation(named.oid), privilege);
+                let fires_on =
+                    |event| named.triggers.iter().chain(&table.triggers).any(|it| it.events.contains(&event));
+                // Triggers may refuse both ways to replace a row, and only the owner can disable them.
+                let may_be_guarded = fires_on(TriggerEvent::Update)
+                    && fires_on(TriggerEvent::Delete)
+                    && !principal.has_privileges_of(table.owner);
+                has(Privileges::UPDATE)
+                    && has(Privileges::DELETE)
+                    && !principal.is_subject_to_policies(named)
+                    && !may_be_guarded
             })
         })
     }
