@@ -24,6 +24,8 @@ pub struct Context {
     pub shared: Arc<Shared>,
     /// The statement's parameters, then the slots of its subqueries.
     pub params: Vec<Datum>,
+    /// The number of postponed checks of domains that enclose this evaluation.
+    pub check_depth: u32,
 }
 
 /// The part of the context that is constant while a statement runs.
@@ -110,7 +112,7 @@ impl Context {
             ctids: shared.ctids.clone(),
             pace: shared.pace.clone(),
         };
-        Context { shared: Arc::new(shared), params: self.params.clone() }
+        Context { shared: Arc::new(shared), params: self.params.clone(), check_depth: self.check_depth }
     }
 
     /// The same statement, reading through another transaction and its catalog.

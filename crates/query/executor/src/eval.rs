@@ -5,12 +5,12 @@
 
 mod effectful;
 
-use functions::{Expr, PostponedChecks};
+use functions::{Domain, Expr, PostponedChecks};
 use planner::plan::expression::{is_row_free, is_volatile};
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, FunctionId, Row};
 
-pub use self::effectful::{immediate_value, may_wait};
+pub use self::effectful::{immediate_value, may_wait, may_wait_without_checks};
 use super::Context;
 
 impl Context {
@@ -43,9 +43,12 @@ impl Context {
         Ok(result)
     }
 
+    /// A check may read a value that contains its own domain, so the depth is limited.
     pub async fn run_postponed(&self, checks: PostponedChecks) -> SqlResult<()> {
         for (domain, values) in checks.0 {
-            Box::pin(effectful::check_domain(self, &domain, &values)).await?;
+            Domain::check_nesting(self.check_depth)?;
+            let inner = Context { shared: self.shared.clone(), params: Vec::new(), check_depth: self.check_depth + 1 };
+            Box::pin(effectful::check_domain(&inner, &domain, &values)).await?;
         }
         Ok(())
     }

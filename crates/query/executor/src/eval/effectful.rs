@@ -18,10 +18,15 @@ pub fn may_wait(expr: &Expr) -> bool {
     }
 }
 
+/// Like [`may_wait`], for an expression whose [`PostponedChecks`] are known to be none.
+pub fn may_wait_without_checks(expr: &Expr) -> bool {
+    expr.any(&mut node_may_wait)
+}
+
 /// The value of an expression without columns, unless it has to wait or fails. Reading a row from text fails here if the check of a
 /// domain in it calls a routine.
 pub fn immediate_value(expr: &Expr, ctx: &Context) -> Option<Datum> {
-    if expr.any(&mut node_may_wait) { None } else { expr.eval(&[], &ctx.eval()).ok() }
+    if may_wait_without_checks(expr) { None } else { expr.eval(&[], &ctx.eval()).ok() }
 }
 
 fn node_may_wait(node: &Expr) -> bool {

@@ -53,7 +53,7 @@ impl Cursor {
         let statistics_of = |table: &Table| shared.host.statistics(table);
         let (plan, slots) = query.optimise(&shared.catalog, &statistics_of, &|| shared.cancel.check())?;
         let root = crate::operators::open(&PlanRef::new(plan), &Scope::default())?;
-        Ok(Cursor { ctx: Context { shared: shared.clone(), params: vec![Datum::Null; slots] }, root })
+        Ok(Cursor { ctx: Context { shared: shared.clone(), params: vec![Datum::Null; slots], check_depth: 0 }, root })
     }
 
     pub async fn next_rows(&mut self) -> SqlResult<Option<Vec<Row>>> {

@@ -183,11 +183,6 @@ impl Planned {
         (!self.changes_rows || width > 0).then(|| &self.plan.fields[..width])
     }
 
-    /// The expression of `SELECT expression`, if it reads no table and calls no user function.
-    pub fn simple_expression(&self) -> Option<&Expr> {
-        self.expression().filter(|expr| !expr.calls_routine())
-    }
-
     /// The expression of `SELECT expression`, if it reads no table.
     pub fn expression(&self) -> Option<&Expr> {
         let is_one_empty_row =

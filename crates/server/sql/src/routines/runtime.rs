@@ -235,9 +235,14 @@ pub(super) fn simple_expression(cx: &StatementContext, statement: &Prepared) -> 
         return Ok(None);
     }
     let planned = PlanRef::within(cx.plan(statement)?, |planned| planned);
+    // Reading a row from text waits only if the check of a domain in it calls a routine.
+    let may_wait = |expr: &Expr| {
+        executor::may_wait(expr)
+            && (executor::may_wait_without_checks(expr) || planned.plan.calls_routine(&cx.catalog()))
+    };
     Ok(planned
-        .try_map(|planned| planned.simple_expression())
-        .filter(|expr| !executor::may_wait(expr) && cx.fast_paths().take(FastPath::SimpleExpression)))
+        .try_map(|planned| planned.expression())
+        .filter(|expr| !may_wait(expr) && cx.fast_paths().take(FastPath::SimpleExpression)))
 }
 
 /// The slot of the variable that an argument is, apart from implicit casts.

@@ -81,7 +81,7 @@ pub fn executor_context(
         ctids: open.ctids.clone(),
         pace: cx.pace.clone().unwrap_or_default(),
     };
-    Context { shared: Arc::new(shared), params: Vec::new() }
+    Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 }
 }
 
 impl SessionHost {

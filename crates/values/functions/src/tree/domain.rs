@@ -64,7 +64,7 @@ impl Domain {
             let Some(PostponedChecks(list)) = postponed.as_mut().filter(|_| NESTING.get() == 0) else { return false };
             if let Some((_, values)) = list.iter_mut().find(|(domain, _)| domain.oid == self.oid) {
                 values.push(value.clone());
-            } else if self.checks.iter().any(|check| check.condition.calls_routine()) && !self.may_postpone_others() {
+            } else if self.checks.iter().any(|check| check.condition.names_routine()) {
                 list.push((self.clone(), vec![value.clone()]));
             } else {
                 return false;
@@ -73,13 +73,13 @@ impl Domain {
         })
     }
 
-    /// Such a domain is not postponed itself, because only [`nested`] limits its recursion.
-    fn may_postpone_others(&self) -> bool {
-        let mut postpones = |node: &Expr| match node {
-            Expr::CheckDomain { domain, .. } => domain.may_postpone_others(),
-            _ => PostponedChecks::arise_at(node),
-        };
-        self.checks.iter().any(|check| check.condition.any(&mut postpones))
+    /// Fails unless a check may run within `depth` others.
+    pub fn check_nesting(depth: u32) -> SqlResult<()> {
+        if depth < NESTING_MAX {
+            return Ok(());
+        }
+        Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+            .with_detail(format!("More than {NESTING_MAX} checks of domains are nested.")))
     }
 
     pub fn check_not_null(&self, value: &Datum) -> SqlResult<()> {
@@ -179,10 +179,6 @@ impl Drop for OuterNesting {
 /// Evaluates one check. It may parse a value that contains its own domain, so the depth of its expression is no bound.
 fn nested<T>(evaluate: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
     let outer = OuterNesting(NESTING.replace(NESTING.get() + 1));
-    match outer.0 {
-        0 => evaluate(),
-        1..NESTING_MAX => stacker::maybe_grow(1 << 20, 16 << 20, evaluate),
-        _ => Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-            .with_detail(format!("More than {NESTING_MAX} checks of domains are nested."))),
-    }
+    Domain::check_nesting(outer.0)?;
+    if outer.0 == 0 { evaluate() } else { stacker::maybe_grow(1 << 20, 16 << 20, evaluate) }
 }

@@ -112,7 +112,7 @@ async fn context(
         ctids: Arc::default(),
         pace: Arc::default(),
     };
-    Ok(Context { shared: Arc::new(shared), params: Vec::new() })
+    Ok(Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 })
 }
 
 /// The node of the step. Its inputs only tell their widths.
