@@ -26,6 +26,26 @@ pub async fn cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<fake::Fake>) {
     (server_of(env, cluster.client(NodeId(1))).await, cluster)
 }
 
+/// One result for the rows, or several if their groups become full. Each has the key of its first row.
+fn reduce(fragment: &columnar::fragment::Fragment, mut rows: &[KeyValue]) -> SqlResult<Vec<KeyValue>> {
+    let mut results = Vec::new();
+    while let Some(first) = rows.first() {
+        let mut reducer = columnar::fragment::Reducer::new(fragment)?;
+        loop {
+            let chunk = &rows[..rows.len().min(columnar::BLOCK_ROWS_MAX)];
+            let mut block = columnar::BlockBuilder::new(&fragment.program.layout);
+            chunk.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
+            let added = reducer.add_until_full(&block.finish()?)?;
+            rows = &rows[added..];
+            if rows.is_empty() || added < chunk.len() {
+                break;
+            }
+        }
+        results.extend(reducer.finish()?.map(|value| KeyValue { value: value.into(), ..first.clone() }));
+    }
+    Ok(results)
+}
+
 /// Runs push-down programs as the real ranges do.
 struct Programs;
 
@@ -44,21 +64,7 @@ impl fake::Evaluator for Programs {
 
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes> {
         if let Some(fragment) = columnar::fragment::Fragment::decode(program).expect("a whole fragment") {
-            let reduce = || {
-                let mut reducer = columnar::fragment::Reducer::new(&fragment)?;
-                for rows in rows.chunks(columnar::BLOCK_ROWS_MAX) {
-                    let mut block = columnar::BlockBuilder::new(&fragment.program.layout);
-                    rows.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
-                    assert_eq!(reducer.add_until_full(&block.finish()?)?, rows.len());
-                }
-                reducer.finish()
-            };
-            let value = reduce().map_err(|error| Bytes::from(error.encode()))?;
-            return Ok(rows
-                .into_iter()
-                .zip(value)
-                .map(|(row, value)| KeyValue { value: value.into(), ..row })
-                .collect());
+            return reduce(&fragment, &rows).map_err(|error| Bytes::from(error.encode()));
         }
         let program = Program::decode(program).expect("a whole program").expect("of this version");
         let mut runner = Runner::new(program);
