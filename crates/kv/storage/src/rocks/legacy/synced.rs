@@ -5,7 +5,7 @@
 //! No recovery mode distinguishes the two, so we number the batches:
 //!
 //! ```text
-//!   each logged batch    stores its number in the default family, which holds nothing else
+//!   each logged batch    stores its batch number in the default family, which holds nothing else
 //!   each sync            writes the number of the last batch that it covers into data/SYNCED
 //! ```
 //!
