@@ -32,12 +32,12 @@ impl Peers {
     /// Adds or updates nodes. Returns true if an address is new.
     pub fn learn(&self, nodes: &[NodeInfo]) -> bool {
         let mut known = self.0.write();
-        let mut is_news = false;
+        let mut has_changed = false;
         for info in nodes {
             let before = known.insert(info.node, info.clone());
-            is_news |= before.is_none_or(|before| addresses(&before) != addresses(info));
+            has_changed |= before.is_none_or(|before| addresses(&before) != addresses(info));
         }
-        is_news
+        has_changed
     }
 
     /// The next node after `node`, cyclically. With `living_first`, a dead node is chosen only if all are dead.
@@ -61,11 +61,11 @@ struct Shared {
     network: Arc<dyn Network>,
     peers: Peers,
     range: Arc<dyn SystemRange>,
-    guess: Mutex<Guess>,
+    last_leader: Mutex<LeaderHint>,
 }
 
 #[derive(Default)]
-struct Guess {
+struct LeaderHint {
     /// The last known leader, or the next node to try.
     leader: Option<NodeId>,
     /// The time of the first failure since the last success.
@@ -74,16 +74,16 @@ struct Guess {
 
 impl LeaderClient {
     pub fn new(env: Env, network: Arc<dyn Network>, peers: Peers, range: Arc<dyn SystemRange>) -> LeaderClient {
-        LeaderClient(Arc::new(Shared { env, network, peers, range, guess: Mutex::default() }))
+        LeaderClient(Arc::new(Shared { env, network, peers, range, last_leader: Mutex::default() }))
     }
 
     pub fn leader(&self) -> Option<NodeId> {
-        self.0.guess.lock().leader
+        self.0.last_leader.lock().leader
     }
 
     /// Sets the leader that the local replica of the system range knows.
     pub fn hint(&self, leader: NodeId) {
-        self.0.guess.lock().leader = Some(leader);
+        self.0.last_leader.lock().leader = Some(leader);
     }
 
     /// Retries until the leader responds or `range_unavailable` has passed. `request` must be idempotent.
@@ -180,8 +180,8 @@ impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
     }
 
     fn candidate(&self, _failures: u32) -> KvResult<NodeId> {
-        let guess = self.shared.guess.lock().leader;
-        guess.or_else(|| self.shared.peers.after(None, true)).ok_or(KvError::OracleUnavailable)
+        let last_leader = self.shared.last_leader.lock().leader;
+        last_leader.or_else(|| self.shared.peers.after(None, true)).ok_or(KvError::OracleUnavailable)
     }
 
     fn request(&mut self) -> Request {
@@ -205,18 +205,18 @@ impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
 
     fn on_success(&self, node: NodeId) {
         self.responder.get_or_init(|| node);
-        *self.shared.guess.lock() = Guess { leader: Some(node), lost_at: None };
+        *self.shared.last_leader.lock() = LeaderHint { leader: Some(node), lost_at: None };
     }
 
     /// A cluster remembers every node that it ever had, and each dead one costs a timeout. So dead nodes are skipped until
     /// the search has taken so long that their liveness may have changed.
     async fn on_failure(&mut self, node: NodeId, failure: &Failure) -> Next {
-        let Shared { env, peers, guess, .. } = self.shared;
-        let (mut guess, now) = (guess.lock(), env.now());
+        let Shared { env, peers, last_leader, .. } = self.shared;
+        let (mut last_leader, now) = (last_leader.lock(), env.now());
         // A concurrent request may have found the leader.
-        if guess.leader.is_none_or(|guess| guess == node) {
-            let living_first = now.since(*guess.lost_at.get_or_insert(now)) < env.knobs().node_expiry;
-            guess.leader = failure.redirect(node).or_else(|| peers.after(Some(node), living_first));
+        if last_leader.leader.is_none_or(|last_leader| last_leader == node) {
+            let living_first = now.since(*last_leader.lost_at.get_or_insert(now)) < env.knobs().node_expiry;
+            last_leader.leader = failure.redirect(node).or_else(|| peers.after(Some(node), living_first));
         }
         Next::Retry
     }

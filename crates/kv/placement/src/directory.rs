@@ -62,7 +62,7 @@ impl Directory {
 
     /// Records a node's report of one replica. Returns true if the descriptor is new.
     pub fn observe(&mut self, node: NodeId, status: &ReplicaStatus, now: Mono) -> bool {
-        let is_news = self.observe_descriptor(&status.descriptor);
+        let has_changed = self.observe_descriptor(&status.descriptor);
         // A node that has missed a merge may still report the subsumed range.
         if status.is_leader
             && let Some(entry) = self.ranges.get_mut(&status.descriptor.id)
@@ -74,7 +74,7 @@ impl Directory {
             entry.keys = status.keys;
             entry.heard = Some(now);
         }
-        is_news
+        has_changed
     }
 
     /// Returns true if the descriptor is new.
@@ -159,11 +159,11 @@ impl Directory {
     pub fn note_damaged(&mut self, range: RangeId, replica: ReplicaId) -> bool {
         let Some(entry) = self.ranges.get_mut(&range) else { return false };
         let is_member = entry.descriptor.replicas.iter().any(|member| member.replica == replica);
-        let is_news = is_member && !entry.damaged.contains(&replica);
-        if is_news {
+        let has_changed = is_member && !entry.damaged.contains(&replica);
+        if has_changed {
             entry.damaged.push(replica);
         }
-        is_news
+        has_changed
     }
 
     /// The voters that are damaged, or that no leader has reported as caught up. A sole voter is never behind.

@@ -11,7 +11,7 @@ use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::cluster::Demand;
 
 /// The age at which a count has decayed to 1/e.
-const MEMORY: Duration = Duration::from_secs(15);
+const DECAY_TIME: Duration = Duration::from_secs(15);
 /// The keys per second below which a range is forgotten.
 const RATE_MIN: f64 = 0.01;
 
@@ -82,11 +82,11 @@ impl Loads {
 
 impl Rate {
     fn add(&mut self, keys: u64, now: Mono) {
-        *self = Rate { per_second: self.at(now) + keys as f64 / MEMORY.as_secs_f64(), as_of: now };
+        *self = Rate { per_second: self.at(now) + keys as f64 / DECAY_TIME.as_secs_f64(), as_of: now };
     }
 
     fn at(self, now: Mono) -> f64 {
-        self.per_second * (-now.since(self.as_of).div_duration_f64(MEMORY)).exp()
+        self.per_second * (-now.since(self.as_of).div_duration_f64(DECAY_TIME)).exp()
     }
 }
 

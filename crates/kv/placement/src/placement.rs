@@ -16,7 +16,7 @@ use env::sync::Mutex;
 use env::{BoxFuture, Env, Mono};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
 use rpc::cluster::{
-    ClusterReply, ClusterRequest, ClusterResponse, ClusterState, NodeMode, PlacementLine, Versions, Wish,
+    ClusterReply, ClusterRequest, ClusterResponse, ClusterState, ManualMove, NodeMode, PlacementLine, Versions,
 };
 use rpc::retention::Hold;
 use rpc::{KvError, KvResult, Network};
@@ -30,8 +30,8 @@ use leading::Leading;
 /// After a planning pass that finds nothing to do, the next pass waits this many times as long as that one took, or
 /// until a change. There is no such wait soon after a decision, because a learner that catches up is not reported as a
 /// change.
-const REST_FACTOR: u32 = 400;
-const REST_MAX: Duration = Duration::from_secs(4);
+const PAUSE_FACTOR: u32 = 400;
+const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// Time between two attempts to begin leading in one term.
 const BEGIN_RETRY: Duration = Duration::from_millis(50);
@@ -64,7 +64,7 @@ struct Shared {
     leading: Mutex<Option<Arc<Leading>>>,
     log: Mutex<VecDeque<PlacementLine>>,
     /// Notified of events that may need a decision.
-    news: Notify,
+    update: Notify,
     /// Separate from the leader's state, which is locked during planning.
     last_timestamps: Mutex<LastTimestamps>,
     clock_offset_ms: AtomicU64,
@@ -85,7 +85,7 @@ impl Placement {
         let oracle = Arc::new(LocalOracle::new(env.clone(), range.clone()));
         let leader = LeaderClient::new(env.clone(), network.clone(), peers.clone(), range.clone());
         let timestamps = TimestampClient::new(env.clone(), oracle.clone(), leader.clone());
-        let (leading, log, news, stopping) =
+        let (leading, log, update, stopping) =
             (Mutex::default(), Mutex::default(), Notify::new(), watch::Sender::new(false));
         Placement(Arc::new(Shared {
             env,
@@ -100,7 +100,7 @@ impl Placement {
             timestamps,
             leading,
             log,
-            news,
+            update,
             last_timestamps: Mutex::default(),
             clock_offset_ms: AtomicU64::new(0),
             stopping,
@@ -227,7 +227,7 @@ impl Shared {
             }
             ClusterRequest::Damaged { replicas } => {
                 if self.must_lead()?.note_damaged(&replicas) {
-                    self.news.notify_one();
+                    self.update.notify_one();
                 }
                 Ok(ClusterReply::Done)
             }
@@ -255,7 +255,7 @@ impl Shared {
                 Ok(reply)
             }
             ClusterRequest::NodeModes => Ok(ClusterReply::NodeModes { modes: self.must_lead()?.modes(self) }),
-            ClusterRequest::Move { range, wish } => self.take_wish(range, wish).await,
+            ClusterRequest::Move { range, manual_move } => self.take_manual_move(range, manual_move).await,
             ClusterRequest::WallClock => Ok(ClusterReply::WallClock { unix_ms: self.env.wall_ms() }),
             ClusterRequest::PlacementLog => {
                 Ok(ClusterReply::PlacementLog { lines: self.log.lock().iter().cloned().collect() })
@@ -272,10 +272,10 @@ impl Shared {
         Ok(leading.cluster_state(now))
     }
 
-    async fn take_wish(&self, range: RangeId, wish: Wish) -> ClusterResponse {
+    async fn take_manual_move(&self, range: RangeId, manual_move: ManualMove) -> ClusterResponse {
         let leading = self.must_lead()?;
-        let is_of_replica = matches!(wish, Wish::Replica { .. });
-        if let Some(decision) = leading.wish(self.env.now(), range, wish)? {
+        let is_of_replica = matches!(manual_move, ManualMove::Replica { .. });
+        if let Some(decision) = leading.manual_move(self.env.now(), range, manual_move)? {
             // The caller must not mistake another range's routing error for one of the system range.
             self.carry_out(&leading, decision).await.map_err(|error| match error.is_routing() {
                 true => KvError::Unavailable { range, why: error.to_string() },
@@ -286,7 +286,7 @@ impl Shared {
                 return Err(KvError::NotLeader { range: SYSTEM_RANGE, leader: None });
             }
         }
-        self.news.notify_one();
+        self.update.notify_one();
         Ok(ClusterReply::Done)
     }
 
@@ -356,7 +356,7 @@ impl Shared {
         self.oracle.follow();
         if let Some(leading) = self.leading.lock().take() {
             tracing::info!(term = leading.term(), "no longer leads the system range");
-            self.news.notify_one();
+            self.update.notify_one();
         }
     }
 
@@ -390,7 +390,7 @@ impl Shared {
                 tracing::debug!(%error, "declaring nodes dead failed, and will be retried");
             }
             self.reject_new_sessions(&leading).await;
-            self.env.sleep(leading::WATCH).await;
+            self.env.sleep(leading::WATCH_INTERVAL).await;
         }
     }
 
@@ -407,12 +407,12 @@ impl Shared {
             let began = self.env.now();
             let decisions = leading.plan(self);
             if !decisions.is_empty() {
-                busy_until = began + 2 * REST_MAX;
+                busy_until = began + 2 * PAUSE_MAX;
             }
             let in_vain = if began >= busy_until { self.env.now().since(began) } else { Duration::ZERO };
-            let rest = (in_vain * REST_FACTOR).min(REST_MAX).max(self.env.knobs().node_heartbeat);
+            let rest = (in_vain * PAUSE_FACTOR).min(PAUSE_MAX).max(self.env.knobs().node_heartbeat);
             futures::future::join_all(decisions.into_iter().map(|decision| self.carry_out(&leading, decision))).await;
-            let _news = self.env.timeout(rest, self.news.notified()).await;
+            let _news = self.env.timeout(rest, self.update.notified()).await;
         }
     }
 

@@ -78,7 +78,7 @@ struct Member {
 
 /// The parts of a heartbeat that must be persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct News {
+pub struct NodeUpdate {
     pub addresses: bool,
     pub modes: bool,
 }
@@ -253,9 +253,9 @@ impl Registry {
     /// Returns whether it is a change, or `None` for an unknown node.
     pub fn set_locality(&mut self, node: NodeId, locality: Locality) -> Option<bool> {
         let member = self.nodes.get_mut(&node)?;
-        let is_news = member.locality != locality;
+        let has_changed = member.locality != locality;
         member.locality = locality;
-        Some(is_news)
+        Some(has_changed)
     }
 
     /// Records a node's disk status. Returns whether it has changed, or `None` for an unknown node.
@@ -312,7 +312,7 @@ impl Registry {
     }
 
     /// Records a heartbeat, and returns what must be persisted. `None` if the node is not a member.
-    pub fn heartbeat(&mut self, status: &NodeStatus, now: Mono) -> Option<News> {
+    pub fn heartbeat(&mut self, status: &NodeStatus, now: Mono) -> Option<NodeUpdate> {
         let member = self.nodes.get_mut(&status.node)?;
         member.heard = now;
         member.earlier_silence = Duration::ZERO;
@@ -335,7 +335,7 @@ impl Registry {
         }
         let addresses = self.set_addresses(status.node, &status.info);
         self.claim_address(status.node, &status.info.rpc_address);
-        Some(News { addresses, modes })
+        Some(NodeUpdate { addresses, modes })
     }
 
     /// Records that `node` has reported from its address, which any other member there has therefore lost.
@@ -483,7 +483,7 @@ mod tests {
             versions: VERSIONS,
         };
         let info = registry.list(later)[1].clone();
-        assert_eq!(registry.heartbeat(&status(info.clone()), later), Some(News::default()));
+        assert_eq!(registry.heartbeat(&status(info.clone()), later), Some(NodeUpdate::default()));
         let live = |registry: &Registry, now| registry.list(now).iter().map(|info| info.live).collect::<Vec<_>>();
         assert_eq!(live(&registry, later), [false, true]);
 
@@ -679,11 +679,11 @@ mod tests {
         let mut loaded = Registry::load(Some(registry.encode(0)), expiry, Mono(0)).unwrap();
         loaded.load_modes(codec::encode_record(&Vec::from_iter(registry.modes()), 0)).unwrap();
         assert_eq!(loaded.modes(), registry.modes());
-        assert_eq!(loaded.heartbeat(&status(1, 10), Mono(0)), Some(News::default()));
+        assert_eq!(loaded.heartbeat(&status(1, 10), Mono(0)), Some(NodeUpdate::default()));
         assert_eq!(loaded.modes()[&NodeId(1)], NodeMode::Draining { life: Timestamp(10) });
-        let news = Some(News { addresses: false, modes: true });
-        assert_eq!(loaded.heartbeat(&status(1, 11), Mono(0)), news, "it lives another life");
-        assert_eq!(loaded.heartbeat(&status(2, 21), Mono(0)), Some(News::default()));
+        let update = Some(NodeUpdate { addresses: false, modes: true });
+        assert_eq!(loaded.heartbeat(&status(1, 11), Mono(0)), update, "it lives another life");
+        assert_eq!(loaded.heartbeat(&status(2, 21), Mono(0)), Some(NodeUpdate::default()));
         assert_eq!(loaded.modes(), BTreeMap::from([(NodeId(2), NodeMode::Decommissioning)]));
     }
 }

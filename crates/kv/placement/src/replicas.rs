@@ -9,7 +9,7 @@
 //! * A node with a low disk transfers its leaders to nodes with space, if there are any, and gets neither leaders nor
 //!   replicas.
 //! * Damaged replicas are removed first if all other voters are healthy, so that they can be replaced on the same nodes.
-//! * A manual move (`Wish`) takes precedence over balancing.
+//! * A manual move (`ManualMove`) takes precedence over balancing.
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
 //! * A primary region holds the voters, and the nodes elsewhere have non-voting replicas (`primary`).
@@ -44,7 +44,7 @@ use node_model::NodeModel;
 pub(crate) use primary::rules_in;
 use primary::without_non_voters;
 pub(crate) use topology::rules_for;
-use topology::{Misfit, after_move};
+use topology::{PlacementPenalty, after_move};
 
 /// The default count of voters.
 pub const REPLICAS: usize = 3;
@@ -122,7 +122,7 @@ pub struct Situation<'a> {
     /// The silence after which a node's replicas are replaced.
     pub repair_after: Duration,
     /// Manual replica moves, from the first node to the second.
-    pub wishes: &'a BTreeMap<RangeId, (NodeId, NodeId)>,
+    pub manual_moves: &'a BTreeMap<RangeId, (NodeId, NodeId)>,
     /// Manually placed ranges, which are repaired but not balanced.
     pub pinned: &'a BTreeSet<RangeId>,
     /// True once every live node has reported. Before that, the first nodes to report would look overloaded.
@@ -219,7 +219,7 @@ fn why_voters_stay(situation: &Situation<'_>, node: NodeId) -> Option<String> {
         if is_on_its_way || voters > model.wanted(entry) || model.free_nodes(entry).next().is_some() {
             return None;
         }
-        let constraints = model.topology.rules(range).map(|ruled| &ruled.rules.constraints);
+        let constraints = model.topology.rules(range).map(|eligible| &eligible.rules.constraints);
         let wanted = match constraints.filter(|constraints| !constraints.is_empty()) {
             Some(constraints) => format!(" that matches {constraints}"),
             None => String::new(),
@@ -328,7 +328,7 @@ impl NodeModel<'_> {
             };
             return Some((Action::AddLearner { node }, why));
         }
-        self.wish(entry, leader, &voters, &learners, &ready)
+        self.manual_move(entry, leader, &voters, &learners, &ready)
     }
 
     /// True if a learner's node has no space for its snapshot, and another node could take it.
@@ -364,7 +364,7 @@ impl NodeModel<'_> {
     }
 
     /// The next step of a manual move.
-    fn wish(
+    fn manual_move(
         &self,
         entry: &Entry,
         leader: NodeId,
@@ -372,7 +372,7 @@ impl NodeModel<'_> {
         learners: &[ReplicaDescriptor],
         ready: &[ReplicaDescriptor],
     ) -> Step {
-        let (from, to) = *self.situation.wishes.get(&entry.descriptor.id)?;
+        let (from, to) = *self.situation.manual_moves.get(&entry.descriptor.id)?;
         let old = *voters.iter().find(|voter| voter.node == from)?;
         let why = || "an operator moves it".to_owned();
         if let Some(new) = ready.iter().find(|learner| learner.node == to) {
@@ -386,7 +386,7 @@ impl NodeModel<'_> {
     fn surplus(&self, entry: &Entry, leader: NodeId) -> Step {
         let Members { voters, learners, ready } = self.members(entry);
         let is_whole = voters.len() == self.wanted(entry) && voters.iter().all(|voter| !self.must_drain(voter.node));
-        if !is_whole || learners.is_empty() || self.situation.wishes.contains_key(&entry.descriptor.id) {
+        if !is_whole || learners.is_empty() || self.situation.manual_moves.contains_key(&entry.descriptor.id) {
             return None;
         }
         let learner = *ready.first()?;
@@ -396,7 +396,7 @@ impl NodeModel<'_> {
             // The voter to remove may be part of a bare majority, so wait.
             return None;
         }
-        let before = self.topology.misfit(entry.descriptor.id, voters.iter().map(|voter| voter.node));
+        let before = self.topology.penalty(entry.descriptor.id, voters.iter().map(|voter| voter.node));
         if after < before {
             let why = self.why_moved(entry, leaves.node, before, after);
             return self.replace(entry, leader, leaves, learner, why);
@@ -414,9 +414,14 @@ impl NodeModel<'_> {
 
     /// The voter that a learner should replace: the one whose removal gives the best placement, and among those the
     /// fullest. Also returns the resulting misfit.
-    fn leaver(&self, entry: &Entry, voters: &[ReplicaDescriptor], new: NodeId) -> Option<(ReplicaDescriptor, Misfit)> {
+    fn leaver(
+        &self,
+        entry: &Entry,
+        voters: &[ReplicaDescriptor],
+        new: NodeId,
+    ) -> Option<(ReplicaDescriptor, PlacementPenalty)> {
         let after =
-            |voter: &ReplicaDescriptor| self.topology.misfit(entry.descriptor.id, after_move(voters, voter.node, new));
+            |voter: &ReplicaDescriptor| self.topology.penalty(entry.descriptor.id, after_move(voters, voter.node, new));
         let leaves = voters.iter().max_by_key(|voter| {
             let relief = self.relief(voter.node, entry.size_bytes);
             (Reverse(after(voter)), !leads_all(entry, voter.node), relief)
@@ -425,8 +430,8 @@ impl NodeModel<'_> {
     }
 
     /// The reason for moving the replica off `node`.
-    fn why_moved(&self, entry: &Entry, node: NodeId, before: Misfit, after: Misfit) -> String {
-        let rules = self.topology.rules(entry.descriptor.id).map(|ruled| &ruled.rules);
+    fn why_moved(&self, entry: &Entry, node: NodeId, before: PlacementPenalty, after: PlacementPenalty) -> String {
+        let rules = self.topology.rules(entry.descriptor.id).map(|eligible| &eligible.rules);
         if after.misplaced < before.misplaced {
             let constraints = rules.map(|rules| rules.constraints.to_string()).unwrap_or_default();
             return format!("{node} does not match {constraints}");
@@ -448,25 +453,25 @@ impl NodeModel<'_> {
 
     /// How a range violates its table's rules, if it does.
     fn violation(&self, entry: &Entry) -> Option<String> {
-        let ruled = self.topology.rules(entry.descriptor.id)?;
+        let eligible = self.topology.rules(entry.descriptor.id)?;
         let wanted = if entry.descriptor.id == SYSTEM_RANGE { self.wanted(entry) } else { self.asked(entry) };
-        let constraints = &ruled.rules.constraints;
+        let constraints = &eligible.rules.constraints;
         let replicas = &entry.descriptor.replicas;
         let misplaced: Vec<String> = replicas
             .iter()
-            .filter(|replica| !ruled.may_hold.contains(&replica.node))
+            .filter(|replica| !eligible.may_hold.contains(&replica.node))
             .map(|replica| replica.node.to_string())
             .collect();
         let there = replicas.iter().filter(|replica| {
-            let stays = ruled.may_hold.contains(&replica.node) && !self.must_drain(replica.node);
+            let stays = eligible.may_hold.contains(&replica.node) && !self.must_drain(replica.node);
             replica.role == ReplicaRole::Voter && stays
         });
         if misplaced.is_empty() && there.count() >= wanted {
             return None;
         }
-        let live = ruled.may_hold.iter().filter(|node| self.is_in_use(**node)).count();
+        let live = eligible.may_hold.iter().filter(|node| self.is_in_use(**node)).count();
         // Substitutes from outside the primary region do not match it.
-        let has_substitutes = ruled.is_primary && ruled.may_hold != ruled.may_lead;
+        let has_substitutes = eligible.is_primary && eligible.may_hold != eligible.may_lead;
         let matching = match constraints.is_empty() || has_substitutes {
             true => String::new(),
             false => format!(" match{} {constraints}", if live == 1 { "es" } else { "" }),
@@ -517,7 +522,7 @@ impl NodeModel<'_> {
         while stay.len() > remaining {
             let without = |leaves: &ReplicaDescriptor| {
                 let nodes = stay.iter().map(|voter| voter.node).filter(|node| *node != leaves.node);
-                self.topology.misfit(entry.descriptor.id, nodes)
+                self.topology.penalty(entry.descriptor.id, nodes)
             };
             let others = stay.iter().filter(|voter| voter.node != leader);
             let leaves = *others.max_by_key(|voter| {
@@ -532,8 +537,8 @@ impl NodeModel<'_> {
         // The leader stays, unless another voter is better placed, or is to be the sole voter and is less full.
         let as_only_one = |node: NodeId| if remaining == 1 { self.relief(node, entry.size_bytes) } else { 0 };
         let with = |node: NodeId| {
-            let misfit = self.topology.misfit(entry.descriptor.id, after_move(&stay, leader, node));
-            (self.must_drain(node), misfit, as_only_one(node))
+            let penalty = self.topology.penalty(entry.descriptor.id, after_move(&stay, leader, node));
+            (self.must_drain(node), penalty, as_only_one(node))
         };
         let others = remove.iter().filter(|other| self.takes_leaders(other.node) && !is_damaged(other));
         let best = others.min_by_key(|other| (with(other.node), other.node));
@@ -563,7 +568,7 @@ impl NodeModel<'_> {
     /// The count of voters that a range should have if there are enough nodes.
     fn asked(&self, entry: &Entry) -> usize {
         let rules = self.topology.rules(entry.descriptor.id);
-        match rules.and_then(|ruled| ruled.rules.replicas) {
+        match rules.and_then(|eligible| eligible.rules.replicas) {
             _ if entry.descriptor.id == SYSTEM_RANGE => SYSTEM_REPLICAS,
             Some(replicas) => replicas as usize,
             None => REPLICAS,
@@ -577,7 +582,7 @@ impl NodeModel<'_> {
 
     /// The count of nodes, live or not, that are staying and may hold the range.
     fn eligible_nodes(&self, entry: &Entry) -> usize {
-        self.topology.rules(entry.descriptor.id).map_or(self.members_that_stay, |ruled| ruled.members_that_stay)
+        self.topology.rules(entry.descriptor.id).map_or(self.members_that_stay, |eligible| eligible.members_that_stay)
     }
 
     fn lacking(&self, entry: &Entry) -> usize {

@@ -21,7 +21,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
 }
 
 /// Replaces the damaged replica, as placement would.
-async fn make_anew(cluster: &Cluster, client: &Client, node: u64, number: u64) {
+async fn rebuild(cluster: &Cluster, client: &Client, node: u64, number: u64) {
     let old = ReplicaId(200 + node);
     client.admin("k", AdminRequest::ChangeReplicas { add: vec![], remove: vec![old] }).await.unwrap();
     let learner = replica(node, number, ReplicaRole::Learner);
@@ -65,7 +65,7 @@ async fn a_replica_that_differs_is_found_and_replaced() {
         cluster.restart(follower).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert_eq!(cluster.store(follower).defects().len(), 1);
-        make_anew(&cluster, &client, follower, 900 + seed).await;
+        rebuild(&cluster, &client, follower, 900 + seed).await;
         assert!(cluster.store(follower).defects().is_empty());
     }
 }
@@ -93,7 +93,7 @@ async fn a_divergent_leader_steps_down() {
     assert_eq!(found.differ, [ReplicaId(200 + leader)]);
     assert_eq!(client.get("k07").await.unwrap().as_deref(), Some("7"), "another one answers");
     assert_ne!(cluster.leader("k").await, leader);
-    make_anew(&cluster, &client, leader, 910).await;
+    rebuild(&cluster, &client, leader, 910).await;
 }
 
 /// A snapshot copies the leader's damage to a learner, which replaces a healthy voter during the consistency check.

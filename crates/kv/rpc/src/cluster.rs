@@ -52,7 +52,7 @@ pub enum ClusterRequest {
     /// Drains, decommissions or recommissions a node. The system range persists it.
     SetNodeMode { node: NodeId, mode: NodeMode },
     /// Moves a replica or the leader of a range. The response means that the move has begun.
-    Move { range: RangeId, wish: Wish },
+    Move { range: RangeId, manual_move: ManualMove },
     /// Lists the draining and decommissioning nodes, with their progress.
     NodeModes,
     /// To a node: lists the placement decisions that it has made.
@@ -339,7 +339,7 @@ pub enum NodeMode {
 
 /// A manual move of one range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum ManualMove {
     Leader { on: NodeId },
     Replica { from: NodeId, to: NodeId },
 }

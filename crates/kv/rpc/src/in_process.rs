@@ -55,12 +55,12 @@ pub struct InProcessNetwork(Arc<Wires>);
 struct Wires {
     scheduler: Scheduler,
     endpoints: RwLock<BTreeMap<String, Weak<InProcessEndpoint>>>,
-    judge: RwLock<Option<Arc<Judge>>>,
+    message_filter: RwLock<Option<Arc<Judge>>>,
 }
 
 impl InProcessNetwork {
     pub fn new(scheduler: Scheduler) -> InProcessNetwork {
-        InProcessNetwork(Arc::new(Wires { scheduler, endpoints: RwLock::default(), judge: RwLock::default() }))
+        InProcessNetwork(Arc::new(Wires { scheduler, endpoints: RwLock::default(), message_filter: RwLock::default() }))
     }
 
     /// Creates a node's endpoint. It replaces an earlier one at the same address, as in a restart.
@@ -78,15 +78,15 @@ impl InProcessNetwork {
     }
 
     /// Sets the function that decides the fate of every message between different addresses.
-    pub fn set_judge(&self, judge: impl Fn(Passage<'_>) -> Fate + Send + Sync + 'static) {
-        *self.0.judge.write() = Some(Arc::new(judge));
+    pub fn set_message_filter(&self, message_filter: impl Fn(Passage<'_>) -> Fate + Send + Sync + 'static) {
+        *self.0.message_filter.write() = Some(Arc::new(message_filter));
     }
 
     /// Partitions `isolated` from all other nodes.
     pub fn isolate(&self, isolated: &[&str]) {
         let isolated: Vec<String> = isolated.iter().map(|address| (*address).to_owned()).collect();
         let inside = move |address: &str| isolated.iter().any(|one| one == address);
-        self.set_judge(
+        self.set_message_filter(
             move |passage| {
                 if inside(passage.from) == inside(passage.to) { Fate::Deliver } else { Fate::Drop }
             },
@@ -95,7 +95,7 @@ impl InProcessNetwork {
 
     /// Removes all faults.
     pub fn heal(&self) {
-        *self.0.judge.write() = None;
+        *self.0.message_filter.write() = None;
     }
 }
 
@@ -110,8 +110,8 @@ impl Wires {
         if passage.from == passage.to {
             return Fate::Deliver;
         }
-        let judge = self.judge.read().clone();
-        judge.map_or(Fate::Deliver, |judge| judge(passage))
+        let message_filter = self.message_filter.read().clone();
+        message_filter.map_or(Fate::Deliver, |message_filter| message_filter(passage))
     }
 
     /// Applies the message's delay. Returns false if it is lost.
@@ -377,7 +377,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_is_executed_when_its_response_is_lost() {
         let (network, nodes, echoes) = pair();
-        network.set_judge(|passage| if passage.is_answer { Fate::Drop } else { Fate::Deliver });
+        network.set_message_filter(|passage| if passage.is_answer { Fate::Drop } else { Fate::Deliver });
         assert_eq!(Echo::ask(&*nodes[0], NodeId(2), 5).await, Err(NetworkError::Unreachable(NodeId(2))));
         assert_eq!(echoes[1].calls(), 1);
     }

@@ -62,8 +62,8 @@ pub(crate) struct LockSet {
     last_packing: Option<CommandId>,
     /// The command and key of each grant in `keys`, in order, so that a rollback visits only the locks that it affects.
     journal: Vec<(CommandId, Key)>,
-    /// The spans in which locks were requested. Beyond [`ASKED_MAX`], adjacent spans are merged.
-    asked: Vec<Span>,
+    /// The spans in which locks were requested. Beyond [`REQUESTED_SPANS_MAX`], adjacent spans are merged.
+    requested_spans: Vec<Span>,
     /// The spans of lock requests that failed or are outstanding. They may have granted locks that are not in `keys`.
     unanswered: SmallVec<[Span; 1]>,
     /// The keys for which [`crate::Transaction::hold`] waits, or has stopped waiting. Their leaders may still have
@@ -78,7 +78,7 @@ pub(crate) struct LockSet {
     pub vacancies: Vacancies,
 }
 
-const ASKED_MAX: usize = 64;
+const REQUESTED_SPANS_MAX: usize = 64;
 
 /// The size of a page of [`LockSet::next_known`]. It is so small that the router sends each range a single request.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -161,7 +161,7 @@ fn strongest(grants: &[Grant]) -> Option<LockMode> {
 
 impl LockSet {
     pub fn is_empty(&self) -> bool {
-        self.len() == 0 && self.asked.is_empty()
+        self.len() == 0 && self.requested_spans.is_empty()
     }
 
     /// The count of locked keys.
@@ -175,13 +175,13 @@ impl LockSet {
 
     /// Records that a request for locks in `span` is about to be sent.
     pub fn ask(&mut self, span: Span) {
-        if self.asked.iter().any(|asked| asked.contains_span(&span)) {
+        if self.requested_spans.iter().any(|requested_spans| requested_spans.contains_span(&span)) {
             return;
         }
-        self.asked.push(span);
-        if self.asked.len() > ASKED_MAX {
-            self.asked.sort_by(|a, b| a.start.cmp(&b.start));
-            self.asked = std::mem::take(&mut self.asked).chunks(2).map(hull).collect();
+        self.requested_spans.push(span);
+        if self.requested_spans.len() > REQUESTED_SPANS_MAX {
+            self.requested_spans.sort_by(|a, b| a.start.cmp(&b.start));
+            self.requested_spans = std::mem::take(&mut self.requested_spans).chunks(2).map(hull).collect();
         }
     }
 
@@ -423,12 +423,14 @@ impl LockSet {
     }
 
     pub fn touches_only<'s>(&self, ranges: impl Iterator<Item = &'s Span> + Clone) -> bool {
-        self.asked.iter().all(|asked| ranges.clone().any(|range| range.contains_span(asked)))
+        self.requested_spans
+            .iter()
+            .all(|requested_spans| ranges.clone().any(|range| range.contains_span(requested_spans)))
     }
 
     /// The spans whose ranges may have locks of this transaction, ordered and disjoint.
     pub fn touched(&self) -> Vec<Span> {
-        without_overlaps(self.asked.clone())
+        without_overlaps(self.requested_spans.clone())
     }
 }
 

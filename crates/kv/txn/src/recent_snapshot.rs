@@ -9,7 +9,7 @@ use keyspace::Key;
 use crate::{CatalogTimestamp, ReadProtection};
 
 /// How long after their last use the snapshot and its ranges are kept current.
-const IN_USE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Looser bounds are served like this one.
 const BOUND_SECONDS_MAX: u64 = 12;
 
@@ -61,7 +61,7 @@ impl RecentSnapshot {
 
     /// The tightest bound that is still in use. After `None` the task must end.
     pub fn tightest_bound(&mut self, now: Mono) -> Option<Duration> {
-        self.demand.retain(|_, used| now.since(*used) < IN_USE);
+        self.demand.retain(|_, used| now.since(*used) < IDLE_TIMEOUT);
         if self.demand.is_empty() {
             self.current = None;
         }
@@ -75,7 +75,7 @@ impl RecentSnapshot {
     }
 
     pub fn ranges_in_use(&mut self, now: Mono) -> Vec<Key> {
-        self.ranges.retain(|_, used| now.since(*used) < IN_USE);
+        self.ranges.retain(|_, used| now.since(*used) < IDLE_TIMEOUT);
         self.ranges.keys().cloned().collect()
     }
 }

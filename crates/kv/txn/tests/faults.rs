@@ -21,13 +21,13 @@ const TRANSFERS: u64 = 40;
 const NODES: u64 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Told {
+enum ReportedOutcome {
     Committed,
     Failed,
     Unknown,
 }
 
-type Ledger = Arc<Mutex<BTreeMap<Key, Told>>>;
+type Ledger = Arc<Mutex<BTreeMap<Key, ReportedOutcome>>>;
 
 #[test]
 fn reported_outcomes_match_the_store_under_faults() {
@@ -132,19 +132,19 @@ async fn transfers(env: Env, client: TxnClient, number: u64, ledger: Ledger) {
             // Some clients cancel at random moments. Their transfers are decided in the background.
             let limit = if env.random_below(8) == 0 { env.random_below(20) } else { 3_600_000 };
             let transfer = transfer(&env, &client, receipt.clone());
-            let told = match env.timeout(Duration::from_millis(limit), transfer).await.unwrap_or(Ok(false)) {
-                Ok(true) => Told::Committed,
-                Ok(false) => Told::Unknown,
+            let reported = match env.timeout(Duration::from_millis(limit), transfer).await.unwrap_or(Ok(false)) {
+                Ok(true) => ReportedOutcome::Committed,
+                Ok(false) => ReportedOutcome::Unknown,
                 Err(
                     TxnError::Serialization { .. }
                     | TxnError::Deadlock { .. }
                     | TxnError::Unavailable { .. }
                     | TxnError::StatementRestart { .. },
-                ) => Told::Failed,
+                ) => ReportedOutcome::Failed,
                 Err(other) => panic!("{other}"),
             };
-            ledger.lock().insert(receipt, told);
-            if told != Told::Failed {
+            ledger.lock().insert(receipt, reported);
+            if reported != ReportedOutcome::Failed {
                 break;
             }
             pause(1 + env.random_below(20)).await;
@@ -202,14 +202,14 @@ async fn check(fake: &Fake, client: &TxnClient, ledger: &Ledger, seed: u64) {
     let sum: i64 = accounts.values().map(amount).sum();
     assert_eq!(sum, 100 * ACCOUNTS as i64, "seed {seed}");
     let ledger = ledger.lock();
-    for (receipt, told) in ledger.iter() {
+    for (receipt, reported) in ledger.iter() {
         let is_there = receipts.contains_key(receipt);
         assert!(
-            *told == Told::Unknown || is_there == (*told == Told::Committed),
-            "seed {seed}: {receipt} was told {told:?}"
+            *reported == ReportedOutcome::Unknown || is_there == (*reported == ReportedOutcome::Committed),
+            "seed {seed}: {receipt} was told {reported:?}"
         );
     }
-    let ends = ledger.values().filter(|told| **told != Told::Failed).count() as u64;
+    let ends = ledger.values().filter(|reported| **reported != ReportedOutcome::Failed).count() as u64;
     assert_eq!(ends, CLIENTS * TRANSFERS, "seed {seed}");
     let left = fake.describe().into_iter().filter(|line| line.starts_with("lock"));
     assert_eq!(left.collect::<Vec<_>>(), Vec::<String>::new(), "seed {seed}");

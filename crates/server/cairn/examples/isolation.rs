@@ -10,7 +10,7 @@ mod isolation_runner;
 use std::path::Path;
 use std::process::ExitCode;
 
-use isolation_runner::compare::{Likeness, best};
+use isolation_runner::compare::{Similarity, best};
 use isolation_runner::{expected_files, run_file};
 
 #[tokio::main(flavor = "current_thread")]
@@ -27,13 +27,18 @@ async fn main() -> ExitCode {
     for name in &names {
         match run_one(url, level, folder, out, name).await {
             Ok((list, stopped)) => {
-                let count = |likeness| list.iter().filter(|one| **one == likeness).count();
-                let counts =
-                    [Likeness::Equal, Likeness::Waits, Likeness::OtherStep, Likeness::NoFailure, Likeness::Different];
+                let count = |similarity| list.iter().filter(|one| **one == similarity).count();
+                let counts = [
+                    Similarity::Equal,
+                    Similarity::Waits,
+                    Similarity::OtherStep,
+                    Similarity::NoFailure,
+                    Similarity::Different,
+                ];
                 let counts = counts.map(count);
                 let columns: String = counts.iter().map(|count| format!(" {count:>6}")).collect();
                 println!("{name:<36}{columns} {}", stopped.unwrap_or_default().trim_end());
-                alike += usize::from(list.iter().all(|likeness| likeness.is_alike()));
+                alike += usize::from(list.iter().all(|similarity| similarity.is_alike()));
                 whole += usize::from(counts[0] == list.len());
                 right += counts[0];
                 all += list.len();
@@ -54,12 +59,12 @@ async fn run_one(
     folder: &Path,
     out: &Path,
     name: &str,
-) -> Result<(Vec<Likeness>, Option<String>), String> {
+) -> Result<(Vec<Similarity>, Option<String>), String> {
     let run = run_file(url, &folder.join(format!("specs/{name}.spec")), level, "").await?;
     let files = expected_files(&folder.join("expected"), name);
     let read = |path| std::fs::read_to_string(path).map_err(|error| error.to_string());
     let expected = files.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    let (at, likeness) = best(&run.spec, &expected, &run.output);
+    let (at, similarity) = best(&run.spec, &expected, &run.output);
     let mut output = run.output;
     if let Some(why) = &run.stopped {
         output.push_str(why);
@@ -68,10 +73,10 @@ async fn run_one(
         std::fs::write(out.join(format!("{name}.{suffix}")), text).map_err(|error| error.to_string())
     };
     write("out", &output)?;
-    if likeness.iter().any(|likeness| *likeness != Likeness::Equal) {
+    if similarity.iter().any(|similarity| *similarity != Similarity::Equal) {
         write("expected", &expected[at])?;
     }
-    Ok((likeness, run.stopped))
+    Ok((similarity, run.stopped))
 }
 
 fn all_names(folder: &Path) -> Vec<String> {

@@ -306,7 +306,7 @@ fn conclude(report: Report) -> Result<(), Failure> {
 fn check_history(path: &Path) -> Result<(), Failure> {
     let file = path.display();
     let text = std::fs::read_to_string(path).map_err(|error| Failure::new(format!("cannot read {file}: {error}")))?;
-    let verdict = checker::judge_text(&text).map_err(|error| Failure::new(format!("{file}: {error}")))?;
+    let verdict = checker::check_text(&text).map_err(|error| Failure::new(format!("{file}: {error}")))?;
     println!("{verdict}");
     match verdict.is_valid() {
         true => Ok(()),

@@ -139,15 +139,15 @@ fn status_reports_a_lost_quorum_promptly() {
     stdout_of(&["status", "--http-addr", &second.http]);
     drop((first, third));
     let begin = std::time::Instant::now();
-    let said = status("table");
+    let printed = status("table");
     assert!(begin.elapsed().as_secs() < 3, "{:?}", begin.elapsed());
     assert!(
-        said.starts_with(
+        printed.starts_with(
             "Unavailable: no answer from n1, n3, and 2 of 2 ranges have lost their quorum. Start 1 of these"
         ),
-        "{said}"
+        "{printed}"
     );
-    assert_eq!(said.matches("| dead ").count(), 2, "{said}");
+    assert_eq!(printed.matches("| dead ").count(), 2, "{printed}");
     let json = status("json");
     assert!(json.contains("\"state\":\"dead\""), "{json}");
     assert_eq!(readiness(&second), "503");
@@ -331,11 +331,11 @@ fn stdout_of(arguments: &[&str]) -> String {
 fn eventually_prints(arguments: &[&str], part: &str) {
     let begin = std::time::Instant::now();
     loop {
-        let said = String::from_utf8_lossy(&output(arguments).stdout).into_owned();
-        if said.contains(part) {
+        let printed = String::from_utf8_lossy(&output(arguments).stdout).into_owned();
+        if printed.contains(part) {
             return;
         }
-        assert!(begin.elapsed().as_secs() < 30, "{arguments:?} goes on saying {said:?}, without {part:?}");
+        assert!(begin.elapsed().as_secs() < 30, "{arguments:?} goes on saying {printed:?}, without {part:?}");
         std::thread::sleep(std::time::Duration::from_millis(200));
     }
 }

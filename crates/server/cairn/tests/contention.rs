@@ -30,9 +30,9 @@ impl Cluster {
 
 #[track_caller]
 fn ask(wire: &mut Wire, text: &str) -> String {
-    let said = wire.query(text);
-    assert!(said.errors.is_empty() && !said.closed, "{text}: {said:?}");
-    said.first.unwrap_or_default()
+    let replies = wire.query(text);
+    assert!(replies.errors.is_empty() && !replies.closed, "{text}: {replies:?}");
+    replies.first.unwrap_or_default()
 }
 
 /// Sends a statement that will wait.
@@ -210,13 +210,13 @@ fn a_conflict_names_key_table_and_transaction() {
     ask(&mut one, "begin isolation level repeatable read; select * from account");
     ask(&mut two, "alter table account drop column owner");
     begin(&mut one, "insert into account values (9, 'eve', 1)");
-    let said = one.until_ready();
-    if said.errors.is_empty() {
+    let replies = one.until_ready();
+    if replies.errors.is_empty() {
         // A read of the current table pushes older commit timestamps.
         ask(&mut two, "select * from account");
         is_conflict(&mut one, "commit", &["account", "was changed by a concurrent transaction"]);
     } else {
-        assert_eq!(said.state(), "40001");
+        assert_eq!(replies.state(), "40001");
         ask(&mut one, "rollback");
     }
 }
@@ -234,16 +234,16 @@ fn one_gives_way(one: &mut Wire, two: &mut Wire) {
         }
         assert!(begun.elapsed() < Duration::from_secs(15), "the deadlock stands");
     };
-    let said = first.until_ready();
-    if said.errors.is_empty() {
+    let replies = first.until_ready();
+    if replies.errors.is_empty() {
         // The victim's error arrived after the result of the statement that its abort unblocked.
         assert_eq!(other.until_ready().state(), "40P01");
     } else {
-        assert_eq!(said.state(), "40P01", "{said:?}");
+        assert_eq!(replies.state(), "40P01", "{replies:?}");
         first.query("rollback");
         ask(first, "select pg_advisory_unlock_all()");
-        let said = other.until_ready();
-        assert!(said.errors.is_empty(), "{said:?}");
+        let replies = other.until_ready();
+        assert!(replies.errors.is_empty(), "{replies:?}");
     }
     for wire in [first, other] {
         wire.query("rollback");
@@ -305,9 +305,9 @@ fn rollback_to_weakens_locks_upgraded_since() {
     );
     let state = |wire: &mut Wire, how: &str| {
         wire.query("begin");
-        let said = wire.query(&format!("select from t where a = 1 for {how} nowait"));
+        let replies = wire.query(&format!("select from t where a = 1 for {how} nowait"));
         wire.query("rollback");
-        said.state().to_owned()
+        replies.state().to_owned()
     };
     assert_eq!(state(&mut two, "key share"), "55P03");
     let mut waiter = cluster.session(0);

@@ -71,9 +71,9 @@ fn many_point_updates_are_numbered_above_every_earlier_commit() {
         Source::new("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(0, 200), 0");
     let mut writer = Wire::session(&source.0.node.sql);
     let mut ask = |sql: &str| {
-        let said = writer.query(sql);
-        assert!(said.errors.is_empty(), "{sql}: {said:?}");
-        said.first.unwrap_or_default()
+        let replies = writer.query(sql);
+        assert!(replies.errors.is_empty(), "{sql}: {replies:?}");
+        replies.first.unwrap_or_default()
     };
     ask("BEGIN");
     for id in 1..=200 {
@@ -261,9 +261,9 @@ fn a_snapshot_knows_the_transactions_of_other_nodes() {
     let second = Node::start(&folder.path().join("second"), &["--join", &first.rpc]);
     let (mut writer, mut reader) = (Wire::session(&first.sql), Wire::session(&second.sql));
     let ask = |wire: &mut Wire, sql: &str| {
-        let said = wire.query(sql);
-        assert!(said.errors.is_empty(), "{sql}: {said:?}");
-        said.first.unwrap_or_default()
+        let replies = wire.query(sql);
+        assert!(replies.errors.is_empty(), "{sql}: {replies:?}");
+        replies.first.unwrap_or_default()
     };
     ask(&mut writer, "CREATE TABLE t (writer xid8)");
     let id = ask(&mut writer, "BEGIN; INSERT INTO t VALUES (pg_current_xact_id()) RETURNING writer");

@@ -53,8 +53,8 @@ fn an_extension_is_installed_updated_dumped_and_dropped() {
     let node = Node::start(&folder.path().join("node"), &["--extension-dir", "tests/extensions"]);
     let mut wire = Wire::session(&node.sql);
     for (statement, expected) in SCRIPT {
-        let said = wire.query(statement);
-        assert_eq!(said.first.as_deref().unwrap_or(said.state()), *expected, "{statement}: {said:?}");
+        let replies = wire.query(statement);
+        assert_eq!(replies.first.as_deref().unwrap_or(replies.state()), *expected, "{statement}: {replies:?}");
     }
 
     let (dump, restored) = (folder.path().join("dump.sql"), format!("postgresql://root@{}/restored", node.sql));

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::process;
 use crate::process::Node;
-use crate::wire::{Said, Wire, bind, execute, message, parse, startup, sync};
+use crate::wire::{Replies, Wire, bind, execute, message, parse, startup, sync};
 
 fn node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
     let folder = tempfile::tempdir().expect("a folder can be made");
@@ -19,8 +19,8 @@ fn node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
 #[track_caller]
 fn assert_serves(node: &Node) {
     let begun = Instant::now();
-    let said = Wire::session(&node.sql).query("select 42");
-    assert_eq!(said.first.as_deref(), Some("42"), "{said:?}");
+    let replies = Wire::session(&node.sql).query("select 42");
+    assert_eq!(replies.first.as_deref(), Some("42"), "{replies:?}");
     assert!(begun.elapsed() < Duration::from_secs(10), "a client had to wait {:?}", begun.elapsed());
 }
 
@@ -58,22 +58,26 @@ fn invalid_lengths_close_the_connection() {
     for length in LENGTHS.into_iter().chain([4, 7, 10_001]) {
         let mut wire = Wire::connect(&node.sql);
         wire.send(&[&length.to_be_bytes()[..], &[0, 3, 0, 0]].concat());
-        let said = wire.until_ready();
-        assert!(said.closed && said.state() == "08P01", "startup of {length} bytes: {said:?}");
+        let replies = wire.until_ready();
+        assert!(replies.closed && replies.state() == "08P01", "startup of {length} bytes: {replies:?}");
     }
     for kind in *b"QPBDECHSXdcfpF" {
         for length in LENGTHS {
             let mut wire = Wire::session(&node.sql);
             wire.send(&[&[kind][..], &length.to_be_bytes(), &[0; 16]].concat());
-            let said = wire.until_ready();
-            assert!(said.closed && said.state() == "08P01", "{} of {length} bytes: {said:?}", char::from(kind));
+            let replies = wire.until_ready();
+            assert!(
+                replies.closed && replies.state() == "08P01",
+                "{} of {length} bytes: {replies:?}",
+                char::from(kind)
+            );
         }
     }
     for kind in [0, b'Z', 0xff, b'\n'] {
         let mut wire = Wire::session(&node.sql);
         wire.message(kind, &[]);
-        let said = wire.until_ready();
-        assert!(said.closed && said.state() == "08P01", "type {kind}: {said:?}");
+        let replies = wire.until_ready();
+        assert!(replies.closed && replies.state() == "08P01", "type {kind}: {replies:?}");
     }
     assert_serves(&node);
 }
@@ -84,8 +88,8 @@ fn startup_packets_are_handled_as_in_postgresql() {
     let state = |bytes: &[u8]| {
         let mut wire = Wire::connect(&node.sql);
         wire.send(bytes);
-        let said = wire.until_ready();
-        if said.errors.is_empty() && !said.closed { "ready".to_owned() } else { said.state().to_owned() }
+        let replies = wire.until_ready();
+        if replies.errors.is_empty() && !replies.closed { "ready".to_owned() } else { replies.state().to_owned() }
     };
     let long = "x".repeat(9_000);
     assert_eq!(state(&startup(b"user\0root\0database\0cairn\0\0")), "ready");
@@ -168,8 +172,8 @@ fn a_claimed_gigabyte_takes_no_memory() {
 }
 
 #[track_caller]
-fn is_one_of(what: &str, said: &Said, states: &[&str]) {
-    assert!(!said.closed && states.contains(&said.state()), "{what}: {said:?}");
+fn is_one_of(what: &str, replies: &Replies, states: &[&str]) {
+    assert!(!replies.closed && states.contains(&replies.state()), "{what}: {replies:?}");
 }
 
 #[test]
@@ -224,11 +228,15 @@ fn deeply_nested_statements_are_refused() {
         ("values", format!("values (0){}", ", (0)".repeat(50_000))),
     ];
     for (what, text) in flat {
-        let said = wire.query(&text);
-        assert!(!said.closed && (said.errors.is_empty() || said.state() == "54001"), "{what}: {:?}", said.errors);
+        let replies = wire.query(&text);
+        assert!(
+            !replies.closed && (replies.errors.is_empty() || replies.state() == "54001"),
+            "{what}: {:?}",
+            replies.errors
+        );
     }
-    let said = wire.query(&format!("select {}", vec!["1"; 10_000].join(", ")));
-    is_one_of("ten thousand columns", &said, &["54000", "54011"]);
+    let replies = wire.query(&format!("select {}", vec!["1"; 10_000].join(", ")));
+    is_one_of("ten thousand columns", &replies, &["54000", "54011"]);
     let columns: Vec<_> = (0..10_000).map(|at| format!("c{at} int")).collect();
     is_one_of("a table of them", &wire.query(&format!("create table wide ({})", columns.join(", "))), &["54011"]);
     // Numbers beyond what a numeric holds, and a deeply nested array literal.
@@ -305,10 +313,10 @@ fn memory_and_time_bombs_hit_a_limit() {
         let timeout = if states.contains(&"57014") { "1s" } else { "0" };
         assert!(wire.query(&format!("set statement_timeout = '{timeout}'")).errors.is_empty());
         let ticks = processor_ticks(&node);
-        let said = wire.query(text);
-        is_one_of(what, &said, states);
+        let replies = wire.query(text);
+        is_one_of(what, &replies, states);
         let ticks = processor_ticks(&node) - ticks;
-        assert!(ticks < 800, "{what} computed for {ticks} ticks: {said:?}");
+        assert!(ticks < 800, "{what} computed for {ticks} ticks: {replies:?}");
         let grown = resident(&node);
         assert!(grown < before + 1_200, "{what}: {before} MiB before, {grown} MiB after");
     }
@@ -342,8 +350,8 @@ fn invalid_text_and_inconsistent_messages_are_errors() {
     let insert = parse("insert into t values ($1)", &[25]);
     for format in [0, 1] {
         for text in [&b"a\xffb"[..], b"a\0b"] {
-            let said = extended(&mut wire, &[insert.clone(), bind(&[format], &[Some(text)], &[]), execute()]);
-            is_one_of("a parameter", &said, &["22021"]);
+            let replies = extended(&mut wire, &[insert.clone(), bind(&[format], &[Some(text)], &[]), execute()]);
+            is_one_of("a parameter", &replies, &["22021"]);
         }
     }
     // What follows a NUL inside a Query message is not its text.
@@ -351,27 +359,27 @@ fn invalid_text_and_inconsistent_messages_are_errors() {
     assert_eq!(wire.query("select count(*) from t").first.as_deref(), Some("0"));
 
     let one = parse("select $1::int", &[]);
-    let said = extended(&mut wire, &[one.clone(), bind(&[], &[], &[])]);
-    is_one_of("too few parameters", &said, &["08P01"]);
-    let said = extended(&mut wire, &[one.clone(), bind(&[], &[Some(b"1"), Some(b"2")], &[])]);
-    is_one_of("too many parameters", &said, &["08P01"]);
-    let said = extended(&mut wire, &[one.clone(), bind(&[], &[Some(b"1")], &[0, 0]), execute()]);
-    is_one_of("too many result formats", &said, &["08P01"]);
-    let said = extended(&mut wire, &[one.clone(), bind(&[7], &[Some(b"1")], &[]), execute()]);
-    is_one_of("an unknown format", &said, &["22023"]);
-    let said = extended(&mut wire, &[one.clone(), bind(&[], &[Some(b"1")], &[7]), execute()]);
-    is_one_of("an unknown result format", &said, &["22023"]);
-    let said = extended(&mut wire, &[one.clone(), bind(&[1], &[Some(b"123")], &[]), execute()]);
-    is_one_of("three bytes for an int", &said, &["22P03", "08P01"]);
-    let said = extended(&mut wire, &[parse("select 1; select 2", &[])]);
-    is_one_of("two statements", &said, &["42601"]);
-    let said = extended(&mut wire, &[parse("select $65536", &[])]);
-    is_one_of("parameter 65536", &said, &["54000", "42P02", "08P01"]);
-    let said = extended(&mut wire, &[parse("select $99999999999999999999", &[])]);
-    is_one_of("a parameter without end", &said, &["54000", "42P02", "42601", "22003"]);
+    let replies = extended(&mut wire, &[one.clone(), bind(&[], &[], &[])]);
+    is_one_of("too few parameters", &replies, &["08P01"]);
+    let replies = extended(&mut wire, &[one.clone(), bind(&[], &[Some(b"1"), Some(b"2")], &[])]);
+    is_one_of("too many parameters", &replies, &["08P01"]);
+    let replies = extended(&mut wire, &[one.clone(), bind(&[], &[Some(b"1")], &[0, 0]), execute()]);
+    is_one_of("too many result formats", &replies, &["08P01"]);
+    let replies = extended(&mut wire, &[one.clone(), bind(&[7], &[Some(b"1")], &[]), execute()]);
+    is_one_of("an unknown format", &replies, &["22023"]);
+    let replies = extended(&mut wire, &[one.clone(), bind(&[], &[Some(b"1")], &[7]), execute()]);
+    is_one_of("an unknown result format", &replies, &["22023"]);
+    let replies = extended(&mut wire, &[one.clone(), bind(&[1], &[Some(b"123")], &[]), execute()]);
+    is_one_of("three bytes for an int", &replies, &["22P03", "08P01"]);
+    let replies = extended(&mut wire, &[parse("select 1; select 2", &[])]);
+    is_one_of("two statements", &replies, &["42601"]);
+    let replies = extended(&mut wire, &[parse("select $65536", &[])]);
+    is_one_of("parameter 65536", &replies, &["54000", "42P02", "08P01"]);
+    let replies = extended(&mut wire, &[parse("select $99999999999999999999", &[])]);
+    is_one_of("a parameter without end", &replies, &["54000", "42P02", "42601", "22003"]);
     let all: Vec<_> = (1..=65_535).map(|at| format!("${at}::int")).collect();
-    let said = extended(&mut wire, &[parse(&format!("select array[{}]", all.join(",")), &[])]);
-    assert!(!said.closed && said.errors.is_empty(), "65,535 parameters are the limit: {:?}", said.errors);
+    let replies = extended(&mut wire, &[parse(&format!("select array[{}]", all.join(",")), &[])]);
+    assert!(!replies.closed && replies.errors.is_empty(), "65,535 parameters are the limit: {:?}", replies.errors);
     for (what, message) in [
         ("a negative length of a parameter", message(b'B', &[0, 0, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xfe, 0, 0])),
         ("a parameter longer than its message", message(b'B', &[0, 0, 0, 0, 0, 1, 0x7f, 0xff, 0xff, 0xff, 0, 0])),
@@ -406,16 +414,16 @@ fn a_hundred_thousand_messages_without_a_sync() {
         sender.send(&sync());
         counter.join().expect("the reader ends")
     });
-    let said = thread.join().expect("the sender ends");
-    assert_eq!((said.rows, said.closed, said.errors.len()), (33_400, false, 0));
+    let replies = thread.join().expect("the sender ends");
+    assert_eq!((replies.rows, replies.closed, replies.errors.len()), (33_400, false, 0));
     // The same after an error: all of it is skipped, and answered once.
     wire.send(&parse("selec", &[]));
     for _ in 0..33_400 {
         wire.send(&[bind(&[], &[], &[]), execute(), message(b'D', b"P\0")].concat());
     }
     wire.send(&sync());
-    let said = wire.until_ready();
-    assert_eq!((said.rows, said.errors.len(), said.state()), (0, 1, "42601"));
+    let replies = wire.until_ready();
+    assert_eq!((replies.rows, replies.errors.len(), replies.state()), (0, 1, "42601"));
     // Flushes, and the ends of copies that never began.
     let storm = [message(b'H', &[]), message(b'c', &[]), message(b'd', b"x"), message(b'f', b"\0")].concat();
     wire.send(&storm.repeat(25_000));
@@ -441,8 +449,8 @@ fn a_client_that_never_reads_blocks_only_itself() {
     }
     assert_serves(&node);
     // The timeout also applies to a client that does not read: when it finally reads, its statement has ended.
-    let said = timed.until_ready();
-    assert_eq!((said.state(), said.rows < 1_000_000), ("57014", true), "{} rows", said.rows);
+    let replies = timed.until_ready();
+    assert_eq!((replies.state(), replies.rows < 1_000_000), ("57014", true), "{} rows", replies.rows);
     drop(mute);
     assert_serves(&node);
 }
@@ -460,8 +468,8 @@ fn ten_thousand_statements_and_portals_take_bounded_memory() {
             [message(b'P', format!("s{name}\0select {name}\0\0\0").as_bytes()), bound].concat()
         };
         wire.send(&[(batch * 500..(batch + 1) * 500).flat_map(open).collect(), sync()].concat());
-        let said = wire.until_ready();
-        assert!(said.errors.is_empty() && !said.closed, "{said:?}");
+        let replies = wire.until_ready();
+        assert!(replies.errors.is_empty() && !replies.closed, "{replies:?}");
     }
     assert!(resident(&node) < before + 300, "{before} MiB, then {} MiB", resident(&node));
     drop(wire);
@@ -554,9 +562,9 @@ fn a_full_disk_stops_the_node_and_loses_nothing() {
     // Text that compression does not make small.
     let filler = "(select string_agg(md5(g::text || random()::text), '') from generate_series(1, 8000) g)";
     let last = loop {
-        let said = wire.query(&format!("insert into t values ({}, {filler})", acknowledged + 1));
-        if said.closed || !said.errors.is_empty() {
-            break said;
+        let replies = wire.query(&format!("insert into t values ({}, {filler})", acknowledged + 1));
+        if replies.closed || !replies.errors.is_empty() {
+            break replies;
         }
         acknowledged += 1;
         assert!(acknowledged < 10_000, "the disk does not fill");
@@ -644,11 +652,11 @@ fn ready_or_over(data: &std::path::Path) -> (String, Option<i32>, String) {
         .spawn()
         .expect("the binary starts");
     let stdout = child.stdout.take().expect("its output is piped");
-    let (said, first_line) = std::sync::mpsc::channel();
+    let (replies, first_line) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let mut line = String::new();
         std::io::BufRead::read_line(&mut std::io::BufReader::new(stdout), &mut line).expect("its output can be read");
-        said.send(line)
+        replies.send(line)
     });
     let line = first_line.recv_timeout(Duration::from_secs(60));
     let pid = i32::try_from(child.id()).expect("process numbers are small");
@@ -789,16 +797,16 @@ fn large_statements() {
         ("semicolons", ";".repeat(10_000_000)),
     ] {
         let begun = Instant::now();
-        let said = wire.query(&text);
-        let state = said.state();
+        let replies = wire.query(&text);
+        let state = replies.state();
         println!(
             "{what}: {:?}, {state:?} {:?}, {} MiB",
             begun.elapsed(),
-            said.first.as_deref().map(|text| text.len()),
+            replies.first.as_deref().map(|text| text.len()),
             resident(&node)
         );
-        assert!(!said.closed, "{what}: {said:?}");
-        assert!(matches!(state, "" | "53200" | "54000" | "54001" | "57014" | "42601"), "{what}: {:?}", said.errors);
+        assert!(!replies.closed, "{what}: {replies:?}");
+        assert!(matches!(state, "" | "53200" | "54000" | "54001" | "57014" | "42601"), "{what}: {:?}", replies.errors);
     }
     drop(wire);
     assert_serves(&node);

@@ -15,8 +15,8 @@ fn small_node() -> (tempfile::TempDir, Node) {
 /// An empty `state` is success.
 #[track_caller]
 fn check(wire: &mut Wire, state: &str, statement: &str) {
-    let said = wire.query(statement);
-    assert_eq!((said.state(), said.closed), (state, false), "{statement:.200}: {:?}", said.errors);
+    let replies = wire.query(statement);
+    assert_eq!((replies.state(), replies.closed), (state, false), "{statement:.200}: {:?}", replies.errors);
 }
 
 fn repeated(variables: &str, times: u32, body: &str) -> String {
@@ -105,8 +105,8 @@ fn definitions_that_double_at_each_level_do_not_end_the_session() {
         "SELECT * FROM plain AS OF SYSTEM TIME f40()",
         "SELECT * FROM wide",
     ] {
-        let said = wire.query(statement);
-        assert!(matches!(said.state(), "57014" | "53200") && !said.closed, "{statement}: {:?}", said.errors);
+        let replies = wire.query(statement);
+        assert!(matches!(replies.state(), "57014" | "53200") && !replies.closed, "{statement}: {:?}", replies.errors);
     }
     check(wire, "57014", "DO 'DECLARE a int := f40(); BEGIN END'");
     check(wire, "57014", "DO 'DECLARE a small; BEGIN END'");
@@ -126,8 +126,8 @@ fn batches_of_large_values_end_early() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);
     let rows = "SELECT repeat('x', 200000 + g) a FROM generate_series(1, 1000) g OFFSET 0";
-    let said = wire.query(&format!("SELECT sum(octet_length(a)) FROM ({rows}) q"));
-    assert_eq!(said.first.as_deref(), Some("200500500"), "{said:?}");
+    let replies = wire.query(&format!("SELECT sum(octet_length(a)) FROM ({rows}) q"));
+    assert_eq!(replies.first.as_deref(), Some("200500500"), "{replies:?}");
     check(wire, "", "CREATE TABLE t (k int PRIMARY KEY, v text); BEGIN");
     check(wire, "", "INSERT INTO t SELECT g, repeat('x', 100000) FROM generate_series(1, 1000) g");
     assert_eq!(wire.query("SELECT sum(k) FROM t").first.as_deref(), Some("500500"));
@@ -151,8 +151,8 @@ fn the_result_formats_of_a_portal_end_with_it() {
     let bind_binary = message(b'B', b"p\0\0\0\0\0\0\0\x01\0\x01");
     assert_eq!(wire.exchange(&[parse("SELECT 1", &[]), bind_binary, sync()]), "1 2 Z:I");
     check(wire, "", "BEGIN; DECLARE p CURSOR FOR SELECT 7");
-    let said = wire.exchange(&[message(b'E', b"p\0\0\0\0\0"), sync()]);
-    assert!(said.starts_with("D:7 "), "{said}");
+    let replies = wire.exchange(&[message(b'E', b"p\0\0\0\0\0"), sync()]);
+    assert!(replies.starts_with("D:7 "), "{replies}");
 }
 
 #[test]

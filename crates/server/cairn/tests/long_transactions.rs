@@ -9,9 +9,9 @@ use crate::wire::{Wire, message, query};
 
 #[track_caller]
 fn ask(wire: &mut Wire, text: &str) -> Option<String> {
-    let said = wire.query(text);
-    assert!(said.errors.is_empty() && !said.closed, "{text}: {said:?}");
-    said.first
+    let replies = wire.query(text);
+    assert!(replies.errors.is_empty() && !replies.closed, "{text}: {replies:?}");
+    replies.first
 }
 
 /// Time to live of old versions here; a transaction that is open for fifty times that is as one of eight hours with the default.
@@ -54,11 +54,11 @@ fn an_open_transaction_holds_back_garbage_collection() {
     // No session holds the GC threshold any more, so the old versions are collected soon.
     let begun = Instant::now();
     loop {
-        let said = writer.query(&format!("select count(*) from t as of system time {opened}"));
-        if said.state() == "72000" {
+        let replies = writer.query(&format!("select count(*) from t as of system time {opened}"));
+        if replies.state() == "72000" {
             break;
         }
-        assert!(begun.elapsed() < Duration::from_secs(30), "old versions are never collected: {said:?}");
+        assert!(begun.elapsed() < Duration::from_secs(30), "old versions are never collected: {replies:?}");
         std::thread::sleep(Duration::from_millis(100));
     }
     assert_eq!(ask(&mut writer, "select count(*) from t").as_deref(), Some("100"));

@@ -24,8 +24,8 @@ fn listeners_on_all_nodes_hear_the_order_of_the_commits() {
                 wire.query("set default_transaction_isolation = 'read committed'");
                 for _ in 0..ROUNDS {
                     wire.query("begin; notify counted, 'rolled back'; rollback");
-                    let said = wire.query(count);
-                    assert!(said.errors.is_empty(), "{said:?}");
+                    let replies = wire.query(count);
+                    assert!(replies.errors.is_empty(), "{replies:?}");
                 }
             });
         }

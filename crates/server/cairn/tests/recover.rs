@@ -16,9 +16,9 @@ fn run(arguments: &[&str]) -> (Option<i32>, String, String) {
 
 #[track_caller]
 fn says(arguments: &[&str]) -> String {
-    let (code, said, error) = run(arguments);
+    let (code, printed, error) = run(arguments);
     assert_eq!(code, Some(0), "{arguments:?}: {error}");
-    said
+    printed
 }
 
 #[track_caller]
@@ -31,11 +31,11 @@ fn fails(arguments: &[&str], part: &str) {
 fn comes_to_say(arguments: &[&str], part: &str) -> String {
     let begin = Instant::now();
     loop {
-        let (_, said, error) = run(arguments);
-        if said.contains(part) {
-            return said;
+        let (_, printed, error) = run(arguments);
+        if printed.contains(part) {
+            return printed;
         }
-        assert!(begin.elapsed().as_secs() < 60, "{arguments:?} goes on saying {said:?} {error:?}, without {part:?}");
+        assert!(begin.elapsed().as_secs() < 60, "{arguments:?} goes on saying {printed:?} {error:?}, without {part:?}");
         std::thread::sleep(Duration::from_millis(200));
     }
 }

@@ -47,9 +47,9 @@ show application_name;
 copy (select * from t order by a) to stdout;
 select count(*) from t
 ";
-    let (said, wrong) = shell(&node.url, &[], script);
+    let (transcript, wrong) = shell(&node.url, &[], script);
     assert_eq!(
-        said,
+        transcript,
         "SET\nCREATE TABLE\nCOPY 2\n   x\n-------\n after\n(1 row)\n\n application_name\n------------------\n kept\n(1 row)\n
 1\tone\n2\ttwo; three\n count\n-------\n     2\n(1 row)\n"
             .replace("\n\n", "\n")
@@ -58,19 +58,20 @@ select count(*) from t
     assert!(wrong.contains("CONTEXT:  COPY t, line 1, column a: \"x\""), "{wrong}");
     assert!(wrong.contains("relation \"nowhere\" does not exist"), "{wrong}");
 
-    let (said, wrong) = shell(&node.url, &["-c", "begin; copy t from stdin; commit; select count(*) from t"], "3\tx\n");
-    assert!(said.ends_with("     3\n(1 row)\n") && wrong.is_empty(), "{said} {wrong}");
+    let (transcript, wrong) =
+        shell(&node.url, &["-c", "begin; copy t from stdin; commit; select count(*) from t"], "3\tx\n");
+    assert!(transcript.ends_with("     3\n(1 row)\n") && wrong.is_empty(), "{transcript} {wrong}");
     // A duplicate in the last line fails the whole COPY.
     let many: String = (10..50_000).map(|number| format!("{number}\tsome text\n")).collect();
-    let (said, wrong) = shell(&node.url, &["-c", "copy t from stdin"], &(many + "3\tthere already\n"));
-    assert!(said.is_empty() && wrong.contains("duplicate key"), "{said} {wrong}");
+    let (transcript, wrong) = shell(&node.url, &["-c", "copy t from stdin"], &(many + "3\tthere already\n"));
+    assert!(transcript.is_empty() && wrong.contains("duplicate key"), "{transcript} {wrong}");
 
     let file = folder.path().join("t.csv");
     let file = file.to_str().expect("a plain path");
     let there = format!("\\copy (select * from t) to '{file}' with (format csv, header)");
     let back = format!("\\copy t from {file} csv header");
-    let (said, wrong) = shell(&node.url, &["-c", &there, "-c", "delete from t", "-c", &back], "");
-    assert_eq!((said.as_str(), wrong.as_str()), ("COPY 3\nDELETE 3\nCOPY 3\n", ""));
+    let (transcript, wrong) = shell(&node.url, &["-c", &there, "-c", "delete from t", "-c", &back], "");
+    assert_eq!((transcript.as_str(), wrong.as_str()), ("COPY 3\nDELETE 3\nCOPY 3\n", ""));
 
     std::fs::write(file, "\\copy t from pstdin\n\\copy (select b from t where a = 4) to stdout\n")
         .expect("it is written");
@@ -80,8 +81,8 @@ select count(*) from t
 #[test]
 fn notices_are_printed() {
     let (_folder, node) = node();
-    let (said, told) = shell(&node.url, &["-c", "drop table if exists nowhere", "-c", "commit"], "");
-    assert_eq!(said, "DROP TABLE\nCOMMIT\n");
+    let (transcript, told) = shell(&node.url, &["-c", "drop table if exists nowhere", "-c", "commit"], "");
+    assert_eq!(transcript, "DROP TABLE\nCOMMIT\n");
     assert!(told.starts_with("NOTICE:  table \"nowhere\" does not exist, skipping\n"), "{told}");
     assert!(told.contains("WARNING:  there is no transaction in progress"), "{told}");
 }

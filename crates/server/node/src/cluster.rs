@@ -37,7 +37,7 @@ pub struct Cluster {
     host: Arc<dyn Host>,
     env: Env,
     network: InProcessNetwork,
-    seats: Vec<Seat>,
+    slots: Vec<NodeSlot>,
     /// The cluster versions that nodes started from now on support.
     versions: Versions,
     /// The locality of nodes started from now on.
@@ -51,7 +51,7 @@ const SLOW_REPLICATION: Duration = Duration::from_secs(10);
 /// The capacity that a disk in memory reports.
 const DISK_BYTES: u64 = 1 << 40;
 
-struct Seat {
+struct NodeSlot {
     address: String,
     disk: SeatDisk,
     node: Option<Node>,
@@ -87,7 +87,7 @@ impl Cluster {
             host,
             env,
             network,
-            seats: Vec::new(),
+            slots: Vec::new(),
             versions,
             locality: Locality::default(),
             external_dir: None,
@@ -124,37 +124,37 @@ impl Cluster {
     }
 
     pub fn len(&self) -> usize {
-        self.seats.len()
+        self.slots.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.seats.is_empty()
+        self.slots.is_empty()
     }
 
     /// # Panics
     /// If the node is stopped.
     pub fn node(&self, index: usize) -> &Node {
-        self.seats[index].node.as_ref().expect("the node is running")
+        self.slots[index].node.as_ref().expect("the node is running")
     }
 
     /// The running nodes.
     pub fn running(&self) -> impl Iterator<Item = &Node> {
-        self.seats.iter().filter_map(|seat| seat.node.as_ref())
+        self.slots.iter().filter_map(|slot| slot.node.as_ref())
     }
 
     /// The node's address on the in-process network, for [`InProcessNetwork::isolate`].
     pub fn address(&self, index: usize) -> &str {
-        &self.seats[index].address
+        &self.slots[index].address
     }
 
     /// Sets the address at which a node starts the next time.
     pub fn set_address(&mut self, index: usize, address: &str) {
-        self.seats[index].address = address.to_owned();
+        self.slots[index].address = address.to_owned();
     }
 
     /// Gives a stopped node an empty disk in memory, so that it joins as a new node at the same address.
     pub fn wipe(&mut self, index: usize) {
-        self.seats[index].disk = SeatDisk::Memory(MemoryDisk::new(), MemoryHome::default());
+        self.slots[index].disk = SeatDisk::Memory(MemoryDisk::new(), MemoryHome::default());
     }
 
     /// Sets the free space that a node's disk in memory reports.
@@ -162,7 +162,7 @@ impl Cluster {
     /// # Panics
     /// If its data are in a folder.
     pub fn set_free_bytes(&self, index: usize, free_bytes: u64) {
-        let SeatDisk::Memory(disk, _) = &self.seats[index].disk else {
+        let SeatDisk::Memory(disk, _) = &self.slots[index].disk else {
             panic!("the free space of a folder cannot be set")
         };
         disk.set_free_space(FreeSpace { free_bytes, total_bytes: DISK_BYTES });
@@ -170,7 +170,7 @@ impl Cluster {
 
     /// Starts one more node, which joins, and waits until it can serve clients.
     pub async fn grow(&mut self) -> Result<(), NodeError> {
-        let index = self.seats.len();
+        let index = self.slots.len();
         let disk = match &self.options.disk {
             Disk::Memory => {
                 let disk = MemoryDisk::new();
@@ -179,13 +179,13 @@ impl Cluster {
             }
             Disk::Folder(folder) => SeatDisk::Folder(folder.join(format!("node{}", index + 1))),
         };
-        self.seats.push(Seat { address: format!("node{}", index + 1), disk, node: None });
+        self.slots.push(NodeSlot { address: format!("node{}", index + 1), disk, node: None });
         self.restart(index).await
     }
 
     /// Stops a node gracefully.
     pub async fn stop(&mut self, index: usize) {
-        if let Some(node) = self.seats[index].node.take() {
+        if let Some(node) = self.slots[index].node.take() {
             node.stop().await;
         }
     }
@@ -198,29 +198,29 @@ impl Cluster {
 
     /// Starts a stopped node, without waiting for the quorum that it needs in order to serve clients.
     pub async fn launch(&mut self, index: usize) -> Result<&Node, NodeError> {
-        assert!(self.seats[index].node.is_none(), "a running node is stopped first");
-        let seat = &self.seats[index];
-        let (engine, home) = self.open(&seat.disk).await?;
+        assert!(self.slots[index].node.is_none(), "a running node is stopped first");
+        let slot = &self.slots[index];
+        let (engine, home) = self.open(&slot.disk).await?;
         let addresses = Addresses {
-            rpc: seat.address.clone(),
-            sql: format!("{}-sql", seat.address),
-            http: format!("{}-http", seat.address),
+            rpc: slot.address.clone(),
+            sql: format!("{}-sql", slot.address),
+            http: format!("{}-http", slot.address),
         };
         let seeds: Vec<String> =
-            self.seats[..index].iter().filter(|seat| seat.node.is_some()).map(|seat| seat.address.clone()).collect();
+            self.slots[..index].iter().filter(|slot| slot.node.is_some()).map(|slot| slot.address.clone()).collect();
         let formation = if seeds.is_empty() { Formation::Alone } else { Formation::Join(seeds) };
         let (locality, versions, external_dir) = (self.locality.clone(), self.versions, self.external_dir.clone());
         let config = NodeConfig { addresses, locality, formation, versions, external_dir, ..NodeConfig::default() };
         // Each node has its own metrics.
         let env = Env::new(self.host.clone(), self.options.knobs.clone());
-        let transport: Arc<dyn Transport> = self.network.endpoint(&seat.address);
+        let transport: Arc<dyn Transport> = self.network.endpoint(&slot.address);
         let node = Node::start(config, env, engine, home, transport).await?;
-        Ok(self.seats[index].node.insert(node))
+        Ok(self.slots[index].node.insert(node))
     }
 
     /// Waits until every range has as many voters as it should have, and a leader.
     pub async fn until_replicated(&self) {
-        let voters = if self.seats.len() >= 3 { 3 } else { 1 };
+        let voters = if self.slots.len() >= 3 { 3 } else { 1 };
         let mut log_at = self.env.now() + SLOW_REPLICATION;
         while !self.running().any(|node| is_replicated(node, voters)) {
             if self.env.now() >= log_at {
@@ -234,7 +234,7 @@ impl Cluster {
 
     /// Stops every node.
     pub async fn shut_down(mut self) {
-        for index in 0..self.seats.len() {
+        for index in 0..self.slots.len() {
             self.stop(index).await;
         }
     }

@@ -18,7 +18,7 @@ use storage::{Batch, Durability, Engine, Family};
 use tokio::sync::{Notify, watch};
 
 /// The key of the other nodes' addresses, by which a restarted node finds them.
-pub const NEIGHBOURS: &[u8] = b"n/neighbours";
+pub const PEERS_KEY: &[u8] = b"n/neighbours";
 
 /// The key of the cluster version. A build that does not support that version must not touch the store.
 const VERSION: &[u8] = b"n/version";
@@ -125,7 +125,7 @@ impl Contact {
 
 /// The stored addresses of the other nodes.
 pub fn load_peers(engine: &dyn Engine) -> storage::Result<Vec<NodeInfo>> {
-    match engine.get(Family::Local, NEIGHBOURS)? {
+    match engine.get(Family::Local, PEERS_KEY)? {
         Some(record) => {
             codec::decode_record(record).map_err(|error| storage::Error::Corrupt(format!("the list of nodes: {error}")))
         }
@@ -151,7 +151,7 @@ impl Heartbeat {
             tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = self.beat(&mut reported) => {}
+                () = self.heartbeat_once(&mut reported) => {}
             }
             let rest = self.env.sleep(self.env.knobs().node_heartbeat);
             tokio::select! {
@@ -162,13 +162,13 @@ impl Heartbeat {
         }
     }
 
-    async fn beat(&self, reported: &mut Reported) {
+    async fn heartbeat_once(&self, reported: &mut Reported) {
         let (env, leader) = (&self.env, self.placement.leader());
         if let Some(hint) = self.store.leader_view(keyspace::SYSTEM_RANGE).and_then(|view| view.leader) {
             leader.hint(hint);
         }
-        self.tell_locality(&mut reported.locality).await;
-        self.tell_disk(&mut reported.disk).await;
+        self.report_locality(&mut reported.locality).await;
+        self.report_disk(&mut reported.disk).await;
         let life = *self.contact.life.lock();
         // Read before the statuses, so that a change in between is reported again.
         let marks = self.store.marks();
@@ -200,7 +200,7 @@ impl Heartbeat {
         }
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
-                reported.replicas.told(leader.leader(), marks);
+                reported.replicas.record(leader.leader(), marks);
                 reported.replicas.backlog = std::mem::take(&mut *backlog.lock());
                 reported.may_have_died |= nodes.len() > 1 && self.may_have_missed_death();
                 let was_silent =
@@ -278,46 +278,46 @@ impl Heartbeat {
 
     /// Reports the locality before the heartbeat that attracts replicas. It is repeated, because the response has the
     /// other nodes' localities.
-    async fn tell_locality(&self, told: &mut ToldLocality) {
-        if told.beats_left > 0 {
-            told.beats_left -= 1;
+    async fn report_locality(&self, report: &mut LocalityReport) {
+        if report.heartbeats_left > 0 {
+            report.heartbeats_left -= 1;
             return;
         }
         let tell = || ClusterRequest::Locality { node: self.node, locality: self.locality.clone() };
         match self.placement.leader().ask_within(self.env.knobs().node_heartbeat, tell).await {
             Ok(ClusterReply::Localities { nodes }) => {
                 self.contact.set_localities(nodes);
-                *told = ToldLocality { beats_left: TOLD_AGAIN, failures: 0 };
+                *report = LocalityReport { heartbeats_left: FULL_REPORT_HEARTBEATS, failures: 0 };
             }
             // A leader of an older release never accepts this.
             Ok(_) | Err(_) => {
-                told.beats_left = told.failures.min(TOLD_AGAIN);
-                told.failures += 1;
+                report.heartbeats_left = report.failures.min(FULL_REPORT_HEARTBEATS);
+                report.failures += 1;
             }
         }
     }
 
     /// Reports the disk status before the heartbeat, and at once when it changes.
-    async fn tell_disk(&self, told: &mut ToldDisk) {
+    async fn report_disk(&self, report: &mut DiskReport) {
         let free_bytes = self.store.low_disk();
-        if told.beats_left > 0 && told.is_low == free_bytes.is_some() {
-            told.beats_left -= 1;
+        if report.heartbeats_left > 0 && report.is_low == free_bytes.is_some() {
+            report.heartbeats_left -= 1;
             return;
         }
         let tell = || ClusterRequest::Disk { node: self.node, free_bytes };
         match self.placement.leader().ask_within(self.env.knobs().node_heartbeat, tell).await {
             Ok(ClusterReply::LowDisks { nodes }) => {
                 // When a disk runs low, every node must know the state of the others.
-                let beats_left = if nodes.is_empty() { DISK_TOLD_AGAIN } else { 0 };
-                *told = ToldDisk { is_low: free_bytes.is_some(), beats_left, failures: 0 };
+                let heartbeats_left = if nodes.is_empty() { DISK_REPORT_HEARTBEATS } else { 0 };
+                *report = DiskReport { is_low: free_bytes.is_some(), heartbeats_left, failures: 0 };
                 self.store.learn_low_disks(nodes.iter().map(|(node, _)| *node).collect());
                 *self.contact.low_disks.lock() = nodes;
             }
             // A leader of an older release never accepts this.
             Ok(_) | Err(_) => {
-                told.is_low = free_bytes.is_some();
-                told.beats_left = told.failures.min(TOLD_AGAIN);
-                told.failures += 1;
+                report.is_low = free_bytes.is_some();
+                report.heartbeats_left = report.failures.min(FULL_REPORT_HEARTBEATS);
+                report.failures += 1;
             }
         }
     }
@@ -359,13 +359,13 @@ impl Heartbeat {
 
 /// The replica statuses that were reported to the leader.
 #[derive(Default)]
-struct ToldReplicas {
+struct ReportedReplicas {
     to: Option<NodeId>,
     /// In the order of the ranges.
     replicas: Vec<(RangeId, StatusMark)>,
     /// The ranges that did not fit into the last heartbeat, the longest waiting first.
     backlog: Vec<RangeId>,
-    beats: u32,
+    heartbeats: u32,
 }
 
 /// The approximate size of the statuses in one heartbeat. All of a node's statuses may exceed the largest message.
@@ -374,16 +374,16 @@ const PAGE_BYTES: usize = 4 << 20;
 const STATUS_BYTES: usize = 128;
 
 /// The heartbeats between two full reports. The leader may have begun another term.
-const TOLD_AGAIN: u32 = 20;
+const FULL_REPORT_HEARTBEATS: u32 = 20;
 
-impl ToldReplicas {
+impl ReportedReplicas {
     fn news<'m>(&self, marks: &'m [(RangeId, StatusMark)]) -> impl Iterator<Item = RangeId> + use<'m, '_> {
-        let mut told = self.replicas.iter().peekable();
-        let is_news = move |(range, mark): &&(RangeId, StatusMark)| {
-            while told.next_if(|(other, _)| other < range).is_some() {}
-            told.next_if(|(other, _)| other == range).is_none_or(|(_, told)| told != mark)
+        let mut known = self.replicas.iter().peekable();
+        let has_changed = move |(range, mark): &&(RangeId, StatusMark)| {
+            while known.next_if(|(other, _)| other < range).is_some() {}
+            known.next_if(|(other, _)| other == range).is_none_or(|(_, known)| known != mark)
         };
-        marks.iter().filter(is_news).map(|(range, _)| *range)
+        marks.iter().filter(has_changed).map(|(range, _)| *range)
     }
 
     /// Returns the statuses for the next heartbeat, and the ranges that must wait. The backlog precedes `due`, so that busy
@@ -408,11 +408,11 @@ impl ToldReplicas {
     }
 
     fn knows(&self, leader: Option<NodeId>) -> bool {
-        leader.is_some() && self.to == leader && self.beats < TOLD_AGAIN
+        leader.is_some() && self.to == leader && self.heartbeats < FULL_REPORT_HEARTBEATS
     }
 
-    fn told(&mut self, leader: Option<NodeId>, marks: Vec<(RangeId, StatusMark)>) {
-        self.beats = if self.knows(leader) { self.beats + 1 } else { 0 };
+    fn record(&mut self, leader: Option<NodeId>, marks: Vec<(RangeId, StatusMark)>) {
+        self.heartbeats = if self.knows(leader) { self.heartbeats + 1 } else { 0 };
         self.to = leader;
         self.replicas = marks;
     }
@@ -420,28 +420,28 @@ impl ToldReplicas {
 
 /// The heartbeats until this node's address is reported again.
 #[derive(Default)]
-struct ToldLocality {
-    beats_left: u32,
+struct LocalityReport {
+    heartbeats_left: u32,
     failures: u32,
 }
 
 /// The heartbeats between two reports of a healthy disk, whose response has the disk status of the other nodes.
-const DISK_TOLD_AGAIN: u32 = 4;
+const DISK_REPORT_HEARTBEATS: u32 = 4;
 
 /// The last reported disk status, and the heartbeats until the next report.
 #[derive(Default)]
-struct ToldDisk {
+struct DiskReport {
     is_low: bool,
-    beats_left: u32,
+    heartbeats_left: u32,
     failures: u32,
 }
 
 /// The state that is kept between heartbeats.
 #[derive(Default)]
 struct Reported {
-    locality: ToldLocality,
-    disk: ToldDisk,
-    replicas: ToldReplicas,
+    locality: LocalityReport,
+    disk: DiskReport,
+    replicas: ReportedReplicas,
     waits: bool,
     /// True until the sessions have been ended after a death that may not be reported. The lease is not renewed meanwhile.
     may_have_died: bool,
@@ -451,7 +451,7 @@ struct Reported {
 /// Stores the addresses of the peers durably.
 pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> storage::Result<()> {
     let mut batch = Batch::new();
-    batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers.list(), load_version(&*engine)?));
+    batch.put(Family::Local, PEERS_KEY, codec::encode_record(&peers.list(), load_version(&*engine)?));
     env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
 }
 
@@ -480,12 +480,12 @@ mod tests {
     #[test]
     fn a_large_report_is_paged_and_starves_no_range() {
         let all: Vec<RangeId> = (1..=1000).map(RangeId).collect();
-        let (mut told, mut reported) = (ToldReplicas::default(), BTreeSet::new());
+        let (mut replicas, mut reported) = (ReportedReplicas::default(), BTreeSet::new());
         for _heartbeat in 0..4 {
-            let (page, backlog) = told.next_page(all.clone(), |range| Some(status_with_long_bounds(range)));
+            let (page, backlog) = replicas.next_page(all.clone(), |range| Some(status_with_long_bounds(range)));
             assert_eq!((page.len(), backlog.len()), (255, 745));
             reported.extend(page.iter().map(|status| status.descriptor.id));
-            told.backlog = backlog;
+            replicas.backlog = backlog;
         }
         assert_eq!(reported.len(), all.len());
     }

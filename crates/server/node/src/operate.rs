@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::KvError;
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, NodeModeStatus, RangeSummary, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, ManualMove, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
 use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
@@ -41,7 +41,7 @@ impl ClusterSight {
             Operation::MoveLeader { range, node } => self.move_leader(RangeId(range), NodeId(node)).await,
             Operation::MoveReplica { range, from, to } => {
                 let (range, from, to) = (RangeId(range), NodeId(from), NodeId(to));
-                self.ask(ClusterRequest::Move { range, wish: Wish::Replica { from, to } }).await?;
+                self.ask(ClusterRequest::Move { range, manual_move: ManualMove::Replica { from, to } }).await?;
                 Ok(format!("the replica of {range} is moving from {from} to {to}"))
             }
             Operation::DrainNode { node, force } => self.drain(NodeId(node), force).await,
@@ -166,7 +166,7 @@ impl ClusterSight {
     async fn move_leader(&self, range: RangeId, to: NodeId) -> SqlResult<String> {
         let deadline = self.env.now() + LEADER_MOVE;
         loop {
-            self.ask(ClusterRequest::Move { range, wish: Wish::Leader { on: to } }).await?;
+            self.ask(ClusterRequest::Move { range, manual_move: ManualMove::Leader { on: to } }).await?;
             for _look in 0..10 {
                 if self.range(range).await?.leader == Some(to) {
                     return Ok(format!("{range} is led from {to}"));

@@ -38,7 +38,7 @@ use storage::{
 };
 
 use crate::NodeError;
-use crate::heartbeat::{NEIGHBOURS, load_peers, load_version};
+use crate::heartbeat::{PEERS_KEY, load_peers, load_version};
 use file::{Action, Bounds, Hex, Known, Place, Replica, Step};
 pub use file::{Plan, Report};
 pub use plan::plan;
@@ -176,7 +176,7 @@ impl Stopped {
         recovery::mark_lost(&self.engine, &lost_nodes, &mut batch)?;
         let mut peers = load_peers(&*self.engine)?;
         peers.retain(|info| !lost_nodes.contains(&info.node));
-        batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers, load_version(&*self.engine)?));
+        batch.put(Family::Local, PEERS_KEY, codec::encode_record(&peers, load_version(&*self.engine)?));
         batch.put(Family::Local, APPLIED, number);
         // The state that this batch builds on was flushed by `settle`.
         self.engine.write(&batch, Durability::Logged)?;

@@ -33,13 +33,13 @@ use rpc::{
 use tokio::sync::{Notify, watch};
 
 /// The interval between two checks of which peers have responded.
-const LOOK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A live node responds to a greeting within this time, even through a relay.
-const GREETING: Duration = Duration::from_millis(500);
+const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after a failed search for a relay. The node is probably down.
-const REST: Duration = Duration::from_secs(1);
+const SEARCH_BACKOFF: Duration = Duration::from_secs(1);
 /// The most nodes that are tried as relays at once.
-const ASKED_MAX: usize = 5;
+const CANDIDATES_MAX: usize = 5;
 
 /// A node's network, with relaying. Calls to the node itself are cheap.
 pub struct RelayingTransport {
@@ -87,15 +87,15 @@ impl RelayingTransport {
             tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = self.env.sleep(LOOK) => {}
+                () = self.env.sleep(CHECK_INTERVAL) => {}
             }
             let now = self.env.now();
             let mut suspects: Vec<Arc<Peer>> = self.peers.read().values().cloned().collect();
             suspects.retain(|peer| peer.is_suspect(&mut seen, now));
-            let reached = join_all(suspects.iter().map(|peer| self.look_for_a_way(peer))).await;
+            let reached = join_all(suspects.iter().map(|peer| self.find_relay(peer))).await;
             for (peer, _) in suspects.iter().zip(reached).filter(|(_, reached)| !reached) {
                 if let Some(seen) = seen.get_mut(&peer.node) {
-                    seen.rests_until = self.env.now() + REST;
+                    seen.rests_until = self.env.now() + SEARCH_BACKOFF;
                 }
             }
         }
@@ -110,9 +110,9 @@ impl RelayingTransport {
     }
 
     /// Searches for a relay to the peer. Returns false if no node reaches it.
-    async fn look_for_a_way(&self, peer: &Peer) -> bool {
+    async fn find_relay(&self, peer: &Peer) -> bool {
         let before = peer.via();
-        if let Some(Ok(_)) = self.env.timeout(GREETING, self.transport.call(peer.node, greeting())).await {
+        if let Some(Ok(_)) = self.env.timeout(GREETING_TIMEOUT, self.transport.call(peer.node, greeting())).await {
             peer.set_via(None);
             if let Some(via) = before {
                 tracing::info!(node = %peer.node, %via, "the direct link to a node works again");
@@ -148,7 +148,7 @@ impl RelayingTransport {
         let first = self.env.random_below(others.len() as u64) as usize;
         others.rotate_left(first);
         others.sort_by_cached_key(|other| !other.is_live.load(Ordering::Relaxed));
-        others.iter().take(ASKED_MAX).map(|other| other.node).collect()
+        others.iter().take(CANDIDATES_MAX).map(|other| other.node).collect()
     }
 
     /// Also finds the newest message version that the peer speaks.
@@ -162,7 +162,7 @@ impl RelayingTransport {
             }
             false
         };
-        self.env.timeout(GREETING, greet).await == Some(true)
+        self.env.timeout(GREETING_TIMEOUT, greet).await == Some(true)
     }
 
     async fn pass_on(&self, via: NodeId, to: NodeId, request: Request, version: u8) -> Result<Response, NetworkError> {

@@ -9,7 +9,7 @@ use env::{Env, Knobs, Os};
 use keyspace::{Key, NodeId, TableId, Timestamp, table_span};
 use node::{Cluster, ClusterOptions, Disk, Formation, MemoryHome, Node, NodeConfig};
 use placement::version::VERSIONS;
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSummary, Versions, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, ManualMove, NodeMode, RangeSummary, Versions};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use rpc::{Fate, KvResult};
 use sql::session::Startup;
@@ -184,7 +184,7 @@ async fn requests_go_around_a_broken_link() {
         let passed_on = || cluster.node(client).env().metrics().counted("requests_passed_on");
         let before = passed_on();
         let (here, there) = (cluster.address(client).to_owned(), cluster.address(leader).to_owned());
-        cluster.network().set_judge(move |passage| {
+        cluster.network().set_message_filter(move |passage| {
             let is_towards = passage.from == there && passage.to == here;
             let is_back = passage.from == here && passage.to == there;
             if is_towards || is_back && !is_one_way { Fate::Drop } else { Fate::Deliver }
@@ -229,7 +229,7 @@ async fn with_two_leaders() -> Cluster {
     let range_of = |name: &str| user_ranges(&cluster).into_iter().find(|it| it.descriptor.span.contains(&key(name)));
     for (name, on) in [("a", NodeId(1)), ("z", NodeId(2))] {
         let range = range_of(name).unwrap().descriptor.id;
-        ask(&cluster, ClusterRequest::Move { range, wish: Wish::Leader { on } }).await.unwrap();
+        ask(&cluster, ClusterRequest::Move { range, manual_move: ManualMove::Leader { on } }).await.unwrap();
         until("moving a leader", || range_of(name).unwrap().leader == Some(on)).await;
     }
     cluster
@@ -459,9 +459,9 @@ async fn a_node_whose_disk_fills_up_sheds_its_leaders() {
         }
     };
     limited("telling of it", is_told).await;
-    let to_it = Wish::Leader { on: NodeId(2) };
+    let to_it = ManualMove::Leader { on: NodeId(2) };
     let refused =
-        ask(&cluster, ClusterRequest::Move { range: user_ranges(&cluster)[0].descriptor.id, wish: to_it }).await;
+        ask(&cluster, ClusterRequest::Move { range: user_ranges(&cluster)[0].descriptor.id, manual_move: to_it }).await;
     assert_eq!(refused.unwrap_err().to_string(), "the disk of n2 is nearly full");
 
     // Now no node has space, so no leader moves.
@@ -546,10 +546,10 @@ async fn replicas_and_leaders_are_moved_manually() {
     let on: Vec<NodeId> = before.descriptor.replicas.iter().map(|replica| replica.node).collect();
     let to = (1..=4).map(NodeId).find(|node| !on.contains(node)).unwrap();
     let from = before.leader.unwrap();
-    let refused = ask(&cluster, ClusterRequest::Move { range: id, wish: Wish::Leader { on: to } }).await;
+    let refused = ask(&cluster, ClusterRequest::Move { range: id, manual_move: ManualMove::Leader { on: to } }).await;
     assert_eq!(refused.unwrap_err().to_string(), format!("{to} has no replica of {id} that votes"));
 
-    ask(&cluster, ClusterRequest::Move { range: id, wish: Wish::Replica { from, to } }).await.unwrap();
+    ask(&cluster, ClusterRequest::Move { range: id, manual_move: ManualMove::Replica { from, to } }).await.unwrap();
     until("moving the leader's own replica", || {
         let now: Vec<NodeId> = range(&cluster).descriptor.replicas.iter().map(|replica| replica.node).collect();
         now.len() == 3 && now.contains(&to) && !now.contains(&from)
@@ -558,7 +558,8 @@ async fn replicas_and_leaders_are_moved_manually() {
     // Raft may drop a transfer right after a change of voters, so the operator's command repeats its request too.
     limited("moving the leader", async {
         while range(&cluster).leader != Some(to) {
-            let asked = ask(&cluster, ClusterRequest::Move { range: id, wish: Wish::Leader { on: to } }).await;
+            let asked =
+                ask(&cluster, ClusterRequest::Move { range: id, manual_move: ManualMove::Leader { on: to } }).await;
             assert!(matches!(asked, Ok(_) | Err(rpc::KvError::Unavailable { .. })), "{asked:?}");
             tokio::time::sleep(Duration::from_millis(500)).await;
         }

@@ -41,7 +41,7 @@ async fn forwarded(client: &Client) -> u64 {
 }
 
 fn set_fate(cluster: &Cluster, of_response: bool, fate: Fate) {
-    cluster.network().set_judge(move |passage| match passage.request.map(name) {
+    cluster.network().set_message_filter(move |passage| match passage.request.map(name) {
         Some("forward") if passage.is_answer == of_response => fate,
         _ => Fate::Deliver,
     });

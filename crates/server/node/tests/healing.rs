@@ -6,7 +6,7 @@ use std::time::Duration;
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use node::{Cluster, ClusterOptions};
 use rpc::Fate;
-use rpc::cluster::{ClusterRequest, NodeMode, RangeSummary, Wish};
+use rpc::cluster::{ClusterRequest, ManualMove, NodeMode, RangeSummary};
 use rpc::range::ReplicaRole;
 use tokio::time::sleep;
 
@@ -29,13 +29,13 @@ fn votes(range: &RangeSummary, node: NodeId) -> bool {
     range.descriptor.replicas.iter().any(|replica| replica.node == node && replica.role == ReplicaRole::Voter)
 }
 
-async fn carry_out(cluster: &Cluster, range: RangeId, wish: Wish) {
-    let has_moved = |now: &RangeSummary| match wish {
-        Wish::Leader { on } => now.leader == Some(on),
-        Wish::Replica { from, to } => votes(now, to) && !votes(now, from),
+async fn carry_out(cluster: &Cluster, range: RangeId, manual_move: ManualMove) {
+    let has_moved = |now: &RangeSummary| match manual_move {
+        ManualMove::Leader { on } => now.leader == Some(on),
+        ManualMove::Replica { from, to } => votes(now, to) && !votes(now, from),
     };
     eventually("a move", async || {
-        let _may_be_too_early = ask(cluster, ClusterRequest::Move { range, wish }).await;
+        let _may_be_too_early = ask(cluster, ClusterRequest::Move { range, manual_move }).await;
         cluster_state(cluster).ranges.iter().any(|now| now.descriptor.id == range && has_moved(now))
     })
     .await;
@@ -46,8 +46,8 @@ async fn a_returning_node_finds_a_leader_that_joined_meanwhile() {
     let mut cluster = start_in_virtual_time(options(3)).await;
     cluster.stop(2).await;
     limited("growing", cluster.grow()).await.unwrap();
-    carry_out(&cluster, SYSTEM_RANGE, Wish::Replica { from: NodeId(3), to: NodeId(4) }).await;
-    carry_out(&cluster, SYSTEM_RANGE, Wish::Leader { on: NodeId(4) }).await;
+    carry_out(&cluster, SYSTEM_RANGE, ManualMove::Replica { from: NodeId(3), to: NodeId(4) }).await;
+    carry_out(&cluster, SYSTEM_RANGE, ManualMove::Leader { on: NodeId(4) }).await;
     write(&cluster, 0, "a", "1").await;
     limited("returning", cluster.restart(2)).await.unwrap();
     assert_eq!(read(&cluster, 2, "a").await.as_deref(), Some("1"));
@@ -111,7 +111,7 @@ async fn an_oracle_with_a_wrong_wall_clock_keeps_the_time_of_the_majority() {
         cluster.stop(2).await;
         let wrong_ms = cluster.node(0).env().wall_ms().saturating_add_signed(days * DAY_MS.cast_signed());
         launch_with_clock(&mut cluster, 2, wrong_ms).await;
-        carry_out(&cluster, SYSTEM_RANGE, Wish::Leader { on: NodeId(3) }).await;
+        carry_out(&cluster, SYSTEM_RANGE, ManualMove::Leader { on: NodeId(3) }).await;
         sleep(Duration::from_secs(15)).await;
         assert!(oracle_error_ms(&cluster).await < 100, "{days} days");
         assert!(cluster.node(2).placement().clock_offset() > Duration::from_millis(29 * DAY_MS));
@@ -180,11 +180,11 @@ async fn a_drained_node_counts_for_no_quorum() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_responds_but_does_not_replicate_counts_for_no_quorum() {
     let cluster = start_in_virtual_time(options(3)).await;
-    carry_out(&cluster, USER_RANGE, Wish::Leader { on: NodeId(1) }).await;
+    carry_out(&cluster, USER_RANGE, ManualMove::Leader { on: NodeId(1) }).await;
     eventually("having a node to spare", async || cluster.node(1).may_stop().await.is_ok()).await;
-    cluster
-        .network()
-        .set_judge(|passage| if passage.is_raft && passage.to == "node3" { Fate::Drop } else { Fate::Deliver });
+    cluster.network().set_message_filter(|passage| {
+        if passage.is_raft && passage.to == "node3" { Fate::Drop } else { Fate::Deliver }
+    });
     write(&cluster, 0, "a", "1").await;
     sleep(Duration::from_secs(2)).await;
     assert_eq!(cluster.node(1).may_stop().await.unwrap_err(), "stopping n2 would leave r1, r2 without a quorum");
@@ -208,9 +208,9 @@ async fn the_status_names_drained_nodes_and_a_node_that_may_be_cut_off() {
 async fn a_distant_gateway_writes_a_row_that_is_read_constantly() {
     let cluster = start_in_virtual_time(ClusterOptions { knobs: Default::default(), ..options(3) }).await;
     for range in [SYSTEM_RANGE, USER_RANGE] {
-        carry_out(&cluster, range, Wish::Leader { on: NodeId(1) }).await;
+        carry_out(&cluster, range, ManualMove::Leader { on: NodeId(1) }).await;
     }
-    cluster.network().set_judge(|_| Fate::Delay(Duration::from_millis(60)));
+    cluster.network().set_message_filter(|_| Fate::Delay(Duration::from_millis(60)));
     let reading = async {
         while read(&cluster, 0, "a").await.is_none() {
             sleep(Duration::from_millis(10)).await;

@@ -185,7 +185,7 @@ async fn a_session_ends_with_the_advisory_lock_that_it_has_lost() {
 /// The third node's heartbeats fail, and so do the announcements to it. All else works, so it does not learn that it is dead.
 fn silence_third_node(cluster: &Cluster) {
     let address = cluster.address(2).to_owned();
-    cluster.network().set_judge(move |passage| match passage.request.filter(|_| !passage.is_answer) {
+    cluster.network().set_message_filter(move |passage| match passage.request.filter(|_| !passage.is_answer) {
         Some(Request::Cluster(ClusterRequest::Heartbeat(_))) if passage.from == address => Fate::Refuse,
         Some(Request::Cluster(ClusterRequest::Sessions { .. })) if passage.to == address => Fate::Refuse,
         _ => Fate::Deliver,
@@ -226,7 +226,7 @@ async fn a_node_that_may_be_dead_commits_nothing() {
 async fn an_outage_of_the_whole_cluster_ends_no_transaction() {
     let (cluster, holder) = led_by_first_node().await;
     holder.batch_execute("SELECT pg_advisory_lock(1); BEGIN; TABLE t").await.unwrap();
-    cluster.network().set_judge(|_| Fate::Drop);
+    cluster.network().set_message_filter(|_| Fate::Drop);
     sleep(Duration::from_secs(10)).await;
     cluster.network().heal();
     sleep(Duration::from_secs(10)).await;
@@ -241,7 +241,7 @@ async fn before_version_8_a_node_takes_a_lapse_of_its_lease_for_a_death() {
     let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, previous).await.unwrap();
     let (holder, bystander) = (connect(cluster.node(1)).await, connect(cluster.node(1)).await);
     holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
-    cluster.network().set_judge(|_| Fate::Drop);
+    cluster.network().set_message_filter(|_| Fate::Drop);
     sleep(Duration::from_secs(10)).await;
     cluster.network().heal();
     sleep(Duration::from_secs(10)).await;
@@ -257,7 +257,7 @@ async fn before_version_8_a_heartbeat_alone_renews_no_lease() {
     let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, previous).await.unwrap();
     let holder = connect(cluster.node(1)).await;
     holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
-    cluster.network().set_judge(|passage| match passage.request {
+    cluster.network().set_message_filter(|passage| match passage.request {
         Some(Request::Cluster(ClusterRequest::Timestamps { .. })) => Fate::Refuse,
         _ => Fate::Deliver,
     });
@@ -374,7 +374,7 @@ async fn an_advisory_lock_that_ends_during_an_outage_is_released_afterwards() {
     let (cluster, successor) = led_by_first_node().await;
     let holder = connect(cluster.node(1)).await;
     holder.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(1)").await.unwrap();
-    cluster.network().set_judge(|_| Fate::Drop);
+    cluster.network().set_message_filter(|_| Fate::Drop);
     holder.batch_execute("ROLLBACK").await.unwrap();
     cluster.network().heal();
     sleep(Duration::from_secs(10)).await;

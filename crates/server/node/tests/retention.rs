@@ -115,7 +115,7 @@ async fn the_record_of_a_dead_gateway_is_collected_after_its_intents() {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
         let gateway = cluster.address(2).to_owned();
-        cluster.network().set_judge(move |passage| match passage.request {
+        cluster.network().set_message_filter(move |passage| match passage.request {
             Some(Request::Range(request)) if passage.from == gateway && !passage.is_answer => match request.body {
                 RangeBody::Resolve(_) => Fate::Drop,
                 RangeBody::Record(_) if !commits_record => Fate::Drop,

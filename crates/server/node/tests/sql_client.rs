@@ -56,7 +56,7 @@ pub async fn requests<T>(cluster: &Cluster, index: usize, work: impl Future<Outp
     }
     let (sent, sender) = (Arc::new(Mutex::new(Vec::new())), cluster.address(index).to_owned());
     let noted = sent.clone();
-    cluster.network().set_judge(move |passage| {
+    cluster.network().set_message_filter(move |passage| {
         noted.lock().extend(passage.request.filter(|_| passage.from == sender && !passage.is_answer).map(name));
         Fate::Deliver
     });

@@ -23,7 +23,7 @@ async fn slow_cluster(setup: &[&str]) -> (Cluster, Client) {
     for statement in setup {
         client.batch_execute(statement).await.expect(statement);
     }
-    cluster.network().set_judge(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
+    cluster.network().set_message_filter(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
     (cluster, client)
 }
 
@@ -106,7 +106,7 @@ async fn a_release_of_advisory_locks_that_times_out_continues_in_the_background(
     let client = connect(cluster.node(1)).await;
     client.batch_execute("SET statement_timeout = '1s'").await.unwrap();
     client.batch_execute("BEGIN; SELECT pg_advisory_xact_lock(1)").await.unwrap();
-    cluster.network().set_judge(|_| Fate::Drop);
+    cluster.network().set_message_filter(|_| Fate::Drop);
     // The clock is virtual.
     let outcome = tokio::time::timeout(Duration::from_secs(8), run(&client, "ROLLBACK")).await;
     assert_eq!(outcome.as_deref(), Ok("0 rows"));
@@ -160,13 +160,13 @@ async fn a_slot_whose_removal_loses_its_node_is_gone_or_intact() {
         let lost = cluster.address(1).to_owned();
         cluster
             .network()
-            .set_judge(move |it| if it.from == lost || it.to == lost { Fate::Drop } else { Fate::Deliver });
+            .set_message_filter(move |it| if it.from == lost || it.to == lost { Fate::Drop } else { Fate::Deliver });
         let slots = run(&observer, "SELECT count(*), bool_or(temporary OR active) FROM pg_replication_slots").await;
         if slots == "0 NULL" {
             return;
         }
         assert_eq!(slots, "1 f", "step {step}");
-        cluster.network().set_judge(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
+        cluster.network().set_message_filter(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
         removal.await.unwrap();
         sleep(Duration::from_secs(10)).await;
         let _may_exist = run(&observer, create).await;

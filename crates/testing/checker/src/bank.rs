@@ -50,7 +50,7 @@ impl Operation for BankOp {
 }
 
 impl Checked for BankOp {
-    fn judge(calls: &[Call<'_, BankOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, BankOp>], verdict: &mut Verdict) {
         let opened = calls.iter().find_map(|call| match call.op {
             BankOp::Open { accounts, each } => Some((*accounts, *each)),
             _ => None,
@@ -80,20 +80,20 @@ impl Checked for BankOp {
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
     #[test]
     fn money_is_neither_made_nor_lost() {
-        let judge = |read: &str| {
+        let check_calls = |read: &str| {
             let text = format!(
                 "# cairn history 1: bank\n0 0 0 invoke open 3 10\n1 0 1 ok open 3 10\n2 0 2 invoke transfer 0 1 4\n\
                  3 1 3 invoke read\n4 1 4 ok read {read}\n5 0 5 ok transfer 0 1 4\n"
             );
-            judge_text(&text).unwrap().found.into_keys().collect::<Vec<_>>()
+            check_text(&text).unwrap().found.into_keys().collect::<Vec<_>>()
         };
-        assert!(judge("[6 14 10]").is_empty());
-        assert_eq!(judge("[6 10 10]"), ["wrong-total"]);
-        assert_eq!(judge("[6 24]"), ["missing-account"]);
-        assert_eq!(judge("[-1 21 10]"), ["negative-balance"]);
+        assert!(check_calls("[6 14 10]").is_empty());
+        assert_eq!(check_calls("[6 10 10]"), ["wrong-total"]);
+        assert_eq!(check_calls("[6 24]"), ["missing-account"]);
+        assert_eq!(check_calls("[-1 21 10]"), ["negative-balance"]);
     }
 }

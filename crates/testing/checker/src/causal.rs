@@ -57,7 +57,7 @@ struct Group<'a> {
 }
 
 impl Checked for CausalOp {
-    fn judge(calls: &[Call<'_, CausalOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, CausalOp>], verdict: &mut Verdict) {
         let mut groups: Map<u32, Group<'_>> = Map::default();
         for call in calls {
             let CausalOp::Insert { group, id } = call.op else { continue };
@@ -93,20 +93,20 @@ fn check_read(read: &Call<'_, CausalOp>, seen: &[u32], group: &Group<'_>, verdic
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
     #[test]
     fn the_later_is_not_seen_without_the_earlier() {
-        let judge = |seen: &str| {
+        let check_calls = |seen: &str| {
             let text = format!(
                 "# cairn history 1: causal\n0 2 0 invoke read 1\n1 0 0 invoke insert 1 1\n2 0 0 ok insert 1 1\n\
                  3 1 0 invoke insert 1 2\n4 1 0 ok insert 1 2\n5 2 0 ok read 1 {seen}\n"
             );
-            judge_text(&text).unwrap()
+            check_text(&text).unwrap()
         };
         for seen in ["[]", "[1]", "[1 2]"] {
-            assert!(judge(seen).is_valid(), "{seen}");
+            assert!(check_calls(seen).is_valid(), "{seen}");
         }
-        assert_eq!(judge("[2]").found["causal-reverse"], 1);
+        assert_eq!(check_calls("[2]").found["causal-reverse"], 1);
     }
 }

@@ -5,7 +5,7 @@ use crate::{Call, History, Operation, Verdict};
 /// An operation that has a checker.
 pub trait Checked: Operation {
     /// Checks `calls`, which are in the order of their invocations, and adds the anomalies to `verdict`.
-    fn judge(calls: &[Call<'_, Self>], verdict: &mut Verdict);
+    fn check_calls(calls: &[Call<'_, Self>], verdict: &mut Verdict);
 }
 
 impl<O: Checked> History<O> {
@@ -14,7 +14,7 @@ impl<O: Checked> History<O> {
             Err(malformed) => Verdict::unknown(O::WORKLOAD, Some(malformed.to_string())),
             Ok(calls) => {
                 let mut verdict = Verdict::of(O::WORKLOAD, &calls);
-                O::judge(&calls, &mut verdict);
+                O::check_calls(&calls, &mut verdict);
                 verdict
             }
         }

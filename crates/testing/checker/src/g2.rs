@@ -44,7 +44,7 @@ impl Operation for G2Op {
 }
 
 impl Checked for G2Op {
-    fn judge(calls: &[Call<'_, G2Op>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, G2Op>], verdict: &mut Verdict) {
         let mut first: Map<u32, &Call<'_, G2Op>> = Map::default();
         for call in calls.iter().filter(|call| call.is_ok()) {
             match call.op {
@@ -66,21 +66,21 @@ impl Checked for G2Op {
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
-    fn judge(end: &str, read: &str) -> bool {
+    fn check_calls(end: &str, read: &str) -> bool {
         let text = format!(
             "# cairn history 1: g2\n0 0 0 invoke insert 1 1\n1 1 0 invoke insert 1 2\n2 0 0 ok insert 1 1\n\
              3 1 0 {end} insert 1 2\n4 2 0 invoke read 1\n5 2 0 ok read 1 {read}\n"
         );
-        judge_text(&text).unwrap().is_valid()
+        check_text(&text).unwrap().is_valid()
     }
 
     #[test]
     fn one_of_both_at_most() {
-        assert!(judge("fail", "[1]"));
-        assert!(judge("info", "[1]"));
-        assert!(!judge("ok", "[1]"));
-        assert!(!judge("info", "[1 2]"));
+        assert!(check_calls("fail", "[1]"));
+        assert!(check_calls("info", "[1]"));
+        assert!(!check_calls("ok", "[1]"));
+        assert!(!check_calls("info", "[1 2]"));
     }
 }

@@ -39,10 +39,10 @@
 //! All checkers take nearly linear time except [`register`], whose problem is NP-complete. It works key by key, and
 //! reports "unknown" after a limited number of steps.
 
+mod any_workload;
 mod checked;
 mod graph;
 mod history;
-mod judge;
 mod text;
 mod verdict;
 
@@ -59,9 +59,9 @@ pub mod sequential;
 pub mod set;
 pub mod upsert;
 
+pub use any_workload::check_text;
 pub use checked::Checked;
 pub use history::{Call, Event, History, Kind, Malformed, Operation, Outcome, Process};
-pub use judge::judge_text;
 pub use load::Load;
 pub use text::BadText;
 pub use verdict::{Anomaly, Counts, Level, Verdict};

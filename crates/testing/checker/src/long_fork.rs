@@ -49,7 +49,7 @@ impl Operation for ForkOp {
 }
 
 impl Checked for ForkOp {
-    fn judge(calls: &[Call<'_, ForkOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, ForkOp>], verdict: &mut Verdict) {
         let mut groups: Map<u32, Vec<(Vec<u32>, &Call<'_, ForkOp>)>> = Map::default();
         for call in calls.iter().filter(|call| call.is_ok()) {
             if let ForkOp::Read { group, seen: Some(seen) } = call.op {
@@ -79,20 +79,20 @@ impl Checked for ForkOp {
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
     #[test]
     fn all_see_one_order() {
-        let judge = |one: &str, other: &str| {
+        let check_calls = |one: &str, other: &str| {
             let text = format!(
                 "# cairn history 1: longfork\n0 0 0 invoke write 7 1\n1 1 0 invoke write 7 2\n2 2 0 invoke read 7\n\
                  3 2 0 ok read 7 {one}\n4 3 0 invoke read 7\n5 3 0 ok read 7 {other}\n6 0 0 ok write 7 1\n7 1 0 ok write 7 2\n"
             );
-            judge_text(&text).unwrap()
+            check_text(&text).unwrap()
         };
-        assert!(judge("[1]", "[2 1]").is_valid());
-        assert!(judge("[]", "[2]").is_valid());
-        let fork = judge("[1]", "[2]");
+        assert!(check_calls("[1]", "[2 1]").is_valid());
+        assert!(check_calls("[]", "[2]").is_valid());
+        let fork = check_calls("[1]", "[2]");
         assert_eq!(fork.found["long-fork"], 1);
         assert!(fork.to_string().contains("one has 1 without 2, the other 2 without 1"), "{fork}");
     }

@@ -73,7 +73,7 @@ impl Operation for MonotonicOp {
 }
 
 impl Checked for MonotonicOp {
-    fn judge(calls: &[Call<'_, MonotonicOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, MonotonicOp>], verdict: &mut Verdict) {
         check_adds(calls, verdict);
         check_real_time(calls, verdict);
         for call in calls.iter().filter(|call| call.is_ok()) {
@@ -150,30 +150,30 @@ fn check_rows(call: &Call<'_, MonotonicOp>, rows: &[u32], verdict: &mut Verdict)
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
-    fn judge(events: &[&str]) -> Vec<&'static str> {
+    fn check_calls(events: &[&str]) -> Vec<&'static str> {
         let mut text = "# cairn history 1: monotonic\n".to_owned();
         for (number, event) in events.iter().enumerate() {
             let (verb, _) = event.split_once(' ').unwrap();
             let asked = if verb == "read" { verb.to_owned() } else { format!("{verb} -") };
             text += &format!("{} 0 0 invoke {asked}\n{} 0 0 ok {event}\n", 2 * number, 2 * number + 1);
         }
-        judge_text(&text).unwrap().found.into_keys().collect()
+        check_text(&text).unwrap().found.into_keys().collect()
     }
 
     #[test]
     fn numbers_go_up() {
-        assert!(judge(&["add 1@10", "highest 1", "add 2@20", "read [1 2]"]).is_empty());
-        assert!(judge(&["highest 0", "add 1@-", "read [1]"]).is_empty());
+        assert!(check_calls(&["add 1@10", "highest 1", "add 2@20", "read [1 2]"]).is_empty());
+        assert!(check_calls(&["highest 0", "add 1@-", "read [1]"]).is_empty());
     }
 
     #[test]
     fn and_never_down() {
-        assert_eq!(judge(&["add 1@10", "highest 0"]), ["went-back"]);
-        assert_eq!(judge(&["add 1@10", "add 1@11"]), ["fork", "went-back"]);
-        assert_eq!(judge(&["read [1 3]"]), ["gap"]);
-        assert_eq!(judge(&["read [1 2 2]"]), ["fork"]);
-        assert_eq!(judge(&["add 1@10", "add 2@9"]), ["disorder"]);
+        assert_eq!(check_calls(&["add 1@10", "highest 0"]), ["went-back"]);
+        assert_eq!(check_calls(&["add 1@10", "add 1@11"]), ["fork", "went-back"]);
+        assert_eq!(check_calls(&["read [1 3]"]), ["gap"]);
+        assert_eq!(check_calls(&["read [1 2 2]"]), ["fork"]);
+        assert_eq!(check_calls(&["add 1@10", "add 2@9"]), ["disorder"]);
     }
 }

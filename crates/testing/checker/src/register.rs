@@ -74,7 +74,7 @@ impl Operation for RegisterOp {
 }
 
 impl Checked for RegisterOp {
-    fn judge(calls: &[Call<'_, RegisterOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, RegisterOp>], verdict: &mut Verdict) {
         let mut keys: BTreeMap<u32, Vec<&Call<'_, RegisterOp>>> = BTreeMap::new();
         for call in calls {
             // A read without a response constrains nothing.
@@ -266,30 +266,30 @@ fn explain(key: u32, calls: &[&Call<'_, RegisterOp>], longest: &[usize]) -> Stri
 
 #[cfg(test)]
 mod tests {
-    use crate::{Verdict, judge_text};
+    use crate::{Verdict, check_text};
 
-    fn judge(events: &[&str]) -> Verdict {
+    fn check_calls(events: &[&str]) -> Verdict {
         let lines = events.iter().enumerate().map(|(index, event)| {
             let (process, rest) = event.split_once(' ').unwrap();
             format!("{index} {process} 0 {rest}\n")
         });
-        judge_text(&format!("# cairn history 1: register\n{}", lines.collect::<String>())).unwrap()
+        check_text(&format!("# cairn history 1: register\n{}", lines.collect::<String>())).unwrap()
     }
 
     #[test]
     fn concurrent_operations_have_any_order() {
         let write = ["0 invoke write 1 5", "1 invoke read 1"];
         for seen in ["-", "5"] {
-            assert!(judge(&[write[0], write[1], &format!("1 ok read 1 {seen}"), "0 ok write 1 5"]).is_valid());
+            assert!(check_calls(&[write[0], write[1], &format!("1 ok read 1 {seen}"), "0 ok write 1 5"]).is_valid());
         }
         let cas = ["0 invoke write 1 5", "1 invoke cas 1 5 6 -", "1 ok cas 1 5 6 true", "0 ok write 1 5"];
-        assert!(judge(&[&cas[..], &["0 invoke read 1", "0 ok read 1 6"]].concat()).is_valid());
-        assert!(!judge(&[&cas[..], &["0 invoke read 1", "0 ok read 1 5"]].concat()).is_valid());
+        assert!(check_calls(&[&cas[..], &["0 invoke read 1", "0 ok read 1 6"]].concat()).is_valid());
+        assert!(!check_calls(&[&cas[..], &["0 invoke read 1", "0 ok read 1 5"]].concat()).is_valid());
     }
 
     #[test]
     fn a_stale_read_is_seen_and_told() {
-        let verdict = judge(&[
+        let verdict = check_calls(&[
             "0 invoke write 1 5",
             "0 ok write 1 5",
             "0 invoke write 1 6",
@@ -305,27 +305,27 @@ mod tests {
     #[test]
     fn what_nobody_knows_may_happen_late_or_never() {
         let lost = ["0 invoke write 1 5", "0 info write 1 5", "1 invoke read 1", "1 ok read 1 -"];
-        assert!(judge(&lost).is_valid());
+        assert!(check_calls(&lost).is_valid());
         let late = [&lost[..], &["1 invoke read 1", "1 ok read 1 5"]].concat();
-        assert!(judge(&late).is_valid());
+        assert!(check_calls(&late).is_valid());
         let back = [&late[..], &["1 invoke read 1", "1 ok read 1 -"]].concat();
-        assert!(!judge(&back).is_valid());
+        assert!(!check_calls(&back).is_valid());
         let failed = ["0 invoke write 1 5", "0 fail write 1 5", "1 invoke read 1", "1 ok read 1 5"];
-        assert!(!judge(&failed).is_valid());
+        assert!(!check_calls(&failed).is_valid());
     }
 
     #[test]
     fn a_swap_that_failed_says_what_was_not_there() {
         let write = ["0 invoke write 1 5", "0 ok write 1 5", "0 invoke cas 1 5 6 -"];
-        assert!(judge(&[&write[..], &["0 ok cas 1 5 6 true"]].concat()).is_valid());
-        assert!(!judge(&[&write[..], &["0 ok cas 1 5 6 false"]].concat()).is_valid());
+        assert!(check_calls(&[&write[..], &["0 ok cas 1 5 6 true"]].concat()).is_valid());
+        assert!(!check_calls(&[&write[..], &["0 ok cas 1 5 6 false"]].concat()).is_valid());
     }
 
     #[test]
     fn keys_are_judged_one_by_one() {
         let one = ["0 invoke write 1 5", "0 ok write 1 5", "0 invoke write 2 7", "0 ok write 2 7"];
         let reads = ["1 invoke read 1", "1 ok read 1 5", "1 invoke read 2", "1 ok read 2 5"];
-        let verdict = judge(&[&one[..], &reads].concat());
+        let verdict = check_calls(&[&one[..], &reads].concat());
         assert!(verdict.to_string().contains("key 2"), "{verdict}");
         assert_eq!(verdict.found.len(), 1);
     }

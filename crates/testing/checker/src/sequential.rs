@@ -44,7 +44,7 @@ impl Operation for SequentialOp {
 }
 
 impl Checked for SequentialOp {
-    fn judge(calls: &[Call<'_, SequentialOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, SequentialOp>], verdict: &mut Verdict) {
         for call in calls.iter().filter(|call| call.is_ok()) {
             let SequentialOp::Read { key, seen: Some(seen), .. } = call.op else { continue };
             let Some(highest) = seen.iter().max() else { continue };
@@ -59,15 +59,15 @@ impl Checked for SequentialOp {
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
     #[test]
     fn no_later_part_without_the_earlier() {
-        let judge = |seen: &str| {
+        let check_calls = |seen: &str| {
             let text = format!("# cairn history 1: sequential\n0 0 0 invoke read 1 3\n1 0 0 ok read 1 3 {seen}\n");
-            judge_text(&text).unwrap().is_valid()
+            check_text(&text).unwrap().is_valid()
         };
-        assert!(judge("[]") && judge("[0]") && judge("[1 0]") && judge("[2 1 0]"));
-        assert!(!judge("[2]") && !judge("[2 0]") && !judge("[1]"));
+        assert!(check_calls("[]") && check_calls("[0]") && check_calls("[1 0]") && check_calls("[2 1 0]"));
+        assert!(!check_calls("[2]") && !check_calls("[2 0]") && !check_calls("[1]"));
     }
 }

@@ -62,13 +62,13 @@ struct Element<'a> {
     last_seen: u32,
 }
 
-struct Look<'a> {
+struct SetRead<'a> {
     call: &'a Call<'a, SetOp>,
     seen: Set<u32>,
 }
 
 impl Checked for SetOp {
-    fn judge(calls: &[Call<'_, SetOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, SetOp>], verdict: &mut Verdict) {
         let mut sets: BTreeMap<u32, Vec<&Call<'_, SetOp>>> = BTreeMap::new();
         for call in calls {
             let (SetOp::Add { set, .. } | SetOp::Read { set, .. }) = call.op;
@@ -91,21 +91,21 @@ fn judge_set(calls: &[&Call<'_, SetOp>], verdict: &mut Verdict) {
             }
         }
     }
-    let looks = looks(calls, &mut elements, verdict);
+    let set_reads = set_reads(calls, &mut elements, verdict);
     let mut known: Vec<(&u32, &Element<'_>)> =
         elements.iter().filter(|(_, element)| element.known < u32::MAX).collect();
     known.sort_unstable_by_key(|(value, element)| (element.known, **value));
     let mut missed: Set<u32> = Set::default();
-    for look in &looks {
-        for (value, element) in known.iter().take_while(|(_, element)| element.known < look.call.invoked) {
+    for set_read in &set_reads {
+        for (value, element) in known.iter().take_while(|(_, element)| element.known < set_read.call.invoked) {
             // Each element is reported for only one read that misses it.
-            if look.seen.contains(*value) || !missed.insert(**value) {
+            if set_read.seen.contains(*value) || !missed.insert(**value) {
                 continue;
             }
-            let is_seen_later = element.last_seen > look.call.invoked;
+            let is_seen_later = element.last_seen > set_read.call.invoked;
             let name = if is_seen_later { "stale" } else { "lost" };
             verdict.add(name, Level::StrictSerializable, || {
-                let (add, by, call) = (element.add, element.known_by, look.call);
+                let (add, by, call) = (element.add, element.known_by, set_read.call);
                 format!(
                     "{value} was there (event {}), and a later read misses it\n  {add}\n  {by}\n  {call}",
                     element.known
@@ -116,12 +116,12 @@ fn judge_set(calls: &[&Call<'_, SetOp>], verdict: &mut Verdict) {
 }
 
 /// All acknowledged reads, in the order of their invocations. It records what they see in `elements`.
-fn looks<'a>(
+fn set_reads<'a>(
     calls: &[&'a Call<'a, SetOp>],
     elements: &mut Map<u32, Element<'a>>,
     verdict: &mut Verdict,
-) -> Vec<Look<'a>> {
-    let mut looks = Vec::new();
+) -> Vec<SetRead<'a>> {
+    let mut set_reads = Vec::new();
     for call in calls.iter().copied().filter(|call| call.is_ok()) {
         let SetOp::Read { seen: Some(seen), .. } = call.op else { continue };
         let mut distinct: Set<u32> = Set::default();
@@ -143,37 +143,37 @@ fn looks<'a>(
             }
             element.last_seen = element.last_seen.max(call.invoked);
         }
-        looks.push(Look { call, seen: distinct });
+        set_reads.push(SetRead { call, seen: distinct });
     }
-    looks
+    set_reads
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
-    fn judge(events: &[&str]) -> Vec<&'static str> {
+    fn check_calls(events: &[&str]) -> Vec<&'static str> {
         let lines = events.iter().enumerate().map(|(index, event)| {
             let (process, rest) = event.split_once(' ').unwrap();
             format!("{index} {process} 0 {rest}\n")
         });
         let text = format!("# cairn history 1: set\n{}", lines.collect::<String>());
-        judge_text(&text).unwrap().found.into_keys().collect()
+        check_text(&text).unwrap().found.into_keys().collect()
     }
 
     #[test]
     fn a_read_may_or_may_not_see_what_goes_on() {
         let nobody_knows = ["0 invoke add 9 1", "1 invoke read 9", "1 ok read 9 [1]", "0 info add 9 1"];
-        assert!(judge(&nobody_knows).is_empty());
-        assert!(judge(&["0 invoke add 9 1", "1 invoke read 9", "0 ok add 9 1", "1 ok read 9 []"]).is_empty());
+        assert!(check_calls(&nobody_knows).is_empty());
+        assert!(check_calls(&["0 invoke add 9 1", "1 invoke read 9", "0 ok add 9 1", "1 ok read 9 []"]).is_empty());
     }
 
     #[test]
     fn what_was_acknowledged_or_seen_stays() {
         let add = ["0 invoke add 9 1", "0 ok add 9 1"];
-        assert_eq!(judge(&[&add[..], &["1 invoke read 9", "1 ok read 9 []"]].concat()), ["lost"]);
+        assert_eq!(check_calls(&[&add[..], &["1 invoke read 9", "1 ok read 9 []"]].concat()), ["lost"]);
         let later = ["1 invoke read 9", "1 ok read 9 []", "1 invoke read 9", "1 ok read 9 [1]"];
-        assert_eq!(judge(&[&add[..], &later].concat()), ["stale"]);
+        assert_eq!(check_calls(&[&add[..], &later].concat()), ["stale"]);
         let seen_once = [
             "0 invoke add 9 1",
             "0 info add 9 1",
@@ -182,14 +182,17 @@ mod tests {
             "2 invoke read 9",
             "2 ok read 9 []",
         ];
-        assert_eq!(judge(&seen_once), ["lost"]);
+        assert_eq!(check_calls(&seen_once), ["lost"]);
     }
 
     #[test]
     fn nothing_else_is_there() {
         let failed = ["0 invoke add 9 1", "0 fail add 9 1", "1 invoke read 9", "1 ok read 9 [1]"];
-        assert_eq!(judge(&failed), ["failed-but-there"]);
-        assert_eq!(judge(&["1 invoke read 9", "1 ok read 9 [7]"]), ["phantom"]);
-        assert_eq!(judge(&["0 invoke add 9 1", "0 ok add 9 1", "1 invoke read 9", "1 ok read 9 [1 1]"]), ["duplicate"]);
+        assert_eq!(check_calls(&failed), ["failed-but-there"]);
+        assert_eq!(check_calls(&["1 invoke read 9", "1 ok read 9 [7]"]), ["phantom"]);
+        assert_eq!(
+            check_calls(&["0 invoke add 9 1", "0 ok add 9 1", "1 invoke read 9", "1 ok read 9 [1 1]"]),
+            ["duplicate"]
+        );
     }
 }

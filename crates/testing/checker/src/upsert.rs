@@ -77,7 +77,7 @@ struct Key<'a> {
 }
 
 impl Checked for UpsertOp {
-    fn judge(calls: &[Call<'_, UpsertOp>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, UpsertOp>], verdict: &mut Verdict) {
         let mut keys: Map<u32, Key<'_>> = Map::default();
         for call in calls.iter().filter(|call| call.outcome != Outcome::Fail) {
             let UpsertOp::Upsert { key, created, .. } = call.op else { continue };
@@ -128,30 +128,30 @@ fn check_rows(call: &Call<'_, UpsertOp>, key: u32, rows: &[Row], known: Option<&
 
 #[cfg(test)]
 mod tests {
-    use crate::judge_text;
+    use crate::check_text;
 
-    fn judge(second: &str, read: &str) -> Vec<&'static str> {
+    fn check_calls(second: &str, read: &str) -> Vec<&'static str> {
         let text = format!(
             "# cairn history 1: upsert\n0 0 0 invoke upsert 1 10 -\n1 1 0 invoke upsert 1 11 -\n2 0 0 ok upsert 1 10 true\n\
              3 1 0 {second}\n4 2 0 invoke read 1\n5 2 0 ok read 1 {read}\n"
         );
-        judge_text(&text).unwrap().found.into_keys().collect()
+        check_text(&text).unwrap().found.into_keys().collect()
     }
 
     #[test]
     fn one_row_that_counts_everybody() {
-        assert!(judge("ok upsert 1 11 false", "[10:2]").is_empty());
-        assert!(judge("info upsert 1 11 -", "[10:2]").is_empty());
-        assert!(judge("info upsert 1 11 -", "[10:1]").is_empty());
-        assert!(judge("fail upsert 1 11 -", "[10:1]").is_empty());
+        assert!(check_calls("ok upsert 1 11 false", "[10:2]").is_empty());
+        assert!(check_calls("info upsert 1 11 -", "[10:2]").is_empty());
+        assert!(check_calls("info upsert 1 11 -", "[10:1]").is_empty());
+        assert!(check_calls("fail upsert 1 11 -", "[10:1]").is_empty());
     }
 
     #[test]
     fn no_second_and_no_lost_one() {
-        assert_eq!(judge("ok upsert 1 11 true", "[10:2]"), ["created-twice"]);
-        assert_eq!(judge("info upsert 1 11 -", "[10:1 11:1]"), ["several-rows"]);
-        assert_eq!(judge("ok upsert 1 11 false", "[10:1]"), ["lost-upsert"]);
-        assert_eq!(judge("fail upsert 1 11 -", "[10:2]"), ["counted-twice"]);
-        assert_eq!(judge("ok upsert 1 11 false", "[]"), ["lost-upsert"]);
+        assert_eq!(check_calls("ok upsert 1 11 true", "[10:2]"), ["created-twice"]);
+        assert_eq!(check_calls("info upsert 1 11 -", "[10:1 11:1]"), ["several-rows"]);
+        assert_eq!(check_calls("ok upsert 1 11 false", "[10:1]"), ["lost-upsert"]);
+        assert_eq!(check_calls("fail upsert 1 11 -", "[10:2]"), ["counted-twice"]);
+        assert_eq!(check_calls("ok upsert 1 11 false", "[]"), ["lost-upsert"]);
     }
 }

@@ -11,7 +11,7 @@ use tokio_postgres::{AsyncMessage, Client, Config, NoTls, SimpleQueryMessage};
 use crate::history::{Failure, Response, Row};
 
 /// A request that takes longer, with no session left to wait for, hangs. Generated statements need milliseconds.
-pub const HANG: Duration = Duration::from_secs(120);
+pub const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A failure of the fuzzer's own commands, which ends the run.
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +34,7 @@ pub struct Connection {
 
 impl Connection {
     pub async fn open(config: &Config) -> Result<Connection, Error> {
-        let opened = timeout(HANG, config.connect(NoTls)).await.map_err(|why| Error::new("connect", why))?;
+        let opened = timeout(HANG_TIMEOUT, config.connect(NoTls)).await.map_err(|why| Error::new("connect", why))?;
         let (client, mut socket) = opened.map_err(|why| Error::new("connect", failure(&why)))?;
         let (sender, notices) = mpsc::unbounded_channel();
         tokio::spawn(async move {
@@ -66,7 +66,7 @@ impl Connection {
 
     /// Runs a request that has no session to wait for.
     pub async fn send_alone(&self, sql: &str) -> Response {
-        timeout(HANG, self.send(sql)).await.unwrap_or_else(|_| Response::failed(Failure::Hang))
+        timeout(HANG_TIMEOUT, self.send(sql)).await.unwrap_or_else(|_| Response::failed(Failure::Hang))
     }
 
     /// Runs a command that must succeed, and returns the values of its rows.
@@ -80,7 +80,7 @@ impl Connection {
 
     pub async fn cancel(&self) {
         // The round has failed already, whether or not the server can still be reached.
-        let _ = timeout(HANG, self.client.cancel_token().cancel_query(NoTls)).await;
+        let _ = timeout(HANG_TIMEOUT, self.client.cancel_token().cancel_query(NoTls)).await;
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::connection::{Connection, Error, HANG};
+use crate::connection::{Connection, Error, HANG_TIMEOUT};
 use crate::history::{History, Response, number};
 use crate::script::{CONTROL, Effect, Request, Statement, Step};
 
@@ -141,7 +141,7 @@ impl Scheduler {
         while !self.is_broken && !self.responses.is_empty() {
             if let Some(session) = self.sessions.iter().position(|session| session.gate.is_some()) {
                 self.release_gate(session).await;
-            } else if !self.receive(HANG).await {
+            } else if !self.receive(HANG_TIMEOUT).await {
                 self.is_broken = true;
             }
             self.advance().await;

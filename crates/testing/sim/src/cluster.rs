@@ -37,7 +37,7 @@ struct Inner {
     network: SimNetwork,
     knobs: Knobs,
     gateways: Gateways,
-    seats: Vec<Seat>,
+    slots: Vec<NodeSlot>,
     /// The metrics of every process that has run.
     metrics: Mutex<Vec<Metrics>>,
     /// The nodes whose disks were lost.
@@ -48,7 +48,7 @@ struct Inner {
     external_dir: external::ExternalDir,
 }
 
-struct Seat {
+struct NodeSlot {
     /// The name of the machine.
     address: String,
     /// The port on which the next process listens.
@@ -73,7 +73,7 @@ struct Process {
 impl SimCluster {
     /// No process runs yet. `clocks` has one entry for each node.
     pub fn new(world: &World, knobs: Knobs, clocks: &[ClockFaults]) -> SimCluster {
-        let seat = |(number, clocks): (usize, &ClockFaults)| Seat {
+        let slot = |(number, clocks): (usize, &ClockFaults)| NodeSlot {
             address: format!("node{}", number + 1),
             port: AtomicU16::new(FIRST_PORT),
             step_time: Mutex::default(),
@@ -88,7 +88,7 @@ impl SimCluster {
             network: SimNetwork::new(world),
             knobs: Knobs { checks_invariants: true, ..knobs },
             gateways: Gateways::default(),
-            seats: clocks.iter().enumerate().map(seat).collect(),
+            slots: clocks.iter().enumerate().map(slot).collect(),
             metrics: Mutex::default(),
             lost: Mutex::default(),
             has_regions: AtomicBool::new(false),
@@ -109,11 +109,11 @@ impl SimCluster {
     }
 
     pub fn len(&self) -> usize {
-        self.inner.seats.len()
+        self.inner.slots.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.inner.seats.is_empty()
+        self.inner.slots.is_empty()
     }
 
     pub fn network(&self) -> &SimNetwork {
@@ -125,23 +125,23 @@ impl SimCluster {
     }
 
     pub fn address(&self, node: usize) -> &str {
-        &self.inner.seats[node].address
+        &self.inner.slots[node].address
     }
 
     /// Starts a node's process. It accepts clients some time later.
     pub fn start(&self, node: usize) {
-        let seat = &self.inner.seats[node];
-        let host = SimHost::start(&self.inner.world, &seat.address, seat.clocks);
-        host.set_step_time(*seat.step_time.lock());
+        let slot = &self.inner.slots[node];
+        let host = SimHost::start(&self.inner.world, &slot.address, slot.clocks);
+        host.set_step_time(*slot.step_time.lock());
         let running = Arc::new(Mutex::new(None));
-        seat.is_vacant.store(false, Ordering::Relaxed);
-        let engine = Arc::new(MemoryEngine::open(&seat.disk));
+        slot.is_vacant.store(false, Ordering::Relaxed);
+        let engine = Arc::new(MemoryEngine::open(&slot.disk));
         let process = Process { host: host.clone(), engine: engine.clone(), node: running.clone() };
-        let before = seat.process.lock().replace(process);
+        let before = slot.process.lock().replace(process);
         assert!(before.is_none_or(|process| !process.host.is_running()), "a seat has one process at a time");
         let env = host.env(self.inner.knobs.clone());
         self.inner.metrics.lock().push(env.metrics().clone());
-        let (config, home) = (self.config(node), Arc::new(seat.home.lock().clone()));
+        let (config, home) = (self.config(node), Arc::new(slot.home.lock().clone()));
         let transport = self.inner.network.endpoint(&config.addresses.rpc, &host);
         let (cluster, life) = (self.clone(), host.clone());
         let work = async move {
@@ -174,8 +174,8 @@ impl SimCluster {
     }
 
     fn config(&self, node: usize) -> NodeConfig {
-        let address = |number: usize, part: &str| format!("{}{part}", self.inner.seats[number].address);
-        let port = self.inner.seats[node].port.load(Ordering::Relaxed);
+        let address = |number: usize, part: &str| format!("{}{part}", self.inner.slots[number].address);
+        let port = self.inner.slots[node].port.load(Ordering::Relaxed);
         let rpc = address(node, &format!(":{port}"));
         let addresses = Addresses { rpc, sql: address(node, "-sql"), http: address(node, "-http") };
         // A member that has not moved keeps its first list of peers, however stale. Other nodes get names that stay valid.
@@ -202,16 +202,16 @@ impl SimCluster {
 
     /// Kills the process and cuts the power. The disk keeps only what the engine's contract guarantees.
     pub fn crash(&self, node: usize) {
-        let seat = &self.inner.seats[node];
+        let slot = &self.inner.slots[node];
         self.inner.gateways.set(node, None);
-        if let Some(process) = seat.process.lock().take() {
+        if let Some(process) = slot.process.lock().take() {
             process.host.crash();
             if let Some(node) = process.node.lock().take() {
                 node.break_cycles();
             }
         }
         let mut random = self.inner.random.lock();
-        seat.disk.crash(&mut |bound| random.below(bound));
+        slot.disk.crash(&mut |bound| random.below(bound));
     }
 
     /// Crashes the process and erases its disk.
@@ -219,26 +219,26 @@ impl SimCluster {
         self.crash(node);
         self.inner.world.milestone(format!("the disk of {} is gone", self.address(node)));
         self.inner.lost.lock().extend(self.id(node));
-        let seat = &self.inner.seats[node];
-        seat.disk.wipe();
-        *seat.home.lock() = MemoryHome::default();
+        let slot = &self.inner.slots[node];
+        slot.disk.wipe();
+        *slot.home.lock() = MemoryHome::default();
     }
 
     /// Removes a machine permanently, with its disk.
     pub fn scrap(&self, node: usize) {
         self.wipe(node);
-        self.inner.seats[node].is_vacant.store(true, Ordering::Relaxed);
+        self.inner.slots[node].is_vacant.store(true, Ordering::Relaxed);
     }
 
     /// The next process listens at a new address, and the old one refuses connections.
     pub fn change_address(&self, node: usize) {
-        let port = self.inner.seats[node].port.fetch_add(1, Ordering::Relaxed) + 1;
+        let port = self.inner.slots[node].port.fetch_add(1, Ordering::Relaxed) + 1;
         self.inner.world.milestone(format!("{} moves to port {port}", self.address(node)));
     }
 
     /// Sets the time that each poll of a task takes, from the next process on.
     pub fn set_step_time(&self, node: usize, step: Duration) {
-        *self.inner.seats[node].step_time.lock() = step;
+        *self.inner.slots[node].step_time.lock() = step;
     }
 
     /// See [`SimHost::set_long_steps`].
@@ -255,7 +255,7 @@ impl SimCluster {
 
     /// The node that a seat's disk belongs to.
     pub fn id(&self, node: usize) -> Option<NodeId> {
-        Some(NodeId(self.inner.seats[node].home.lock().identity()?.member?.node))
+        Some(NodeId(self.inner.slots[node].home.lock().identity()?.member?.node))
     }
 
     /// The seats on which no process has been started yet.
@@ -264,7 +264,7 @@ impl SimCluster {
     }
 
     fn is_vacant(&self, node: usize) -> bool {
-        self.inner.seats[node].is_vacant.load(Ordering::Relaxed)
+        self.inner.slots[node].is_vacant.load(Ordering::Relaxed)
     }
 
     /// Ends the run.
@@ -274,7 +274,7 @@ impl SimCluster {
 
     /// True if the node has a process that has not exited.
     pub fn is_running(&self, node: usize) -> bool {
-        self.inner.seats[node].process.lock().as_ref().is_some_and(|process| process.host.is_running())
+        self.inner.slots[node].process.lock().as_ref().is_some_and(|process| process.host.is_running())
     }
 
     /// Starts the node if a fault has stopped it or it has exited.
@@ -316,7 +316,7 @@ impl SimCluster {
     }
 
     pub fn set_disk_faults(&self, node: usize, faults: DiskFaults) {
-        self.inner.seats[node].disk.set_faults(faults);
+        self.inner.slots[node].disk.set_faults(faults);
     }
 
     pub fn set_free_bytes(&self, node: usize, free_bytes: u64) {
@@ -325,13 +325,13 @@ impl SimCluster {
 
     /// Changes a running node's store directly, bypassing its log.
     pub fn write_behind_its_back(&self, node: usize, batch: &Batch) {
-        if let Some(process) = &*self.inner.seats[node].process.lock() {
+        if let Some(process) = &*self.inner.slots[node].process.lock() {
             let _its_disk_has_failed = process.engine.write(batch, Durability::Logged);
         }
     }
 
     pub fn disk(&self, node: usize) -> &MemoryDisk {
-        &self.inner.seats[node].disk
+        &self.inner.slots[node].disk
     }
 
     /// The monotonic clock of a running process.
@@ -340,12 +340,12 @@ impl SimCluster {
     }
 
     fn host(&self, node: usize) -> Option<Arc<SimHost>> {
-        self.inner.seats[node].process.lock().as_ref().map(|process| process.host.clone())
+        self.inner.slots[node].process.lock().as_ref().map(|process| process.host.clone())
     }
 
     /// The node that runs on a seat, for inspection.
     pub fn node(&self, node: usize) -> Option<Node> {
-        let process = self.inner.seats[node].process.lock();
+        let process = self.inner.slots[node].process.lock();
         let process = process.as_ref().filter(|process| process.host.is_running())?;
         process.node.lock().clone()
     }
@@ -449,7 +449,7 @@ impl SimCluster {
             while !stop.is_over() {
                 cluster.inner.world.sleep(Duration::from_secs(1)).await;
                 for node in 0..cluster.len() {
-                    let ended = cluster.inner.seats[node]
+                    let ended = cluster.inner.slots[node]
                         .process
                         .lock()
                         .as_ref()

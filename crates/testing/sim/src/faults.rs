@@ -11,7 +11,7 @@ use std::time::Duration;
 use env::sync::Mutex;
 use keyspace::{Key, NodeId};
 use node::Node;
-use rpc::cluster::{ClusterRequest, ReplicaStatus, Wish};
+use rpc::cluster::{ClusterRequest, ManualMove, ReplicaStatus};
 use rpc::range::{AdminRequest, RangeBody, RangeRequest};
 use storage::memory::Faults as DiskFaults;
 use tokio::sync::{oneshot, watch};
@@ -30,9 +30,9 @@ impl Fault {
     }
 
     /// How long clients work without pauses after the fault begins.
-    fn rush(self) -> Duration {
+    fn burst_time(self) -> Duration {
         // This fault takes effect late, and only clients that are active then can see it.
-        if self == Fault::DeafLeader { 8 * RUSH } else { RUSH }
+        if self == Fault::DeafLeader { 8 * BURST_TIME } else { BURST_TIME }
     }
 }
 
@@ -52,7 +52,7 @@ pub struct Saboteur {
 }
 
 /// How long clients work without pauses from just before a fault, and again from its end.
-const RUSH: Duration = Duration::from_millis(400);
+const BURST_TIME: Duration = Duration::from_millis(400);
 
 /// The position of a fault in its run, from 1.
 pub type FaultNumber = u64;
@@ -104,10 +104,10 @@ impl Saboteur {
                 spawn(async move {
                     let breaking = async {
                         // Clients are active during the fault and after it.
-                        rhythm.rush(fault.rush());
+                        rhythm.start_burst(fault.burst_time());
                         one.last(&mut dice, 0, 300).await;
                         one.carry_out(number, fault, &mut dice).await;
-                        rhythm.rush(RUSH);
+                        rhythm.start_burst(BURST_TIME);
                     };
                     // A fault that continued after healing would look like a failure of the cluster.
                     tokio::select! {
@@ -386,7 +386,7 @@ impl Saboteur {
         let (Some(from), Some(to)) = (random.pick(&holders).copied(), random.pick(&free).copied()) else { return };
         let leader = running.placement().leader().clone();
         let ask = async move {
-            leader.ask(|| ClusterRequest::Move { range, wish: Wish::Replica { from, to } }).await.is_ok()
+            leader.ask(|| ClusterRequest::Move { range, manual_move: ManualMove::Replica { from, to } }).await.is_ok()
         };
         let _refused = self.cluster.run_on(node, ask).await;
     }

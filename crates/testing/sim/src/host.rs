@@ -20,7 +20,7 @@ use tokio::task::AbortHandle;
 
 use crate::processor::Processor;
 use crate::world::{sleep, spawn};
-use crate::{Happening, Random, World};
+use crate::{Random, TraceEvent, World};
 
 /// Unix time at the start of each run, in milliseconds.
 pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
@@ -91,7 +91,7 @@ enum Life {
 
 impl SimHost {
     pub fn start(world: &World, name: &str, clocks: ClockFaults) -> Arc<SimHost> {
-        world.record(Happening::Started { host: name.into() });
+        world.record(TraceEvent::Started { host: name.into() });
         let mut state = State {
             random: world.split_random(),
             clocks,
@@ -173,7 +173,7 @@ impl SimHost {
             state.ambush = None;
             std::mem::take(&mut state.tasks)
         };
-        self.world.record(Happening::Crashed { host: self.name.clone() });
+        self.world.record(TraceEvent::Crashed { host: self.name.clone() });
         for task in tasks {
             task.abort();
         }
@@ -185,7 +185,7 @@ impl SimHost {
         if state.life == Life::Running {
             state.life = Life::Paused;
             drop(state);
-            self.world.record(Happening::Paused { host: self.name.clone() });
+            self.world.record(TraceEvent::Paused { host: self.name.clone() });
         }
     }
 
@@ -196,7 +196,7 @@ impl SimHost {
             state.life = Life::Running;
             let parked = std::mem::take(&mut state.parked);
             drop(state);
-            self.world.record(Happening::Resumed { host: self.name.clone() });
+            self.world.record(TraceEvent::Resumed { host: self.name.clone() });
             parked.into_iter().for_each(Waker::wake);
         }
     }

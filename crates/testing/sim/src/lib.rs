@@ -52,5 +52,5 @@ pub use random::Random;
 pub use report::{Counts, SimReport};
 pub use run::{SimOptions, simulate, simulate_twice};
 pub use shrink::{Shrunk, shrink};
-pub use trace::{Event, Happening, TraceHash};
+pub use trace::{Event, TraceEvent, TraceHash};
 pub use world::{SEEDS_REPLAY, Violation, World};

@@ -2,7 +2,7 @@
 //!
 //! Every message is encoded when it is sent and decoded when it arrives. Each has its own latency, so messages are
 //! reordered. One may be lost, arrive twice, or arrive again much later. Calls to a process that crashes fail at once,
-//! as on a closed connection. Lost calls fail after [`SILENCE`], unless the caller times out earlier.
+//! as on a closed connection. Lost calls fail after [`SILENCE_TIMEOUT`], unless the caller times out earlier.
 //!
 //! A partition is a set of directed links that deliver nothing. A process may also lose only its incoming or outgoing
 //! raft messages, because those use separate connections.
@@ -27,10 +27,10 @@ use tokio::sync::{Notify, oneshot};
 use crate::invariant::OneVote;
 use crate::trace::{MessageKind, content_hash};
 use crate::world::{sleep, spawn};
-use crate::{Happening, Random, SimHost, World};
+use crate::{Random, SimHost, TraceEvent, World};
 
 /// How long a connection may be silent before it fails.
-const SILENCE: Duration = Duration::from_secs(5);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The count of recent messages that are kept for replay.
 const REMEMBERED: usize = 64;
@@ -85,7 +85,7 @@ struct State {
     /// For each process, the time until which its incoming raft messages are lost. `mute` is for its outgoing ones.
     deaf: BTreeMap<String, Duration>,
     mute: BTreeMap<String, Duration>,
-    remembered: VecDeque<Parcel>,
+    remembered: VecDeque<Packet>,
     /// The scheduled deliveries, by arrival time and then in the order of sending.
     under_way: BTreeMap<(Duration, u64), Delivery>,
     sent: u64,
@@ -108,7 +108,7 @@ impl Address {
 
 /// A scheduled event.
 enum Delivery {
-    Parcel(Parcel, Option<AnswerTo>),
+    Packet(Packet, Option<AnswerTo>),
     Answer {
         label: Label,
         bytes: Bytes,
@@ -120,7 +120,7 @@ enum Delivery {
 
 /// An encoded message in transit.
 #[derive(Clone)]
-struct Parcel {
+struct Packet {
     label: Label,
     port: Option<u16>,
     from_node: NodeId,
@@ -282,12 +282,12 @@ impl Wires {
     }
 
     /// True if the message's link is cut now, or drops raft messages and this is one.
-    fn swallows(&self, parcel: &Parcel) -> bool {
+    fn swallows(&self, packet: &Packet) -> bool {
         let state = self.state.lock();
         let now = self.world.elapsed();
         let hangs = |ends: &BTreeMap<String, Duration>, at: &str| ends.get(at).is_some_and(|until| now < *until);
-        let Label { from, to, .. } = &parcel.label;
-        let is_raft = matches!(parcel.content, Content::Raft(_)) && from != to;
+        let Label { from, to, .. } = &packet.label;
+        let is_raft = matches!(packet.content, Content::Raft(_)) && from != to;
         state.is_cut(from, to) || is_raft && (hangs(&state.deaf, to) || hangs(&state.mute, from))
     }
 
@@ -297,25 +297,25 @@ impl Wires {
     }
 
     /// Sends all copies of a message, and may replay an old one.
-    fn send(self: &Arc<Wires>, parcel: Parcel, answer: Option<AnswerTo>) {
-        let fates = self.fates(&parcel.label.from, &parcel.label.to);
-        parcel.label.sent(&self.world);
+    fn send(self: &Arc<Wires>, packet: Packet, answer: Option<AnswerTo>) {
+        let fates = self.fates(&packet.label.from, &packet.label.to);
+        packet.label.sent(&self.world);
         if fates[0].is_none() {
-            parcel.label.lost(&self.world);
+            packet.label.lost(&self.world);
             return self.fall_silent(answer);
         }
         for delay in fates.into_iter().flatten() {
-            self.later(delay, Delivery::Parcel(parcel.clone(), answer.clone()));
+            self.later(delay, Delivery::Packet(packet.clone(), answer.clone()));
         }
-        if let Some(delay) = self.late_copy(&parcel) {
-            self.later(delay, Delivery::Parcel(parcel.clone(), None));
+        if let Some(delay) = self.late_copy(&packet) {
+            self.later(delay, Delivery::Packet(packet.clone(), None));
         }
-        self.replay(parcel);
+        self.replay(packet);
     }
 
     /// In some seeds a few requests are delivered again, long after their response.
-    fn late_copy(&self, parcel: &Parcel) -> Option<Duration> {
-        if !matches!(parcel.content, Content::Request(..)) || !self.world.is_switched_on("late_copies") {
+    fn late_copy(&self, packet: &Packet) -> Option<Duration> {
+        if !matches!(packet.content, Content::Request(..)) || !self.world.is_switched_on("late_copies") {
             return None;
         }
         let random = &mut self.state.lock().random;
@@ -325,7 +325,7 @@ impl Wires {
         random.chance(0.15).then(|| Duration::from_millis(random.below(longest)))
     }
 
-    fn replay(self: &Arc<Wires>, parcel: Parcel) {
+    fn replay(self: &Arc<Wires>, packet: Packet) {
         let old = {
             let mut state = self.state.lock();
             let probability = state.faults.replay;
@@ -335,7 +335,7 @@ impl Wires {
             if state.remembered.len() == REMEMBERED {
                 state.remembered.pop_front();
             }
-            state.remembered.push_back(parcel);
+            state.remembered.push_back(packet);
             if !state.random.chance(probability) {
                 return;
             }
@@ -343,7 +343,7 @@ impl Wires {
             let delay = state.delay();
             (state.remembered[position].clone(), delay)
         };
-        self.later(old.1, Delivery::Parcel(old.0, None));
+        self.later(old.1, Delivery::Packet(old.0, None));
     }
 
     fn later(&self, delay: Duration, delivery: Delivery) {
@@ -362,13 +362,13 @@ impl Wires {
 
     fn fall_silent(&self, answer: Option<AnswerTo>) {
         if let Some(answer) = answer {
-            self.later(SILENCE, Delivery::Silence(answer));
+            self.later(SILENCE_TIMEOUT, Delivery::Silence(answer));
         }
     }
 
     fn arrive(self: &Arc<Wires>, delivery: Delivery) {
         match delivery {
-            Delivery::Parcel(parcel, answer) => deliver(self, parcel, answer),
+            Delivery::Packet(packet, answer) => deliver(self, packet, answer),
             Delivery::Answer { label, answer, .. } if self.is_cut(&label.from, &label.to) => {
                 label.lost(&self.world);
                 self.fall_silent(Some(answer));
@@ -442,17 +442,17 @@ struct Label {
 impl Label {
     fn sent(&self, world: &World) {
         let Label { kind, what, from, to, content } = self.clone();
-        world.record(Happening::Sent { kind, what, from, to, content });
+        world.record(TraceEvent::Sent { kind, what, from, to, content });
     }
 
     fn arrived(&self, world: &World) {
         let Label { kind, what, from, to, content } = self.clone();
-        world.record(Happening::Arrived { kind, what, from, to, content });
+        world.record(TraceEvent::Arrived { kind, what, from, to, content });
     }
 
     fn lost(&self, world: &World) {
         let Label { kind, what, from, to, .. } = self.clone();
-        world.record(Happening::Lost { kind, what, from, to });
+        world.record(TraceEvent::Lost { kind, what, from, to });
     }
 }
 
@@ -496,39 +496,39 @@ fn reply(answer: &AnswerTo, outcome: Result<Response, Lost>) {
     }
 }
 
-fn deliver(wires: &Arc<Wires>, parcel: Parcel, answer: Option<AnswerTo>) {
-    if wires.swallows(&parcel) {
-        parcel.label.lost(&wires.world);
+fn deliver(wires: &Arc<Wires>, packet: Packet, answer: Option<AnswerTo>) {
+    if wires.swallows(&packet) {
+        packet.label.lost(&wires.world);
         return wires.fall_silent(answer);
     }
-    let Some((endpoint, service)) = receiver(wires, &parcel) else {
-        parcel.label.lost(&wires.world);
+    let Some((endpoint, service)) = receiver(wires, &packet) else {
+        packet.label.lost(&wires.world);
         if let Some(answer) = answer {
             reply(&answer, Err(Lost::Refused));
         }
         return;
     };
-    parcel.label.arrived(&wires.world);
-    match parcel.content {
+    packet.label.arrived(&wires.world);
+    match packet.content {
         Content::Raft(messages) => {
             let decode = |bytes: &Bytes| codec::decode_raft(bytes.clone()).expect("what was encoded can be decoded");
             let envelopes: Vec<RaftEnvelope> = messages.iter().map(decode).collect();
-            endpoint.host.handle("raft messages", move || service.raft(parcel.from_node, envelopes));
+            endpoint.host.handle("raft messages", move || service.raft(packet.from_node, envelopes));
         }
         Content::Request(bytes) => {
             let request = codec::decode_request(bytes).expect("what was encoded can be decoded");
-            let back = Back { what: parcel.label.what, from: parcel.label.to, to: parcel.label.from };
-            let work = answer_request(wires.clone(), service, parcel.from_node, request, back, answer);
+            let back = ReturnRoute { what: packet.label.what, from: packet.label.to, to: packet.label.from };
+            let work = answer_request(wires.clone(), service, packet.from_node, request, back, answer);
             endpoint.host.spawn("request", Box::pin(work));
         }
     }
 }
 
 /// The receiver of the message, if it is the intended node.
-fn receiver(wires: &Wires, parcel: &Parcel) -> Option<(Arc<SimEndpoint>, Arc<dyn Service>)> {
-    let endpoint = wires.at(&parcel.label.to).filter(|it| parcel.port.is_none() || parcel.port == it.address.port)?;
-    let is_meant = match parcel.expected {
-        Some(node) => endpoint.node() == node && endpoint.cluster.load(Ordering::Acquire) == parcel.cluster,
+fn receiver(wires: &Wires, packet: &Packet) -> Option<(Arc<SimEndpoint>, Arc<dyn Service>)> {
+    let endpoint = wires.at(&packet.label.to).filter(|it| packet.port.is_none() || packet.port == it.address.port)?;
+    let is_meant = match packet.expected {
+        Some(node) => endpoint.node() == node && endpoint.cluster.load(Ordering::Acquire) == packet.cluster,
         None => true,
     };
     let service = endpoint.service.lock().clone().filter(|_| is_meant)?;
@@ -536,15 +536,15 @@ fn receiver(wires: &Wires, parcel: &Parcel) -> Option<(Arc<SimEndpoint>, Arc<dyn
 }
 
 /// The kind and the route of a response.
-struct Back {
+struct ReturnRoute {
     what: &'static str,
     from: Arc<str>,
     to: Arc<str>,
 }
 
-impl Back {
+impl ReturnRoute {
     fn label(self, bytes: &Bytes) -> Label {
-        let Back { what, from, to } = self;
+        let ReturnRoute { what, from, to } = self;
         Label { kind: MessageKind::Answer, what, from, to, content: content_hash(bytes) }
     }
 }
@@ -555,7 +555,7 @@ async fn answer_request(
     service: Arc<dyn Service>,
     from_node: NodeId,
     request: Request,
-    back: Back,
+    back: ReturnRoute,
     answer: Option<AnswerTo>,
 ) {
     let guard = answer.map(|answer| ClosesOnDrop { answer: Some(answer) });
@@ -615,12 +615,12 @@ impl SimEndpoint {
         NodeId(self.node.load(Ordering::Acquire))
     }
 
-    fn parcel(&self, to: Address, expected: Option<NodeId>, what: &'static str, content: Content) -> Parcel {
+    fn packet(&self, to: Address, expected: Option<NodeId>, what: &'static str, content: Content) -> Packet {
         let kind = match content {
             Content::Request(_) => MessageKind::Request,
             Content::Raft(_) => MessageKind::Raft,
         };
-        Parcel {
+        Packet {
             label: Label { kind, what, from: self.address.machine.clone(), to: to.machine, content: content.hash() },
             port: to.port,
             from_node: self.node(),
@@ -637,8 +637,8 @@ impl SimEndpoint {
         }
         tracing::trace!(target: "sim::requests", from = self.address(), to = &*to.machine, ?request);
         let content = Content::Request(codec::encode_request(&request));
-        let parcel = self.parcel(to, expected, name_of(&request), content);
-        self.wires.send(parcel, Some(Arc::new(Mutex::new(Some(answer)))));
+        let packet = self.packet(to, expected, name_of(&request), content);
+        self.wires.send(packet, Some(Arc::new(Mutex::new(Some(answer)))));
         answered.await.unwrap_or(Err(Lost::Refused))
     }
 }
@@ -673,7 +673,7 @@ impl Network for SimEndpoint {
             self.wires.votes.look(&self.wires.world, &self.address.machine, &address.machine, envelope);
         }
         let content = Content::Raft(envelopes.iter().map(codec::encode_raft).collect());
-        self.wires.send(self.parcel(address, Some(to), "", content), None);
+        self.wires.send(self.packet(address, Some(to), "", content), None);
     }
 }
 

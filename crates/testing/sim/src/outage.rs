@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
-use rpc::cluster::{ClusterRequest, Wish};
+use rpc::cluster::{ClusterRequest, ManualMove};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use crate::faults::Saboteur;
@@ -23,9 +23,9 @@ use crate::{Random, SimCluster, World};
 /// It allows for some elections, and for an interrupted merge, which keeps a range frozen for up to 8 s.
 const LIMIT: Duration = Duration::from_secs(15);
 /// The time for a restarted node to find the cluster and catch up.
-const REJOINING: Duration = Duration::from_secs(60);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longer than leaders repeat the notice of a removal.
-const FORGOTTEN: Duration = Duration::from_secs(32);
+const REMOVAL_NOTICE_EXPIRY: Duration = Duration::from_secs(32);
 const POLL: Duration = Duration::from_millis(100);
 /// The pause between the writes to a range whose replica moves, and the most writes.
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
@@ -117,7 +117,7 @@ impl Outage<'_> {
                 let old = now.replicas.iter().filter(is_old);
                 let Some(next) = old.min_by_key(|it| (it.role != ReplicaRole::Voter, Some(it.node) != failed)) else {
                     self.world.milestone(format!("{range} has replaced all its replicas"));
-                    return self.world.sleep(FORGOTTEN).await;
+                    return self.world.sleep(REMOVAL_NOTICE_EXPIRY).await;
                 };
                 self.request_move(&now, next.node).await;
             }
@@ -131,14 +131,16 @@ impl Outage<'_> {
         let free =
             self.cluster.nodes().map(|(_, node)| node.id()).filter(|node| role_on(node) != Some(ReplicaRole::Voter));
         if let Some(to) = free.min_by_key(|node| role_on(node).is_none()) {
-            self.saboteur.ask(ClusterRequest::Move { range: range.id, wish: Wish::Replica { from, to } }).await;
+            self.saboteur
+                .ask(ClusterRequest::Move { range: range.id, manual_move: ManualMove::Replica { from, to } })
+                .await;
         }
     }
 
     async fn restart(&self, node: usize) -> Option<()> {
         self.cluster.crash(node);
         self.cluster.revive(node);
-        let deadline = self.world.elapsed() + REJOINING;
+        let deadline = self.world.elapsed() + REJOIN_TIMEOUT;
         while self.cluster.gateways().get(node).is_none() {
             if self.world.elapsed() > deadline {
                 self.world.violation(

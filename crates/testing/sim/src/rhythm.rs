@@ -59,7 +59,7 @@ impl Rhythm {
     }
 
     /// Suspends the clients' pauses for this long.
-    pub fn rush(&self, at_least: Duration) {
+    pub fn start_burst(&self, at_least: Duration) {
         self.inner.burst(at_least);
         self.inner.awake.notify_one();
     }

@@ -113,11 +113,11 @@ fn set_sabotage(name: Option<&'static str>) {
 }
 
 /// The time limits after which a cluster that has not recovered counts as a violation.
-const FORMATION: Duration = Duration::from_secs(120);
-const HEALING: Duration = Duration::from_secs(120);
-const SETTLING: Duration = Duration::from_secs(20);
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A sync that began under the faults may stall for 20 s, and an interrupted merge keeps a range frozen until it times out.
-const SERVING: Duration = Duration::from_secs(60);
+const AVAILABILITY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Leases are short, so they are checked this many times as often.
 const LOOKS_AT_LEASES: u32 = 20;
@@ -126,7 +126,7 @@ const LOOKS_AT_LEASES: u32 = 20;
 const RECORDED_CLIENTS: u32 = 4;
 
 /// The interval between two checks of the invariants.
-const LOOK: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// While a workload has done fewer operations per minute, its clients do not pause. It is well above what a seed needs
 /// in order to count.
@@ -213,14 +213,14 @@ impl Run {
         let begin = self.world.elapsed();
         while self.goes_on(self.world.elapsed() - begin) {
             for _ in 0..LOOKS_AT_LEASES {
-                self.world.sleep(LOOK / LOOKS_AT_LEASES).await;
+                self.world.sleep(CHECK_INTERVAL / LOOKS_AT_LEASES).await;
                 self.one_lease.check(&self.world, &self.cluster);
             }
             self.look();
             let expected = (DONE_PER_MINUTE * (self.world.elapsed() - begin).as_secs_f64() / 60.0) as u64;
             groups.iter().for_each(|(recorded, group)| group.set_behind(recorded.acknowledged() < expected));
             if self.bank.acknowledged() < expected {
-                rhythm.rush(2 * LOOK);
+                rhythm.start_burst(2 * CHECK_INTERVAL);
             }
         }
         groups.iter().for_each(|(_, group)| group.set_behind(false));
@@ -236,12 +236,12 @@ impl Run {
     async fn form(&self) -> bool {
         for node in 0..self.options.first_nodes {
             self.cluster.start(node);
-            if !self.until(FORMATION, || self.cluster.gateways().get(node).is_some()).await {
+            if !self.until(FORMATION_TIMEOUT, || self.cluster.gateways().get(node).is_some()).await {
                 self.world.violation("formation", format!("node {} does not become ready", node + 1));
                 return false;
             }
         }
-        if !self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION).await {
+        if !self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION_TIMEOUT).await {
             self.world.violation("formation", format!("the ranges are not replicated: {}", self.cluster.describe()));
             return false;
         }
@@ -259,7 +259,7 @@ impl Run {
                 return false;
             }
         }
-        self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION).await
+        self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION_TIMEOUT).await
     }
 
     /// A run with too little progress is extended, to at most four times its duration.
@@ -274,7 +274,7 @@ impl Run {
     fn look(&self) {
         self.one_leader.check(&self.world, &self.cluster);
         self.one_lease.check(&self.world, &self.cluster);
-        if self.world.elapsed().as_millis() % 2_000 < LOOK.as_millis() {
+        if self.world.elapsed().as_millis() % 2_000 < CHECK_INTERVAL.as_millis() {
             self.log_matching.check(&self.world, &self.cluster, &self.ranges());
         }
         // Otherwise it would be replaced, which would hide the bug.
@@ -319,7 +319,7 @@ impl Run {
             self.world.violation("catalog_changes", what);
         }
         clients.end();
-        if !self.until(HEALING, || clients.working() == 0).await {
+        if !self.until(RECOVERY_TIMEOUT, || clients.working() == 0).await {
             let what = format!("{} clients never come to an end: {}", clients.working(), self.cluster.describe());
             return self.world.violation("healing", what);
         }
@@ -330,7 +330,7 @@ impl Run {
         self.until_damage_is_mended().await;
         self.check_defects();
         // Ranges may still be split, one after the other, until none is too large.
-        self.until(SETTLING, || {
+        self.until(SETTLE_TIMEOUT, || {
             self.cluster.cluster_state().is_some_and(|cluster_state| gap(&cluster_state).is_none())
         })
         .await;
@@ -346,7 +346,7 @@ impl Run {
             return;
         }
         // Until placement has the new rules, a range may still shrink.
-        self.world.sleep(SETTLING).await;
+        self.world.sleep(SETTLE_TIMEOUT).await;
         if !self.until_repaired().await {
             self.world
                 .violation("healing", format!("ranges do not regain their replicas: {}", self.cluster.describe()));
@@ -381,14 +381,14 @@ impl Run {
         if self.options.first_nodes >= 3 && !has_lost_data && !has_defects && !self.changes_replicas.get() {
             self.cluster.crash(node);
         }
-        check_majority_serves(&self.world, &self.cluster, SERVING).await;
+        check_majority_serves(&self.world, &self.cluster, AVAILABILITY_TIMEOUT).await;
         self.cluster.revive(node);
     }
 
     /// Waits for repair, and does the operator's part of it.
     async fn until_repaired(&self) -> bool {
         let voters = if self.changes_replicas.get() { 1 } else { self.options.nodes.min(3) };
-        let deadline = self.world.elapsed() + HEALING;
+        let deadline = self.world.elapsed() + RECOVERY_TIMEOUT;
         while self.world.elapsed() < deadline {
             self.saboteur.expire_drains().await;
             if self.cluster.until_whole(voters, Duration::from_secs(1)).await {
@@ -403,7 +403,7 @@ impl Run {
         if !self.world.had(Fault::BadBlock) && !self.world.had(Fault::StrayRow) {
             return;
         }
-        let deadline = self.world.elapsed() + 2 * HEALING;
+        let deadline = self.world.elapsed() + 2 * RECOVERY_TIMEOUT;
         let is_mended = || {
             self.cluster.nodes().all(|(_, node)| node.store().defects().is_empty())
                 && self.cluster.is_whole(3)
@@ -451,12 +451,12 @@ impl Run {
                     numbers = Some((numbers.map_or(now, |(first, _)| first), now));
                 }
             }
-            if left == Some(0) || left.is_some() && ttl > HEALING / 4 {
+            if left == Some(0) || left.is_some() && ttl > RECOVERY_TIMEOUT / 4 {
                 return;
             }
-            if self.world.elapsed() - begin > HEALING {
+            if self.world.elapsed() - begin > RECOVERY_TIMEOUT {
                 if let Some((first, now)) = numbers
-                    && Duration::from_millis(now.unix_ms() - first.unix_ms()) < HEALING / 2
+                    && Duration::from_millis(now.unix_ms() - first.unix_ms()) < RECOVERY_TIMEOUT / 2
                 {
                     return;
                 }

@@ -25,11 +25,11 @@ impl fmt::Display for TraceHash {
 pub struct Event {
     /// Simulated nanoseconds since the start.
     pub at: u64,
-    pub what: Happening,
+    pub what: TraceEvent,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Happening {
+pub enum TraceEvent {
     /// A message was sent. `content` is a hash of its bytes, and `what` names its kind.
     Sent {
         kind: MessageKind,
@@ -89,10 +89,10 @@ impl fmt::Display for MessageKind {
     }
 }
 
-impl Happening {
+impl TraceEvent {
     /// True for the events about faults and processes, which are few enough to keep all of them.
     fn is_milestone(&self) -> bool {
-        use Happening::{Crashed, Milestone, Paused, Resumed, Started};
+        use TraceEvent::{Crashed, Milestone, Paused, Resumed, Started};
         matches!(self, Started { .. } | Crashed { .. } | Paused { .. } | Resumed { .. } | Milestone(_))
     }
 }
@@ -101,18 +101,18 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>10.3} ms  ", self.at as f64 / 1e6)?;
         match &self.what {
-            Happening::Sent { kind, what, from, to, content } => {
+            TraceEvent::Sent { kind, what, from, to, content } => {
                 write!(f, "{from} → {to}  {kind} {what} {:04x} sent", *content as u16)
             }
-            Happening::Arrived { kind, what, from, to, content } => {
+            TraceEvent::Arrived { kind, what, from, to, content } => {
                 write!(f, "{from} → {to}  {kind} {what} {:04x} arrived", *content as u16)
             }
-            Happening::Lost { kind, what, from, to } => write!(f, "{from} → {to}  {kind} {what} lost"),
-            Happening::Started { host } => write!(f, "{host} starts"),
-            Happening::Crashed { host } => write!(f, "{host} crashes"),
-            Happening::Paused { host } => write!(f, "{host} is paused"),
-            Happening::Resumed { host } => write!(f, "{host} goes on"),
-            Happening::Note(note) | Happening::Milestone(note) => f.write_str(note),
+            TraceEvent::Lost { kind, what, from, to } => write!(f, "{from} → {to}  {kind} {what} lost"),
+            TraceEvent::Started { host } => write!(f, "{host} starts"),
+            TraceEvent::Crashed { host } => write!(f, "{host} crashes"),
+            TraceEvent::Paused { host } => write!(f, "{host} is paused"),
+            TraceEvent::Resumed { host } => write!(f, "{host} goes on"),
+            TraceEvent::Note(note) | TraceEvent::Milestone(note) => f.write_str(note),
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio::runtime::Builder;
 use tokio::time::Instant;
 
 use crate::trace::Trace;
-use crate::{Event, Fault, Happening, Random, TraceHash};
+use crate::{Event, Fault, Random, TraceEvent, TraceHash};
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +119,7 @@ impl World {
         sleep(duration).await;
     }
 
-    pub fn record(&self, what: Happening) {
+    pub fn record(&self, what: TraceEvent) {
         let at = u64::try_from(self.elapsed().as_nanos()).expect("a run ends within centuries");
         let event = Event { at, what };
         tracing::trace!(target: "sim", "{event}");
@@ -127,12 +127,12 @@ impl World {
     }
 
     pub fn note(&self, note: impl Into<String>) {
-        self.record(Happening::Note(note.into().into()));
+        self.record(TraceEvent::Note(note.into().into()));
     }
 
     /// Records a fault, or a change in the state of a process.
     pub fn milestone(&self, what: impl Into<String>) {
-        self.record(Happening::Milestone(what.into().into()));
+        self.record(TraceEvent::Milestone(what.into().into()));
     }
 
     pub(crate) fn note_fault(&self, fault: Fault) {

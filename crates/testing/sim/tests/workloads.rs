@@ -76,7 +76,7 @@ async fn record(world: &World, kind: Kind) -> sim::TraceHash {
     let (acknowledged, judged) = recorded.counts();
     assert!(acknowledged > 300, "{kind}: {acknowledged} of {judged}");
     if Kind::ALL.contains(&kind) {
-        assert_eq!(checker::judge_text(&recorded.history()).unwrap().judged(), judged, "as a file it is the same");
+        assert_eq!(checker::check_text(&recorded.history()).unwrap().judged(), judged, "as a file it is the same");
     }
     world.trace_hash()
 }

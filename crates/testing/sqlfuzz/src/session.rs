@@ -10,7 +10,7 @@ use crate::compare::{Outcome, ResultSet};
 use crate::statement::{Kind, ROLE, Statement};
 
 /// A statement that takes longer counts as a hang. Generated statements need milliseconds.
-const HANG: Duration = Duration::from_secs(60);
+const HANG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A failure of the fuzzer's own commands, which ends the run.
 #[derive(Debug, thiserror::Error)]
@@ -89,7 +89,7 @@ impl Session {
     }
 
     pub async fn execute(&mut self, statement: &Statement) -> Outcome {
-        let Ok(result) = tokio::time::timeout(HANG, self.execute_and_clean_up(statement)).await else {
+        let Ok(result) = tokio::time::timeout(HANG_TIMEOUT, self.execute_and_clean_up(statement)).await else {
             // The hang is reported whether or not the server can still be reached.
             let _ = self.client.cancel_token().cancel_query(NoTls).await;
             return Outcome::Hang;
@@ -164,7 +164,7 @@ impl Session {
 }
 
 async fn connect(config: &Config) -> Result<Client, Error> {
-    let (client, connection) = tokio::time::timeout(HANG, config.connect(NoTls))
+    let (client, connection) = tokio::time::timeout(HANG_TIMEOUT, config.connect(NoTls))
         .await
         .map_err(|_| Error::Timeout("a connection request".into()))?
         .map_err(|cause| Error::Command { action: "connect".into(), cause })?;
@@ -173,7 +173,7 @@ async fn connect(config: &Config) -> Result<Client, Error> {
 }
 
 async fn command(client: &Client, text: &str) -> Result<(), Error> {
-    tokio::time::timeout(HANG, client.batch_execute(text))
+    tokio::time::timeout(HANG_TIMEOUT, client.batch_execute(text))
         .await
         .map_err(|_| Error::Timeout(format!("\"{text}\"")))?
         .map_err(|cause| Error::Command { action: format!("run \"{text}\""), cause })

@@ -10,8 +10,8 @@ use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, ClusterState, Demand, IDS_PER_REQUEST_MAX, IdKind, JoinRequest, NodeInfo, NodeMode,
-    NodeModeStatus, NodeStatus, Versions, WaitEdge, Wish,
+    ClusterReply, ClusterResponse, ClusterState, Demand, IDS_PER_REQUEST_MAX, IdKind, JoinRequest, ManualMove,
+    NodeInfo, NodeMode, NodeModeStatus, NodeStatus, Versions, WaitEdge,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -22,7 +22,7 @@ use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
-use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, News};
+use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
 use crate::replicas::{lacking_voters, rules_for, rules_in, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
@@ -30,10 +30,10 @@ use crate::{
 };
 
 /// The interval between two checks for distributed deadlocks and dead nodes.
-pub const WATCH: Duration = Duration::from_millis(500);
+pub const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a manual placement is exempt from balancing, and how long a manual move may take.
-const BY_HAND: Duration = Duration::from_secs(600);
+const MANUAL_PLACEMENT_TIME: Duration = Duration::from_secs(600);
 
 /// The metadata key of the tables' placement rules, from which a new leader starts.
 const RULES: &str = "rules";
@@ -64,7 +64,7 @@ struct State {
     /// The timestamp up to which history has expired, fixed at the first attempt to store it.
     fixed_expiry: Option<Timestamp>,
     /// The replica moves that operators have requested, each with its start time. They are not persisted.
-    wishes: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
+    manual_moves: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
     /// The ranges that an operator has placed, each with the time.
     pinned: BTreeMap<RangeId, Mono>,
     /// In key order.
@@ -91,7 +91,7 @@ impl State {
 
     /// Calls `planner` with the inputs of a plan.
     fn situation<T>(&self, shared: &Shared, planner: impl FnOnce(&Situation<'_>) -> T) -> T {
-        let wishes = self.wishes.iter().map(|(range, (from, to, _))| (*range, (*from, *to))).collect();
+        let manual_moves = self.manual_moves.iter().map(|(range, (from, to, _))| (*range, (*from, *to))).collect();
         let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().collect();
         planner(&Situation {
             nodes: &self.registry.list(shared.env.now()),
@@ -105,7 +105,7 @@ impl State {
             loads: &self.loads.rates(shared.env.now()),
             gateways: &self.loads.main_gateways(shared.env.now()),
             repair_after: shared.env.knobs().repair_after,
-            wishes: &wishes,
+            manual_moves: &manual_moves,
             pinned: &pinned,
             // A new leader learns of some ranges later than of others.
             may_balance: self.registry.have_all_reported(shared.env.now())
@@ -119,8 +119,8 @@ impl State {
 
     /// Forgets manual moves that have finished or timed out, and expired manual placements.
     fn tidy(&mut self, now: Mono) {
-        let State { wishes, pinned, directory, .. } = self;
-        wishes.retain(|range, (from, to, since)| {
+        let State { manual_moves, pinned, directory, .. } = self;
+        manual_moves.retain(|range, (from, to, since)| {
             let votes = |node: NodeId| {
                 let Some(entry) = directory.get(*range) else { return false };
                 let mut voters = entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
@@ -130,9 +130,9 @@ impl State {
             if is_true {
                 pinned.insert(*range, now);
             }
-            !is_true && now.since(*since) < BY_HAND
+            !is_true && now.since(*since) < MANUAL_PLACEMENT_TIME
         });
-        pinned.retain(|_, since| now.since(*since) < BY_HAND);
+        pinned.retain(|_, since| now.since(*since) < MANUAL_PLACEMENT_TIME);
     }
 }
 
@@ -181,7 +181,7 @@ impl Leading {
             deadlocks: Deadlocks::default(),
             protections: retention::load(range)?,
             fixed_expiry: None,
-            wishes: BTreeMap::new(),
+            manual_moves: BTreeMap::new(),
             pinned: BTreeMap::new(),
             rules: rules.unwrap_or_default(),
             primary_region: primary_region.unwrap_or_default().pop(),
@@ -253,7 +253,7 @@ impl Leading {
     /// reach the leader again. The founder becomes a member here, because it never joins.
     pub async fn register_self(&self, shared: &Shared) -> KvResult<()> {
         let Some(own) = shared.peers.get(shared.node) else { return Ok(()) };
-        let is_news = {
+        let has_changed = {
             let registry = &mut self.state.lock().registry;
             if own.node == NodeId(1) && !registry.knows(own.node) {
                 let NodeInfo { node, rpc_address, sql_address, http_address, .. } = own;
@@ -264,7 +264,7 @@ impl Leading {
                 registry.set_addresses(own.node, &own)
             }
         };
-        if is_news { self.persist_registry(shared).await } else { Ok(()) }
+        if has_changed { self.persist_registry(shared).await } else { Ok(()) }
     }
 
     /// Assigns a node id to a process. A retry gets the same id.
@@ -275,7 +275,7 @@ impl Leading {
             Some(node) => node,
             None => NodeId(self.allocate(shared, IdKind::Node, 1).await?),
         };
-        let (node, is_news) = {
+        let (node, has_changed) = {
             let state = &mut *self.state.lock();
             // The version may have been raised meanwhile. A node that joins now counts for the next raise.
             state.check_version(request.versions)?;
@@ -286,7 +286,7 @@ impl Leading {
         };
         // Persisted even without a change, because an earlier attempt may have failed before its write.
         self.persist_registry(shared).await?;
-        if is_news {
+        if has_changed {
             tracing::info!(%node, address = request.rpc_address, "a node joined");
         }
         let nodes = self.state.lock().registry.list(shared.env.now());
@@ -295,7 +295,7 @@ impl Leading {
 
     pub async fn heartbeat(&self, shared: &Shared, status: &NodeStatus) -> ClusterResponse {
         let now = shared.env.now();
-        let news = {
+        let update = {
             let mut state = self.state.lock();
             if state.registry.is_lost(status.node) {
                 return Err(KvError::Refused { why: recovery::refusal(status.node) });
@@ -303,10 +303,10 @@ impl Leading {
             state.check_version(status.versions)?;
             state.registry.heartbeat(status, now)
         };
-        let Some(News { addresses: addresses_are_news, modes: modes_changed }) = news else {
+        let Some(NodeUpdate { addresses: addresses_have_changed, modes: modes_changed }) = update else {
             return Err(not_a_member(status.node));
         };
-        if addresses_are_news || modes_changed {
+        if addresses_have_changed || modes_changed {
             self.settle_members(shared).await?;
         }
         // The response is a lease, which a deposed leader must not grant.
@@ -330,8 +330,8 @@ impl Leading {
                 version,
             }
         };
-        if addresses_are_news || !changed.is_empty() {
-            shared.news.notify_one();
+        if addresses_have_changed || !changed.is_empty() {
+            shared.update.notify_one();
         }
         self.persist_descriptors(shared, changed).await?;
         self.persist_gone(shared).await?;
@@ -346,10 +346,10 @@ impl Leading {
 
     /// Records a node's locality, and returns those of all nodes.
     pub async fn set_locality(&self, shared: &Shared, node: NodeId, locality: Locality) -> ClusterResponse {
-        let is_news = self.state.lock().registry.set_locality(node, locality).ok_or_else(|| not_a_member(node))?;
+        let has_changed = self.state.lock().registry.set_locality(node, locality).ok_or_else(|| not_a_member(node))?;
         self.keep(shared, LOCALITIES, |state| state.registry.localities().into_iter().collect()).await?;
-        if is_news {
-            shared.news.notify_one();
+        if has_changed {
+            shared.update.notify_one();
         }
         Ok(ClusterReply::Localities { nodes: self.state.lock().registry.localities().into_iter().collect() })
     }
@@ -359,28 +359,28 @@ impl Leading {
         let mut state = self.state.lock();
         if state.registry.set_low_disk(node, free_bytes).ok_or_else(|| not_a_member(node))? {
             tracing::info!(%node, free_bytes, "the disk status of a node has changed");
-            shared.news.notify_one();
+            shared.update.notify_one();
         }
         Ok(ClusterReply::LowDisks { nodes: state.registry.low_disks(shared.env.now()).into_iter().collect() })
     }
 
     /// Replaces all placement rules.
     pub async fn govern(&self, shared: &Shared, rules: Vec<(Span, PlacementRules)>) -> KvResult<()> {
-        let is_news = {
+        let has_changed = {
             let mut state = self.state.lock();
-            let is_news = state.rules != rules;
+            let has_changed = state.rules != rules;
             state.rules = rules;
-            is_news
+            has_changed
         };
-        if is_news {
-            shared.news.notify_one();
+        if has_changed {
+            shared.update.notify_one();
         }
         self.keep(shared, RULES, |state| state.rules.clone()).await
     }
 
     pub async fn set_primary_region(&self, shared: &Shared, region: Option<String>) -> KvResult<()> {
         self.state.lock().primary_region = region;
-        shared.news.notify_one();
+        shared.update.notify_one();
         self.keep(shared, PRIMARY_REGION, |state| Vec::from_iter(state.primary_region.clone())).await
     }
 
@@ -458,22 +458,22 @@ impl Leading {
     // ---- operator requests ----
 
     pub async fn set_mode(&self, shared: &Shared, node: NodeId, mode: NodeMode) -> ClusterResponse {
-        let is_news = {
+        let has_changed = {
             let mut state = self.state.lock();
             state.sessions.remove(&node);
             state.registry.set_mode(node, mode)
         };
-        let Some(is_news) = is_news else {
+        let Some(has_changed) = has_changed else {
             return Err(KvError::Refused { why: format!("{node} is not a member of this cluster") });
         };
-        if is_news {
+        if has_changed {
             tracing::info!(%node, ?mode, "an operator changed the mode of a node");
         }
         // Persisted even without a change, because an earlier attempt may have failed before its write.
         self.persist_modes(shared).await?;
         // If nothing was written, the leadership is unconfirmed, and a later leader may have set another mode.
         shared.range.confirm(self.term).await?;
-        shared.news.notify_one();
+        shared.update.notify_one();
         Ok(ClusterReply::Done)
     }
 
@@ -511,7 +511,7 @@ impl Leading {
     }
 
     /// Accepts a manual move, or explains why it is impossible. A leader transfer is returned as a decision.
-    pub fn wish(&self, now: Mono, range: RangeId, wish: Wish) -> KvResult<Option<Decision>> {
+    pub fn manual_move(&self, now: Mono, range: RangeId, manual_move: ManualMove) -> KvResult<Option<Decision>> {
         let mut state = self.state.lock();
         let refused = |why: String| KvError::Refused { why };
         let entry = state.directory.get(range).ok_or_else(|| refused(format!("{range} does not exist")))?;
@@ -530,8 +530,8 @@ impl Leading {
             true => Ok(()),
             false => Err(refused(format!("{node} is no live node in use"))),
         };
-        match wish {
-            Wish::Leader { on } => {
+        match manual_move {
+            ManualMove::Leader { on } => {
                 must_take_it(on)?;
                 if !votes(on) {
                     return Err(refused(format!("{on} has no replica of {range} that votes")));
@@ -541,7 +541,7 @@ impl Leading {
                 let decision = Decision { range, leader, action: Action::TransferLeader { to: on }, why };
                 Ok((leader != on).then_some(decision))
             }
-            Wish::Replica { from, to } => {
+            ManualMove::Replica { from, to } => {
                 must_take_it(to)?;
                 match (votes(from), votes(to)) {
                     // A repeated request may find the move finished.
@@ -571,7 +571,7 @@ impl Leading {
                     )));
                 }
                 if range == SYSTEM_RANGE && leader == from {
-                    // Manual moves end with the term, so the next leader must be asked. See `Shared::take_wish`.
+                    // Manual moves end with the term, so the next leader must be asked. See `Shared::take_manual_move`.
                     let can_lead = |voter: &&ReplicaDescriptor| {
                         voter.node != from && in_use.contains(&voter.node) && entry.caught_up.contains(&voter.replica)
                     };
@@ -580,7 +580,7 @@ impl Leading {
                     let why = "an operator moves its replica".to_owned();
                     return Ok(Some(Decision { range, leader, action: Action::TransferLeader { to: next.node }, why }));
                 }
-                state.wishes.insert(range, (from, to, now));
+                state.manual_moves.insert(range, (from, to, now));
                 Ok(None)
             }
         }
@@ -594,13 +594,13 @@ impl Leading {
     pub async fn observe(&self, shared: &Shared, descriptors: Vec<RangeDescriptor>) -> KvResult<()> {
         let changed = {
             let mut state = self.state.lock();
-            let is_news = |descriptor: &RangeDescriptor| state.directory.observe_descriptor(descriptor);
+            let has_changed = |descriptor: &RangeDescriptor| state.directory.observe_descriptor(descriptor);
             let mut descriptors = descriptors;
-            descriptors.retain(is_news);
+            descriptors.retain(has_changed);
             descriptors
         };
         if !changed.is_empty() {
-            shared.news.notify_one();
+            shared.update.notify_one();
         }
         self.persist_descriptors(shared, changed).await
     }

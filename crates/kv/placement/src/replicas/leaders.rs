@@ -51,7 +51,7 @@ impl<'a> NodeModel<'a> {
         for entry in self.situation.directory.entries() {
             let id = entry.descriptor.id;
             // During a replica move the leader stays, because it may just have been transferred for that move.
-            let moves = self.situation.wishes.contains_key(&id)
+            let moves = self.situation.manual_moves.contains_key(&id)
                 || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
             let stays = busy.contains(&id) || moves || self.situation.pinned.contains(&id);
             let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };
@@ -86,9 +86,9 @@ impl<'a> NodeModel<'a> {
             return None;
         }
         let to = self.successor(entry, from).filter(|to| self.takes_leaders(*to) && self.topology.may_lead(id, *to))?;
-        let ruled = self.topology.rules(id)?;
-        let owner = if ruled.is_primary { "the cluster" } else { "its table" };
-        let why = format!("{owner} prefers {}", ruled.rules.leader_preference);
+        let eligible = self.topology.rules(id)?;
+        let owner = if eligible.is_primary { "the cluster" } else { "its table" };
+        let why = format!("{owner} prefers {}", eligible.rules.leader_preference);
         Some(Move { entry, from, to, why })
     }
 
@@ -114,7 +114,7 @@ impl<'a> NodeModel<'a> {
 
     fn move_by_load(&self, led: &Led<'a>) -> Option<Move<'a>> {
         let (mean, margin) = self.mean_load_and_margin();
-        let load = |node: NodeId| self.seats[&node].load;
+        let load = |node: NodeId| self.node_states[&node].load;
         let mut busy: Vec<NodeId> = led.keys().copied().filter(|node| load(*node) > mean + margin).collect();
         busy.sort_by_key(|node| Reverse(load(*node)));
         busy.into_iter().find_map(|from| {
@@ -132,8 +132,12 @@ impl<'a> NodeModel<'a> {
     }
 
     fn move_by_count(&self, led: &Led<'a>) -> Option<Move<'a>> {
-        let in_use: Vec<(NodeId, usize)> =
-            self.seats.iter().filter(|(_, seat)| seat.is_in_use()).map(|(node, seat)| (*node, seat.leaders)).collect();
+        let in_use: Vec<(NodeId, usize)> = self
+            .node_states
+            .iter()
+            .filter(|(_, state)| state.is_in_use())
+            .map(|(node, state)| (*node, state.leaders))
+            .collect();
         let mean = in_use.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / in_use.len().max(1) as f64;
         let gap = (TOLERANCE * mean).max(2.0);
         let (mut donors, mut targets) = (in_use.clone(), in_use);
@@ -143,7 +147,7 @@ impl<'a> NodeModel<'a> {
         let pairs = donors.iter().flat_map(|from| targets.iter().map(move |to| (*from, *to)));
         let mut uneven = pairs.filter(|((_, most), (_, fewest))| *most as f64 - *fewest as f64 >= gap);
         uneven.find_map(|((from, most), (to, fewest))| {
-            let spare = (mean_load + margin / 2).saturating_sub(self.seats[&to].load);
+            let spare = (mean_load + margin / 2).saturating_sub(self.node_states[&to].load);
             let mut light = led.get(&from)?.iter().take_while(|entry| self.load(entry) <= spare);
             let entry = light.find(|entry| has_replica(entry, to) && self.takers(entry, from).any(|it| it == to))?;
             Some(Move { entry, from, to, why: format!("{from} leads {most} ranges and {to} {fewest}") })
@@ -159,8 +163,8 @@ impl<'a> NodeModel<'a> {
     }
 
     fn mean_load_and_margin(&self) -> (u64, u64) {
-        let leading = self.seats.values().filter(|seat| seat.takes_leaders());
-        let mean = leading.clone().map(|seat| seat.load).sum::<u64>() / leading.count().max(1) as u64;
+        let leading = self.node_states.values().filter(|state| state.takes_leaders());
+        let mean = leading.clone().map(|state| state.load).sum::<u64>() / leading.count().max(1) as u64;
         (mean, (mean * LOAD_MARGIN_PERCENT / 100).max(self.situation.limits.load_margin))
     }
 }

@@ -16,7 +16,7 @@ const BYTES_MIN: f64 = (64 << 20) as f64;
 pub(super) struct NodeModel<'a> {
     pub situation: &'a Situation<'a>,
     pub topology: Topology<'a>,
-    pub seats: BTreeMap<NodeId, Seat>,
+    pub node_states: BTreeMap<NodeId, NodeState>,
     /// The count of members, live or not, that are not decommissioning.
     pub members_that_stay: usize,
     pub leader_moves_left: usize,
@@ -27,7 +27,7 @@ pub(super) struct NodeModel<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Seat {
+pub(super) struct NodeState {
     pub is_live: bool,
     /// True if its replicas must move, because it is dead or decommissioning.
     pub must_drain: bool,
@@ -45,7 +45,7 @@ pub(super) struct Seat {
     pub arriving: usize,
 }
 
-impl Seat {
+impl NodeState {
     /// True if it is live and neither draining nor decommissioning.
     pub fn is_in_use(&self) -> bool {
         self.is_live && self.mode == NodeMode::Active
@@ -63,9 +63,9 @@ impl Seat {
 
 impl<'a> NodeModel<'a> {
     pub fn new(situation: &'a Situation<'a>) -> NodeModel<'a> {
-        let seat = |node: &rpc::cluster::NodeInfo| {
+        let state = |node: &rpc::cluster::NodeInfo| {
             let mode = situation.modes.get(&node.node).copied().unwrap_or(NodeMode::Active);
-            let seat = Seat {
+            let state = NodeState {
                 is_live: node.live,
                 must_drain: situation.must_drain(node),
                 has_reported: !situation.unheard.contains(&node.node),
@@ -77,12 +77,12 @@ impl<'a> NodeModel<'a> {
                 load: 0,
                 arriving: 0,
             };
-            (node.node, seat)
+            (node.node, state)
         };
         let mut node_model = NodeModel {
             situation,
             topology: Topology::new(situation),
-            seats: situation.nodes.iter().map(seat).collect(),
+            node_states: situation.nodes.iter().map(state).collect(),
             members_that_stay: 0,
             leader_moves_left: situation.limits.leader_moves,
             drain_moves_left: situation.limits.drain_moves,
@@ -90,7 +90,7 @@ impl<'a> NodeModel<'a> {
             bytes_mean: 0.0,
         };
         node_model.members_that_stay =
-            node_model.seats.values().filter(|seat| seat.mode != NodeMode::Decommissioning).count();
+            node_model.node_states.values().filter(|state| state.mode != NodeMode::Decommissioning).count();
         node_model.count();
         node_model
     }
@@ -98,39 +98,39 @@ impl<'a> NodeModel<'a> {
     fn count(&mut self) {
         for entry in self.situation.directory.entries() {
             for replica in &entry.descriptor.replicas {
-                let Some(seat) = self.seats.get_mut(&replica.node) else { continue };
-                seat.replicas += 1;
-                seat.bytes += entry.size_bytes;
+                let Some(state) = self.node_states.get_mut(&replica.node) else { continue };
+                state.replicas += 1;
+                state.bytes += entry.size_bytes;
                 let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
-                seat.arriving += usize::from(arrives) * self.situation.limits.weight(entry);
+                state.arriving += usize::from(arrives) * self.situation.limits.weight(entry);
             }
             let load = self.load(entry);
-            if let Some(seat) = entry.leader.and_then(|(_, node)| self.seats.get_mut(&node)) {
-                seat.leaders += 1;
-                seat.load += load;
+            if let Some(state) = entry.leader.and_then(|(_, node)| self.node_states.get_mut(&node)) {
+                state.leaders += 1;
+                state.load += load;
             }
         }
-        let in_use: Vec<&Seat> = self.seats.values().filter(|seat| seat.is_in_use()).collect();
+        let in_use: Vec<&NodeState> = self.node_states.values().filter(|state| state.is_in_use()).collect();
         let mean = |sum: f64| sum / in_use.len().max(1) as f64;
-        self.replicas_mean = mean(in_use.iter().map(|seat| seat.replicas as f64).sum()).max(1.0);
-        self.bytes_mean = mean(in_use.iter().map(|seat| seat.bytes as f64).sum()).max(BYTES_MIN);
+        self.replicas_mean = mean(in_use.iter().map(|state| state.replicas as f64).sum()).max(1.0);
+        self.bytes_mean = mean(in_use.iter().map(|state| state.bytes as f64).sum()).max(BYTES_MIN);
     }
 
     /// Updates the model as if the action had been executed.
     pub fn note(&mut self, entry: &Entry, leader: NodeId, action: &Action) {
         match action {
             Action::AddLearner { node } => {
-                if let Some(seat) = self.seats.get_mut(node) {
-                    seat.replicas += 1;
-                    seat.bytes += entry.size_bytes;
-                    seat.arriving += self.situation.limits.weight(entry);
+                if let Some(state) = self.node_states.get_mut(node) {
+                    state.replicas += 1;
+                    state.bytes += entry.size_bytes;
+                    state.arriving += self.situation.limits.weight(entry);
                 }
             }
             Action::Change { remove, .. } => {
                 for replica in remove {
-                    if let Some(seat) = self.seats.get_mut(&replica.node) {
-                        seat.replicas -= 1;
-                        seat.bytes -= entry.size_bytes;
+                    if let Some(state) = self.node_states.get_mut(&replica.node) {
+                        state.replicas -= 1;
+                        state.bytes -= entry.size_bytes;
                     }
                 }
             }
@@ -142,9 +142,9 @@ impl<'a> NodeModel<'a> {
                 *left = left.saturating_sub(1);
                 let load = self.load(entry).cast_signed();
                 for (node, change) in [(leader, -1), (*to, 1)] {
-                    if let Some(seat) = self.seats.get_mut(&node) {
-                        seat.leaders = seat.leaders.saturating_add_signed(change);
-                        seat.load = seat.load.saturating_add_signed(change as i64 * load);
+                    if let Some(state) = self.node_states.get_mut(&node) {
+                        state.leaders = state.leaders.saturating_add_signed(change);
+                        state.load = state.load.saturating_add_signed(change as i64 * load);
                     }
                 }
             }
@@ -154,25 +154,25 @@ impl<'a> NodeModel<'a> {
     // ---- queries about a node ----
 
     pub fn mode(&self, node: NodeId) -> NodeMode {
-        self.seats.get(&node).map_or(NodeMode::Active, |seat| seat.mode)
+        self.node_states.get(&node).map_or(NodeMode::Active, |state| state.mode)
     }
 
     pub fn is_live(&self, node: NodeId) -> bool {
-        self.seats.get(&node).is_some_and(|seat| seat.is_live)
+        self.node_states.get(&node).is_some_and(|state| state.is_live)
     }
 
     pub fn is_in_use(&self, node: NodeId) -> bool {
-        self.seats.get(&node).is_some_and(Seat::is_in_use)
+        self.node_states.get(&node).is_some_and(NodeState::is_in_use)
     }
 
     /// True if the node is in use and its disk is not low.
     pub fn takes_leaders(&self, node: NodeId) -> bool {
-        self.seats.get(&node).is_some_and(Seat::takes_leaders)
+        self.node_states.get(&node).is_some_and(NodeState::takes_leaders)
     }
 
     /// A node that is no longer a member counts too.
     pub fn must_drain(&self, node: NodeId) -> bool {
-        self.seats.get(&node).is_none_or(|seat| seat.must_drain)
+        self.node_states.get(&node).is_none_or(|state| state.must_drain)
     }
 
     pub fn drain_reason(&self, node: NodeId) -> String {
@@ -184,22 +184,22 @@ impl<'a> NodeModel<'a> {
 
     /// True if another replica may be sent to the node now.
     pub fn is_open(&self, node: NodeId) -> bool {
-        self.seats
+        self.node_states
             .get(&node)
-            .is_some_and(|seat| seat.takes_replicas() && seat.arriving < self.situation.limits.small_arrivals())
+            .is_some_and(|state| state.takes_replicas() && state.arriving < self.situation.limits.small_arrivals())
     }
 
     /// How much the balance improves if this node loses a replica of that size. It is the slope of the sum that
     /// [`NodeModel::gain`] lowers, scaled to an integer so that it can be sorted.
     pub fn relief(&self, node: NodeId, bytes: u64) -> u64 {
-        let Some(seat) = self.seats.get(&node) else { return u64::MAX };
-        let by_number = seat.replicas as f64 / self.replicas_mean / self.replicas_mean;
-        let by_size = seat.bytes as f64 / self.bytes_mean * (bytes as f64 / self.bytes_mean);
+        let Some(state) = self.node_states.get(&node) else { return u64::MAX };
+        let by_number = state.replicas as f64 / self.replicas_mean / self.replicas_mean;
+        let by_size = state.bytes as f64 / self.bytes_mean * (bytes as f64 / self.bytes_mean);
         ((by_number + by_size) * 1e9) as u64
     }
 
     /// How much a move of a replica of that size lowers the sum over all nodes of (replicas / mean)² + (bytes / mean)².
-    pub fn gain(&self, from: &Seat, to: &Seat, bytes: u64) -> f64 {
+    pub fn gain(&self, from: &NodeState, to: &NodeState, bytes: u64) -> f64 {
         let fall = |from: f64, to: f64, moved: f64, mean: f64| 2.0 * moved * (from - to - moved) / mean / mean;
         fall(from.replicas as f64, to.replicas as f64, 1.0, self.replicas_mean)
             + fall(from.bytes as f64, to.bytes as f64, bytes as f64, self.bytes_mean)
@@ -221,8 +221,9 @@ impl<'a> NodeModel<'a> {
     }
 
     /// The eligible nodes with free space that have no replica of the range.
-    pub fn free_nodes(&self, entry: &Entry) -> impl Iterator<Item = (NodeId, &Seat)> {
-        let with_room = self.seats.iter().filter(|(_, seat)| seat.takes_leaders()).map(|(node, seat)| (*node, seat));
+    pub fn free_nodes(&self, entry: &Entry) -> impl Iterator<Item = (NodeId, &NodeState)> {
+        let with_room =
+            self.node_states.iter().filter(|(_, state)| state.takes_leaders()).map(|(node, state)| (*node, state));
         with_room
             .filter(move |(node, _)| !has_replica(entry, *node) && self.topology.may_hold(entry.descriptor.id, *node))
     }
@@ -234,11 +235,11 @@ impl<'a> NodeModel<'a> {
         let others = entry.descriptor.replicas.iter().map(|replica| replica.node);
         let stay: Vec<NodeId> =
             others.filter(|node| !self.must_drain(*node) && self.topology.may_hold(range, *node)).collect();
-        let with = |node: NodeId| (self.topology.misfit(range, stay.iter().copied().chain([node])), node);
-        let free = self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas());
+        let with = |node: NodeId| (self.topology.penalty(range, stay.iter().copied().chain([node])), node);
+        let free = self.free_nodes(entry).filter(|(_, state)| state.takes_replicas());
         let free: Vec<_> = free.map(|(node, _)| with(node)).collect();
-        let best = free.iter().map(|(misfit, _)| *misfit).min()?;
-        let open = free.iter().filter(|(misfit, node)| *misfit == best && self.is_open(*node));
+        let best = free.iter().map(|(penalty, _)| *penalty).min()?;
+        let open = free.iter().filter(|(penalty, node)| *penalty == best && self.is_open(*node));
         open.map(|(_, node)| *node).min_by_key(|node| (self.relief(*node, entry.size_bytes), *node))
     }
 
@@ -251,7 +252,7 @@ impl<'a> NodeModel<'a> {
         let willing = willing.filter(|node| self.is_in_use(*node) || !gives_up_too);
         let is_preferred = |node: NodeId| self.topology.may_lead(entry.descriptor.id, node);
         let is_last_resort = |node: NodeId| (!self.is_in_use(node), !self.takes_leaders(node));
-        willing.min_by_key(|node| (is_last_resort(*node), !is_preferred(*node), self.seats[node].leaders, *node))
+        willing.min_by_key(|node| (is_last_resort(*node), !is_preferred(*node), self.node_states[node].leaders, *node))
     }
 
     pub fn can_lead(&self, entry: &Entry, replica: &ReplicaDescriptor) -> bool {

@@ -62,7 +62,7 @@ pub(super) fn plan_non_voters(situation: &Situation<'_>, decisions: &mut Vec<Dec
 }
 
 fn wants_non_voter(topology: &Topology<'_>, range: RangeId, node: NodeId) -> bool {
-    topology.rules(range).is_some_and(|ruled| ruled.is_primary && !ruled.may_hold.contains(&node))
+    topology.rules(range).is_some_and(|eligible| eligible.is_primary && !eligible.may_hold.contains(&node))
 }
 
 fn is_non_voter(topology: &Topology<'_>, range: RangeId, replica: &ReplicaDescriptor) -> bool {
@@ -82,7 +82,7 @@ fn removal(model: &NodeModel<'_>, entry: &Entry) -> Step {
 }
 
 fn addition(model: &NodeModel<'_>, entry: &Entry) -> Step {
-    let node = model.seats.keys().copied().find(|node| {
+    let node = model.node_states.keys().copied().find(|node| {
         wants_non_voter(&model.topology, entry.descriptor.id, *node)
             && model.is_open(*node)
             && !has_replica(entry, *node)

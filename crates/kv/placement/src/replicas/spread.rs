@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
-use super::node_model::{NodeModel, Seat, has_replica};
-use super::topology::{Misfit, after_move};
+use super::node_model::{NodeModel, NodeState, has_replica};
+use super::topology::{PlacementPenalty, after_move};
 use super::{Action, Decision, leads_all};
 use crate::directory::Entry;
 
@@ -31,12 +31,12 @@ type Move = (NodeId, NodeId);
 
 /// For each locality, the fullest node and the emptiest one that accepts replicas. The most extreme come first.
 struct Extremes {
-    fullest: Vec<(NodeId, Seat)>,
-    emptiest: Vec<(NodeId, Seat)>,
+    fullest: Vec<(NodeId, NodeState)>,
+    emptiest: Vec<(NodeId, NodeState)>,
 }
 
 /// The candidate pairs of source and target.
-fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, Seat), (NodeId, Seat))> {
+fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, NodeState), (NodeId, NodeState))> {
     extremes.iter().flat_map(|Extremes { fullest, emptiest }| {
         fullest.iter().flat_map(move |from| emptiest.iter().map(move |to| (*from, *to)))
     })
@@ -69,8 +69,8 @@ impl<'a> NodeModel<'a> {
                 continue;
             }
             let nodes = entry.descriptor.replicas.iter().map(|replica| replica.node);
-            let now = self.topology.misfit(id, nodes.clone());
-            if now == Misfit::default() {
+            let now = self.topology.penalty(id, nodes.clone());
+            if now == PlacementPenalty::default() {
                 continue;
             }
             let arrangement = (now, self.topology.arrangement(id, nodes));
@@ -98,15 +98,15 @@ impl<'a> NodeModel<'a> {
     }
 
     /// The best placement that one move can reach, with the moves that reach it. `None` if it is no improvement.
-    fn better_moves(&self, entry: &Entry, now: Misfit) -> Option<(Misfit, Vec<Move>)> {
+    fn better_moves(&self, entry: &Entry, now: PlacementPenalty) -> Option<(PlacementPenalty, Vec<Move>)> {
         let (id, replicas) = (entry.descriptor.id, &entry.descriptor.replicas);
         let (mut best, mut moves) = (now, Vec::new());
         // Nodes of one locality with the same leader preference are interchangeable.
-        let mut known: BTreeMap<_, Vec<(NodeId, Misfit)>> = BTreeMap::new();
-        for (to, _) in self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas()) {
+        let mut known: BTreeMap<_, Vec<(NodeId, PlacementPenalty)>> = BTreeMap::new();
+        for (to, _) in self.free_nodes(entry).filter(|(_, state)| state.takes_replicas()) {
             let planner = || {
                 let nodes = replicas.iter().map(|replica| replica.node);
-                nodes.map(|from| (from, self.topology.misfit(id, after_move(replicas, from, to)))).collect()
+                nodes.map(|from| (from, self.topology.penalty(id, after_move(replicas, from, to)))).collect()
             };
             let alike = (self.topology.place(to), self.topology.may_lead(id, to));
             for (from, after) in known.entry(alike).or_insert_with(planner).iter().copied() {
@@ -133,9 +133,9 @@ impl<'a> NodeModel<'a> {
         let Some(leader) = self.live_leader(entry) else { return };
         let action = Action::AddLearner { node: to };
         self.note(entry, leader, &action);
-        if let Some(seat) = self.seats.get_mut(&from) {
-            seat.replicas -= 1;
-            seat.bytes -= entry.size_bytes;
+        if let Some(state) = self.node_states.get_mut(&from) {
+            state.replicas -= 1;
+            state.bytes -= entry.size_bytes;
         }
         busy.insert(entry.descriptor.id);
         decisions.push(Decision { range: entry.descriptor.id, leader, action, why });
@@ -150,7 +150,7 @@ impl<'a> NodeModel<'a> {
             }
         }
         let limits = self.situation.limits;
-        let moves_max = (self.seats.len() * limits.arrivals).max(limits.small_arrivals());
+        let moves_max = (self.node_states.len() * limits.arrivals).max(limits.small_arrivals());
         let mut hopeless = BTreeSet::new();
         for _ in 0..moves_max {
             let Some((entry, from, to)) = self.best_move(&by_node, busy, &mut hopeless) else { return };
@@ -170,16 +170,16 @@ impl<'a> NodeModel<'a> {
                 continue;
             }
             let leaves = self.leaver(entry, &voters, learner.node);
-            if let Some(seat) = leaves.and_then(|(voter, _)| self.seats.get_mut(&voter.node)) {
-                seat.replicas -= 1;
-                seat.bytes -= entry.size_bytes;
+            if let Some(state) = leaves.and_then(|(voter, _)| self.node_states.get_mut(&voter.node)) {
+                state.replicas -= 1;
+                state.bytes -= entry.size_bytes;
             }
         }
     }
 
     fn describe(&self, node: NodeId) -> String {
-        let seat = &self.seats[&node];
-        format!("{node} has {} replicas of {} MiB", seat.replicas, seat.bytes >> 20)
+        let state = &self.node_states[&node];
+        format!("{node} has {} replicas of {} MiB", state.replicas, state.bytes >> 20)
     }
 
     fn is_uneven(&self) -> bool {
@@ -189,32 +189,34 @@ impl<'a> NodeModel<'a> {
 
     /// The extremes by count and by size.
     fn extremes(&self) -> [Extremes; 2] {
-        [self.extremes_by(|seat| seat.replicas as u64), self.extremes_by(|seat| seat.bytes)]
+        [self.extremes_by(|state| state.replicas as u64), self.extremes_by(|state| state.bytes)]
     }
 
-    fn extremes_by(&self, load: impl Fn(&Seat) -> u64) -> Extremes {
+    fn extremes_by(&self, load: impl Fn(&NodeState) -> u64) -> Extremes {
         let (mut fullest, mut emptiest) = (BTreeMap::new(), BTreeMap::new());
-        for (node, seat) in self.seats.iter().filter(|(_, seat)| seat.is_in_use()).map(|(node, seat)| (*node, *seat)) {
+        for (node, state) in
+            self.node_states.iter().filter(|(_, state)| state.is_in_use()).map(|(node, state)| (*node, *state))
+        {
             let place = self.topology.place(node);
-            let most = fullest.entry(place).or_insert((node, seat));
-            if load(&seat) > load(&most.1) {
-                *most = (node, seat);
+            let most = fullest.entry(place).or_insert((node, state));
+            if load(&state) > load(&most.1) {
+                *most = (node, state);
             }
             if self.is_open(node) {
-                let least = emptiest.entry(place).or_insert((node, seat));
-                if load(&seat) < load(&least.1) {
-                    *least = (node, seat);
+                let least = emptiest.entry(place).or_insert((node, state));
+                if load(&state) < load(&least.1) {
+                    *least = (node, state);
                 }
             }
         }
         let mut fullest: Vec<_> = fullest.into_values().collect();
         let mut emptiest: Vec<_> = emptiest.into_values().collect();
-        fullest.sort_by_key(|(node, seat)| (Reverse(load(seat)), *node));
-        emptiest.sort_by_key(|(node, seat)| (load(seat), *node));
+        fullest.sort_by_key(|(node, state)| (Reverse(load(state)), *node));
+        emptiest.sort_by_key(|(node, state)| (load(state), *node));
         Extremes { fullest, emptiest }
     }
 
-    fn differ(&self, from: &Seat, to: &Seat) -> bool {
+    fn differ(&self, from: &NodeState, to: &NodeState) -> bool {
         let (replicas_mean, bytes_mean) = self.means();
         let by_number = from.replicas as f64 - to.replicas as f64 >= (TOLERANCE * replicas_mean).max(2.0);
         by_number || from.bytes as f64 - to.bytes as f64 >= TOLERANCE * bytes_mean
@@ -227,7 +229,7 @@ impl<'a> NodeModel<'a> {
             && replicas.iter().all(|replica| replica.role == ReplicaRole::Voter && self.is_live(replica.node))
             && self.live_leader(entry).is_some()
             && !self.situation.pinned.contains(&entry.descriptor.id)
-            && !self.situation.wishes.contains_key(&entry.descriptor.id)
+            && !self.situation.manual_moves.contains_key(&entry.descriptor.id)
     }
 
     /// The leader of the system range is the oracle, and is not moved for balancing.
@@ -243,14 +245,14 @@ impl<'a> NodeModel<'a> {
         hopeless: &mut BTreeSet<Move>,
     ) -> Option<(&'a Entry, NodeId, NodeId)> {
         let extremes = self.extremes();
-        for ((from, from_seat), (to, to_seat)) in pairs(&extremes).filter(|(from, to)| self.differ(&from.1, &to.1)) {
+        for ((from, from_state), (to, to_state)) in pairs(&extremes).filter(|(from, to)| self.differ(&from.1, &to.1)) {
             if hopeless.contains(&(from, to)) {
                 continue;
             }
             let candidates = by_node.get(&from).into_iter().flatten().copied();
             let candidates = candidates
                 .filter(|entry| !busy.contains(&entry.descriptor.id) && !has_replica(entry, to))
-                .map(|entry| (entry, self.gain(&from_seat, &to_seat, entry.size_bytes)))
+                .map(|entry| (entry, self.gain(&from_state, &to_state, entry.size_bytes)))
                 .filter(|(entry, gain)| *gain > 0.0 && self.lies_no_worse(entry, from, to));
             if let Some((entry, _)) = candidates.max_by(|(_, a), (_, b)| a.total_cmp(b)) {
                 return Some((entry, from, to));
@@ -269,7 +271,7 @@ impl<'a> NodeModel<'a> {
             return true;
         }
         let (id, replicas) = (entry.descriptor.id, &entry.descriptor.replicas);
-        let now = self.topology.misfit(id, replicas.iter().map(|replica| replica.node));
-        self.topology.misfit(id, after_move(replicas, from, to)) <= now
+        let now = self.topology.penalty(id, replicas.iter().map(|replica| replica.node));
+        self.topology.penalty(id, after_move(replicas, from, to)) <= now
     }
 }

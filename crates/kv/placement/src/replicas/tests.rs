@@ -25,7 +25,7 @@ struct Cluster {
     low_disks: BTreeSet<NodeId>,
     rules: Vec<(Span, PlacementRules)>,
     primary_region: Option<&'static str>,
-    wishes: BTreeMap<RangeId, (NodeId, NodeId)>,
+    manual_moves: BTreeMap<RangeId, (NodeId, NodeId)>,
     pinned: BTreeSet<RangeId>,
     limits: Limits,
     rates: BTreeMap<RangeId, u64>,
@@ -62,7 +62,7 @@ impl Cluster {
             low_disks: BTreeSet::new(),
             rules: Vec::new(),
             primary_region: None,
-            wishes: BTreeMap::new(),
+            manual_moves: BTreeMap::new(),
             pinned: BTreeSet::new(),
             limits: Limits::default(),
             rates: BTreeMap::new(),
@@ -195,7 +195,7 @@ impl Cluster {
             loads: &self.rates,
             gateways: &self.gateways,
             repair_after: REPAIR,
-            wishes: &self.wishes,
+            manual_moves: &self.manual_moves,
             pinned: &self.pinned,
             may_balance: true,
             limits: self.limits,
@@ -600,7 +600,7 @@ fn a_manual_move_is_made_and_not_undone() {
     let range = cluster.ranges[1].descriptor.clone();
     let free = (1..=4).map(NodeId).find(|node| range.replicas.iter().all(|replica| replica.node != *node)).unwrap();
     let from = cluster.ranges[1].leader;
-    cluster.wishes.insert(RangeId(2), (from, free));
+    cluster.manual_moves.insert(RangeId(2), (from, free));
     let mut done = cluster.settle();
     done.retain(|done| done.starts_with("r2: "));
     assert_eq!(done.len(), 3, "a learner, the leader elsewhere, the change: {done:?}");
@@ -609,7 +609,7 @@ fn a_manual_move_is_made_and_not_undone() {
     assert!(nodes.contains(&free) && !nodes.contains(&from) && nodes.len() == 3);
 
     // A leftover learner is used or removed.
-    cluster.wishes.clear();
+    cluster.manual_moves.clear();
     let learner = ReplicaDescriptor { node: from, replica: ReplicaId(77), role: ReplicaRole::Learner };
     let range = cluster.range(RangeId(2));
     range.descriptor.replicas.push(learner);

@@ -16,7 +16,7 @@ const PAIRS_MAX: u64 = 64;
 
 /// How badly a range is placed. The fields are compared in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Misfit {
+pub(super) struct PlacementPenalty {
     /// The count of replicas that violate the rules.
     pub misplaced: usize,
     /// The weighted count of replica pairs that share a locality.
@@ -31,13 +31,13 @@ pub(super) struct Topology<'a> {
     places: BTreeMap<NodeId, usize>,
     /// The closeness of each pair of groups.
     nearness: Vec<Vec<u64>>,
-    rules: Vec<Ruled>,
+    rules: Vec<EligibleNodes>,
     /// The rules that apply to each range.
     of_range: BTreeMap<RangeId, usize>,
 }
 
 /// Rules, and the nodes that meet them.
-pub(super) struct Ruled {
+pub(super) struct EligibleNodes {
     pub rules: PlacementRules,
     /// The rules are those of the primary region.
     pub is_primary: bool,
@@ -75,8 +75,8 @@ impl<'a> Topology<'a> {
             let own = rules_for(situation.rules, &entry.descriptor.span);
             let number = *known.entry(own).or_insert_with(|| {
                 topology.rules.push(match region.and_then(|region| primary::rules_in(region, own)) {
-                    Some(rules) => Ruled::new(rules, true, situation),
-                    None => Ruled::new(own?.clone(), false, situation),
+                    Some(rules) => EligibleNodes::new(rules, true, situation),
+                    None => EligibleNodes::new(own?.clone(), false, situation),
                 });
                 Some(topology.rules.len() - 1)
             });
@@ -105,29 +105,29 @@ impl<'a> Topology<'a> {
         Locality { tiers: at(a)[..shared(at(a), at(b))].to_vec() }
     }
 
-    pub fn rules(&self, range: RangeId) -> Option<&Ruled> {
+    pub fn rules(&self, range: RangeId) -> Option<&EligibleNodes> {
         self.of_range.get(&range).map(|number| &self.rules[*number])
     }
 
     pub fn may_hold(&self, range: RangeId, node: NodeId) -> bool {
-        self.rules(range).is_none_or(|ruled| ruled.may_hold.contains(&node))
+        self.rules(range).is_none_or(|eligible| eligible.may_hold.contains(&node))
     }
 
     pub fn may_lead(&self, range: RangeId, node: NodeId) -> bool {
-        self.rules(range).is_none_or(|ruled| ruled.may_lead.contains(&node))
+        self.rules(range).is_none_or(|eligible| eligible.may_lead.contains(&node))
     }
 
     /// The misfit of a range with replicas on these nodes. It is comparable only for equal replica counts.
-    pub fn misfit(&self, range: RangeId, nodes: impl Iterator<Item = NodeId> + Clone) -> Misfit {
+    pub fn penalty(&self, range: RangeId, nodes: impl Iterator<Item = NodeId> + Clone) -> PlacementPenalty {
         if self.is_flat() {
-            return Misfit::default();
+            return PlacementPenalty::default();
         }
         let mut crowding = 0;
         let mut rest = nodes.clone();
         while let Some(node) = rest.next() {
             crowding += rest.clone().map(|other| self.nearness(node, other)).sum::<u64>();
         }
-        Misfit {
+        PlacementPenalty {
             misplaced: nodes.clone().filter(|node| !self.may_hold(range, *node)).count(),
             crowding,
             is_led_elsewhere: !nodes.clone().any(|node| self.may_lead(range, node)),
@@ -147,8 +147,8 @@ impl<'a> Topology<'a> {
     }
 }
 
-impl Ruled {
-    fn new(rules: PlacementRules, is_primary: bool, situation: &Situation<'_>) -> Ruled {
+impl EligibleNodes {
+    fn new(rules: PlacementRules, is_primary: bool, situation: &Situation<'_>) -> EligibleNodes {
         let at = |node: NodeId| situation.localities.get(&node).unwrap_or(&NOWHERE);
         let members = || situation.nodes.iter().map(|info| info.node);
         let mut may_hold: BTreeSet<NodeId> = members().filter(|node| rules.constraints.are_met(at(*node))).collect();
@@ -163,7 +163,7 @@ impl Ruled {
         };
         let members_that_stay =
             situation.nodes.iter().filter(stays).filter(|info| may_hold.contains(&info.node)).count();
-        Ruled { rules, is_primary, may_hold, may_lead, members_that_stay }
+        EligibleNodes { rules, is_primary, may_hold, may_lead, members_that_stay }
     }
 }
 
@@ -201,7 +201,7 @@ fn model_places<'t>(nodes: impl Iterator<Item = (Tiers<'t>, NodeId)>) -> (BTreeM
     (places, nearness)
 }
 
-/// What a pair of replicas in these localities adds to [`Misfit::crowding`].
+/// What a pair of replicas in these localities adds to [`PlacementPenalty::crowding`].
 pub(super) fn pair_crowding(a: Tiers<'_>, b: Tiers<'_>) -> u64 {
     match shared(a, b).min(Locality::TIERS_MAX) {
         0 => 0,

@@ -23,8 +23,8 @@ mod backfill;
 mod log;
 mod logger;
 mod messages;
-mod quickest;
 mod refusal;
+mod voter_ranking;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -48,8 +48,8 @@ pub use log::{Outgoing, command_in};
 pub use messages::{
     RaftMessage, Vote, decode_message, decode_vote, encode_message, is_encoded_append, vote_in, withhold_commit,
 };
-use quickest::Quickest;
 use refusal::Refusal;
+use voter_ranking::VoterRanking;
 
 /// Why a replica is quarantined. It keeps its state for inspection and no longer takes part in its range.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -185,7 +185,7 @@ pub struct Consensus {
     /// nothing until it receives a snapshot.
     lacks_state: bool,
     refusal: Refusal,
-    quickest: Quickest,
+    voter_ranking: VoterRanking,
     known: KnownCommit,
     /// A defect found by a method that cannot return it; see [`Consensus::deferred`].
     defect: Option<Defect>,
@@ -296,7 +296,7 @@ impl Consensus {
             elapsed,
             lacks_state,
             refusal,
-            quickest: Quickest::default(),
+            voter_ranking: VoterRanking::default(),
             known,
             defect,
         };
@@ -330,7 +330,7 @@ impl Consensus {
             MessageType::MsgAppendResponse
                 if !message.reject && self.raft.raft.prs().conf().voters().contains(message.from) =>
             {
-                self.quickest.acknowledged(message.from, message.index);
+                self.voter_ranking.acknowledged(message.from, message.index);
             }
             _ => {}
         }
@@ -379,7 +379,7 @@ impl Consensus {
     pub fn tick(&mut self, now: Mono, draw: RandomBelow<'_>) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| raft.tick())?;
-        self.quickest.tick(self.last_index());
+        self.voter_ranking.tick(self.last_index());
         let elapsed = self.raft.raft.election_elapsed;
         if elapsed < self.elapsed {
             self.draw_timeout(draw);
@@ -654,7 +654,7 @@ impl Consensus {
         let standing = self.current_standing();
         if standing != self.standing {
             self.standing = standing;
-            self.quickest = Quickest::default();
+            self.voter_ranking = VoterRanking::default();
             output.standing = Some(standing);
         }
         Ok(Some(output))
@@ -798,7 +798,7 @@ impl Consensus {
         !message.entries.is_empty()
             && !self.is_transferring()
             && !raft.has_pending_conf()
-            && self.quickest.may_defer(message.to, message.index, raft.prs().conf().voters().ids().len() / 2)
+            && self.voter_ranking.may_defer(message.to, message.index, raft.prs().conf().voters().ids().len() / 2)
     }
 
     /// True during a leader transfer.

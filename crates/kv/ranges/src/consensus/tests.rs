@@ -17,7 +17,7 @@ use storage::{Durability, MemoryDisk, MemoryEngine};
 use super::*;
 
 #[derive(Default)]
-struct Story {
+struct Fixture {
     replicas: BTreeMap<u64, Member>,
     on_the_way: Vec<Message>,
 }
@@ -71,7 +71,7 @@ fn describe(message: &Message) -> String {
     format!("{} → {} {kind}{place} term {}{entries}{reject}", message.from, message.to, message.term)
 }
 
-impl Story {
+impl Fixture {
     fn member(&mut self, id: u64) -> Result<&mut Member, Box<dyn Error>> {
         self.replicas.get_mut(&id).ok_or_else(|| format!("no replica {id}").into())
     }
@@ -162,7 +162,7 @@ impl Story {
     }
 }
 
-impl goldenscript::Runner for Story {
+impl goldenscript::Runner for Fixture {
     type Command = goldenscript::Command;
 
     fn run(&mut self, command: &Self::Command, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
@@ -170,7 +170,7 @@ impl goldenscript::Runner for Story {
         let mut out = String::new();
         if command.name == "replicas" {
             let ids: Vec<u64> = std::iter::from_fn(|| args.next_pos().map(str::parse)).collect::<Result<_, _>>()?;
-            *self = Story::default();
+            *self = Fixture::default();
             for id in &ids {
                 self.replicas.insert(*id, Member::open(*id, &ids, MemoryDisk::new(), Mono::default())?);
             }
@@ -261,61 +261,61 @@ impl goldenscript::Runner for Story {
 #[test]
 fn stories() {
     for entry in std::fs::read_dir("testscripts/consensus").unwrap() {
-        goldenscript::run(&mut Story::default(), entry.unwrap().path()).unwrap();
+        goldenscript::run(&mut Fixture::default(), entry.unwrap().path()).unwrap();
     }
 }
 
-fn open_group(ids: &[u64]) -> Story {
+fn open_group(ids: &[u64]) -> Fixture {
     let member = |id: &u64| (*id, Member::open(*id, ids, MemoryDisk::new(), Mono::default()).unwrap());
-    Story { replicas: ids.iter().map(member).collect(), on_the_way: Vec::new() }
+    Fixture { replicas: ids.iter().map(member).collect(), on_the_way: Vec::new() }
 }
 
 /// The bug of single-server membership changes (Ongaro, 2015): two successive leaders each change one member, and
 /// commit with disjoint quorums. It requires a leader that has not yet committed an entry of its own term.
 #[test]
 fn a_leader_changes_members_once_it_has_committed_in_its_term() {
-    let mut story = open_group(&[1, 2, 3]);
+    let mut fixture = open_group(&[1, 2, 3]);
     let mut told = String::new();
-    let first = story.member(1).unwrap();
+    let first = fixture.member(1).unwrap();
     first.consensus.campaign(first.now).unwrap();
-    while !story.member(1).unwrap().consensus.is_leader() {
+    while !fixture.member(1).unwrap().consensus.is_leader() {
         for id in 1..=3 {
-            while story.poll(id, &mut told).unwrap() {}
-            story.sync(id).unwrap();
+            while fixture.poll(id, &mut told).unwrap() {}
+            fixture.sync(id).unwrap();
         }
-        story.deliver(None, None).unwrap();
+        fixture.deliver(None, None).unwrap();
     }
-    let change = |story: &mut Story| {
-        let consensus = &mut story.member(1).unwrap().consensus;
+    let change = |fixture: &mut Fixture| {
+        let consensus = &mut fixture.member(1).unwrap().consensus;
         consensus.change_members(&[MemberStep::AddLearner(ReplicaId(4))], b"a change".to_vec())
     };
-    assert_eq!(change(&mut story), Err(NotProposed::Busy), "its first entry is on no other disk");
-    story.run_all(&mut told).unwrap();
-    assert!(change(&mut story).is_ok());
-    assert_eq!(change(&mut story), Err(NotProposed::Busy), "one after the other");
+    assert_eq!(change(&mut fixture), Err(NotProposed::Busy), "its first entry is on no other disk");
+    fixture.run_all(&mut told).unwrap();
+    assert!(change(&mut fixture).is_ok());
+    assert_eq!(change(&mut fixture), Err(NotProposed::Busy), "one after the other");
 }
 
 #[test]
 fn a_follower_gets_a_snapshot_if_its_entries_cannot_be_read() {
-    let (mut story, mut told) = (open_group(&[1, 2, 3]), String::new());
-    let leader = story.member(1).unwrap();
+    let (mut fixture, mut told) = (open_group(&[1, 2, 3]), String::new());
+    let leader = fixture.member(1).unwrap();
     leader.consensus.pace_backfill();
     leader.consensus.campaign(leader.now).unwrap();
-    story.run_all(&mut told).unwrap();
-    let absent = story.replicas.remove(&3).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    let absent = fixture.replicas.remove(&3).unwrap();
     for _ in 0..4 {
-        story.member(1).unwrap().consensus.propose(vec![vec![b'x'; 512 << 10]; 4]).unwrap();
-        story.run_all(&mut told).unwrap();
+        fixture.member(1).unwrap().consensus.propose(vec![vec![b'x'; 512 << 10]; 4]).unwrap();
+        fixture.run_all(&mut told).unwrap();
     }
-    story.replicas.insert(3, absent);
+    fixture.replicas.insert(3, absent);
     for _ in 0..2 * TIMING.heartbeat_ticks {
-        let leader = story.member(1).unwrap();
+        let leader = fixture.member(1).unwrap();
         leader.now = leader.now + TICK;
         leader.consensus.tick(leader.now, &mut draw(1)).unwrap();
-        story.run_all(&mut told).unwrap();
+        fixture.run_all(&mut told).unwrap();
     }
 
-    let leader = &mut story.member(1).unwrap().consensus;
+    let leader = &mut fixture.member(1).unwrap().consensus;
     let wanted = leader.wanted_entries(ReplicaId(3)).expect("its entries have left the cache");
     assert!(leader.backfill(&wanted, Err(storage::Error::Corrupt("a flipped bit".to_owned()))).is_none());
     assert_eq!(leader.poll(&mut Batch::new()).unwrap().unwrap().outgoing.len(), 1);
@@ -324,26 +324,26 @@ fn a_follower_gets_a_snapshot_if_its_entries_cannot_be_read() {
 /// After a crash there may be hundreds of megabytes that are committed and not applied.
 #[test]
 fn a_backlog_is_applied_before_an_election() {
-    let mut story = open_group(&[1]);
+    let mut fixture = open_group(&[1]);
     let mut told = String::new();
-    let member = story.member(1).unwrap();
+    let member = fixture.member(1).unwrap();
     member.consensus.campaign(member.now).unwrap();
     // The second write also records that the first one is committed.
     for _ in 0..2 {
-        story.run_all(&mut told).unwrap();
+        fixture.run_all(&mut told).unwrap();
         let entries = vec![vec![b'x'; 512 << 10]; 4];
-        story.member(1).unwrap().consensus.propose(entries).unwrap();
+        fixture.member(1).unwrap().consensus.propose(entries).unwrap();
     }
-    story.run_all(&mut told).unwrap();
+    fixture.run_all(&mut told).unwrap();
 
-    let Member { disk, now, .. } = story.replicas.remove(&1).unwrap();
+    let Member { disk, now, .. } = fixture.replicas.remove(&1).unwrap();
     disk.crash(&mut |_| 0);
-    story.replicas.insert(1, Member::open(1, &[1], disk, now).unwrap());
-    let member = story.member(1).unwrap();
+    fixture.replicas.insert(1, Member::open(1, &[1], disk, now).unwrap());
+    let member = fixture.member(1).unwrap();
     member.consensus.campaign(now).unwrap();
     assert!(!member.consensus.is_leader(), "raft would have read all of it at once");
-    story.run_all(&mut told).unwrap();
-    let member = story.member(1).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    let member = fixture.member(1).unwrap();
     member.consensus.tick(now + TICK, &mut draw(1)).unwrap();
     assert!(member.consensus.is_leader(), "and then it waits for nothing more");
 }
@@ -351,19 +351,19 @@ fn a_backlog_is_applied_before_an_election() {
 /// A replica can become the sole voter as a follower, with entries that still wait for its disk.
 #[test]
 fn a_sole_voter_campaigns_once_its_log_is_durable() {
-    let (mut story, mut told) = (open_group(&[1]), String::new());
-    let member = story.member(1).unwrap();
+    let (mut fixture, mut told) = (open_group(&[1]), String::new());
+    let member = fixture.member(1).unwrap();
     member.consensus.campaign(member.now).unwrap();
-    story.run_all(&mut told).unwrap();
-    story.member(1).unwrap().consensus.propose(vec![b"unsynced".to_vec()]).unwrap();
-    story.poll(1, &mut told).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    fixture.member(1).unwrap().consensus.propose(vec![b"unsynced".to_vec()]).unwrap();
+    fixture.poll(1, &mut told).unwrap();
 
-    let member = story.member(1).unwrap();
+    let member = fixture.member(1).unwrap();
     member.consensus.step_down();
     member.consensus.campaign(member.now).unwrap();
     assert!(!member.consensus.is_leader());
-    story.run_all(&mut told).unwrap();
-    let member = story.member(1).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    let member = fixture.member(1).unwrap();
     member.consensus.tick(member.now + TICK, &mut draw(1)).unwrap();
     assert!(member.consensus.is_leader());
 }

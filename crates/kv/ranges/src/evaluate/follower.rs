@@ -21,7 +21,7 @@ use crate::replica::Replica;
 /// How long a read waits for its timestamp to be closed.
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after a failed request to close a timestamp.
-const REST: Duration = Duration::from_secs(3);
+const RETRY_PAUSE: Duration = Duration::from_secs(3);
 
 /// # Errors
 /// `NotLeader` if this replica cannot serve the read, and the errors of any read.
@@ -67,7 +67,7 @@ async fn close(request: &Evaluation<'_>, epoch: Epoch, at: Timestamp, further: T
     let leader = replica.leader().filter(|leader| *leader != request.shared.node && env.now() >= *not_before);
     let Some(leader) = leader else { return Err(replica.not_leader()) };
     // Stays set if the request fails or is cancelled.
-    *not_before = env.now() + REST;
+    *not_before = env.now() + RETRY_PAUSE;
     let body = RangeBody::Close(CloseRequest { at, further });
     let question = Request::Range(RangeRequest { range: replica.range, epoch, body });
     let response = request.shared.network.call(leader, question).await;

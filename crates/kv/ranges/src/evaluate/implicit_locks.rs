@@ -16,7 +16,7 @@ use crate::replica::Replica;
 use crate::replica::locks::InsertIntention;
 
 /// Keys that the transaction with `intention` may have locked implicitly.
-pub struct Inquiry {
+pub struct ImplicitLockQuery {
     replica: Arc<Replica>,
     intention: InsertIntention,
     keys: Vec<Key>,
@@ -38,7 +38,7 @@ pub async fn intend(request: &Evaluation<'_>, txn: TxnId, keys: Vec<Key>) -> KvR
 
 /// The inquiries to send to gateways before `body` is evaluated. There are none unless a large transaction inserts
 /// here.
-pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<Inquiry> {
+pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<ImplicitLockQuery> {
     let replica = &request.replica;
     match body {
         RangeBody::Read(read) | RangeBody::LockRow(read) => {
@@ -61,7 +61,7 @@ pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<Inquiry> {
 }
 
 /// A commit claims the keys that it inserts without having locked them.
-fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Replica>>) -> Vec<Inquiry> {
+fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Replica>>) -> Vec<ImplicitLockQuery> {
     let blind = writes.mutations.iter().filter(|it| it.must_be_absent && it.lock_table == LockTableId::NONE);
     let Some(replica) = blind.clone().next().and_then(|_| replica()) else { return Vec::new() };
     let intentions = replica.locks.intentions();
@@ -78,18 +78,18 @@ fn inquiries_for<'k>(
     intentions: Vec<InsertIntention>,
     claimant: TxnId,
     keys: impl Iterator<Item = &'k Key> + Clone,
-) -> Vec<Inquiry> {
-    let inquiry = |intention: InsertIntention| {
+) -> Vec<ImplicitLockQuery> {
+    let query = |intention: InsertIntention| {
         let mut keys: Vec<Key> = keys.clone().filter(|key| key.starts_with(&intention.index)).cloned().collect();
         keys.sort_unstable();
-        (!keys.is_empty()).then(|| Inquiry { replica: replica.clone(), intention, keys })
+        (!keys.is_empty()).then(|| ImplicitLockQuery { replica: replica.clone(), intention, keys })
     };
-    intentions.into_iter().filter(|intention| intention.txn != claimant).filter_map(inquiry).collect()
+    intentions.into_iter().filter(|intention| intention.txn != claimant).filter_map(query).collect()
 }
 
 /// Asks the gateways, and enters the locks that they report.
-pub async fn make_explicit(request: &Evaluation<'_>, inquiries: Vec<Inquiry>) {
-    let settle = |Inquiry { replica, intention, keys }: Inquiry| async move {
+pub async fn make_explicit(request: &Evaluation<'_>, inquiries: Vec<ImplicitLockQuery>) {
+    let settle = |ImplicitLockQuery { replica, intention, keys }: ImplicitLockQuery| async move {
         let Some(mut locked) = ask_gateway(request, &intention, &keys).await else {
             return replica.locks.release_intentions(intention.txn);
         };

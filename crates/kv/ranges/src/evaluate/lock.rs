@@ -61,7 +61,7 @@ impl Evaluation<'_> {
                 }
             }
             self.shared.env.sleep(std::mem::replace(&mut pause, CHECK_INTERVAL)).await;
-            self.release_locks_of_the_gone(key, self.holders_to_look_at(txn, key, mode)).await;
+            self.release_locks_of_the_gone(key, self.holders_to_check(txn, key, mode)).await;
         }
     }
 
@@ -69,7 +69,7 @@ impl Evaluation<'_> {
     /// skips holders that are new or were checked recently. A check that takes longer than [`BRIEF_WAIT`] continues in the
     /// background.
     pub async fn clear_leftovers(&self, txn: TxnId, key: &Key, mode: LockMode) {
-        let holders = self.holders_to_look_at(txn, key, mode);
+        let holders = self.holders_to_check(txn, key, mode);
         let is_looked_at = |holder| holders.iter().any(|(other, _)| *other == holder);
         let intent = self.foreign_intent(key, txn, mode);
         let intent = intent.filter(|intent| is_looked_at(intent.txn) || self.is_due_for_check(intent.txn));
@@ -116,7 +116,7 @@ impl Evaluation<'_> {
 
     /// Checks the holders in the background, for SKIP LOCKED, which passes many locked rows.
     fn check_holders_in_background(&self, txn: TxnId, key: &Key, mode: LockMode) {
-        let holders = self.holders_to_look_at(txn, key, mode);
+        let holders = self.holders_to_check(txn, key, mode);
         if holders.is_empty() {
             return;
         }
@@ -127,7 +127,7 @@ impl Evaluation<'_> {
         });
     }
 
-    fn holders_to_look_at(&self, txn: TxnId, key: &Key, mode: LockMode) -> Vec<(TxnId, NodeId)> {
+    fn holders_to_check(&self, txn: TxnId, key: &Key, mode: LockMode) -> Vec<(TxnId, NodeId)> {
         let mut holders = self.replica.locks.conflicting_holders(txn, key, mode);
         holders.retain(|(holder, _)| self.is_due_for_check(*holder));
         holders

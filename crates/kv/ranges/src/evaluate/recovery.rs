@@ -28,7 +28,7 @@ use crate::replica::locks::Wait;
 /// How long one query may wait at the record for a decision.
 const QUERY_WAIT: Duration = Duration::from_secs(1);
 /// The most intents that are resolved together when a request meets one of them.
-const TOGETHER_MAX: usize = 4000;
+const RESOLVE_BATCH_MAX: usize = 4000;
 /// The first and the longest pause between two polls of a prepared transaction.
 const PREPARED_PAUSE_MIN: Duration = Duration::from_millis(1);
 const PREPARED_PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -104,7 +104,7 @@ pub fn settle_or<'r>(
             if !request.replica.intents.still_has(key, &intent) {
                 return Ok(());
             }
-            let outcome = fate(request, intent.txn, &intent.anchor, wait);
+            let outcome = txn_outcome(request, intent.txn, &intent.anchor, wait);
             let outcome = match &mut edge {
                 None => outcome.await?,
                 Some(edge) => tokio::select! {
@@ -113,7 +113,7 @@ pub fn settle_or<'r>(
                     deadlock = edge.broken() => return Err(deadlock),
                 },
             };
-            if let (Fate::Prepared { undecided_at }, IfPrepared::Pass) = (&outcome, if_prepared) {
+            if let (TxnOutcome::Prepared { undecided_at }, IfPrepared::Pass) = (&outcome, if_prepared) {
                 probe!("read_past_a_prepared_transaction");
                 let at = if env::sabotage("pass_prepared_for_ever") { Timestamp::MAX.before() } else { *undecided_at };
                 request.replica.intents.let_pass(intent.txn, at);
@@ -121,22 +121,22 @@ pub fn settle_or<'r>(
             }
             if let Some(run) = request.replica.intents.run_at(key).filter(|run| run.txn == intent.txn) {
                 match outcome {
-                    Fate::Committed(at) => run_intent::resolve(request, &run, Some(at)).await?,
-                    Fate::Aborted => run_intent::resolve(request, &run, None).await?,
-                    Fate::Undecided | Fate::Prepared { .. } => run_intent::expand(request, &run).await?,
+                    TxnOutcome::Committed(at) => run_intent::resolve(request, &run, Some(at)).await?,
+                    TxnOutcome::Aborted => run_intent::resolve(request, &run, None).await?,
+                    TxnOutcome::Undecided | TxnOutcome::Prepared { .. } => run_intent::expand(request, &run).await?,
                 }
                 continue;
             }
             match outcome {
-                Fate::Committed(at) => return clean(request, key, until, intent.txn, Some(at)).await,
-                Fate::Aborted => return clean(request, key, until, intent.txn, None).await,
-                Fate::Undecided if gives_way => {
+                TxnOutcome::Committed(at) => return clean(request, key, until, intent.txn, Some(at)).await,
+                TxnOutcome::Aborted => return clean(request, key, until, intent.txn, None).await,
+                TxnOutcome::Undecided if gives_way => {
                     probe!("wait_die_aborted");
                     return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
                 }
-                Fate::Undecided => {}
+                TxnOutcome::Undecided => {}
                 // It waits for no other transaction, so wait-die does not apply.
-                Fate::Prepared { .. } => {
+                TxnOutcome::Prepared { .. } => {
                     let is_late = if_prepared == IfPrepared::WaitBriefly && pause == PREPARED_PAUSE_MAX;
                     if is_late || wait_policy == WaitPolicy::None {
                         return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
@@ -181,7 +181,7 @@ fn check_still_wanted(request: &Evaluation<'_>, waiter: Option<TxnId>, began: Mo
 
 /// True if the intent's transaction has committed. It does not wait for a decision.
 pub async fn has_committed(request: &Evaluation<'_>, intent: &IntentHead) -> KvResult<bool> {
-    Ok(matches!(fate(request, intent.txn, &intent.anchor, Duration::ZERO).await?, Fate::Committed(_)))
+    Ok(matches!(txn_outcome(request, intent.txn, &intent.anchor, Duration::ZERO).await?, TxnOutcome::Committed(_)))
 }
 
 /// Recovers a transaction, unless its coordinator still sends heartbeats.
@@ -189,11 +189,13 @@ pub async fn recover_if_expired(request: &Evaluation<'_>, txn: TxnId, anchor: &K
     let env = &request.shared.env;
     // The record's leader may start the expiry clock only at the first query.
     let deadline = env.now() + env.knobs().txn_expiry + QUERY_WAIT;
-    while env.now() < deadline && matches!(fate(request, txn, anchor, QUERY_WAIT).await?, Fate::Undecided) {}
+    while env.now() < deadline && matches!(txn_outcome(request, txn, anchor, QUERY_WAIT).await?, TxnOutcome::Undecided)
+    {
+    }
     Ok(())
 }
 
-enum Fate {
+enum TxnOutcome {
     Committed(Timestamp),
     Aborted,
     Undecided,
@@ -204,19 +206,19 @@ enum Fate {
 }
 
 /// The transaction's outcome according to its record, after recovery if necessary.
-async fn fate(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration) -> KvResult<Fate> {
+async fn txn_outcome(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration) -> KvResult<TxnOutcome> {
     if let Some(at) = request.shared.committed.at(txn) {
-        return Ok(Fate::Committed(at));
+        return Ok(TxnOutcome::Committed(at));
     }
     let mut record = ask_record(request, txn, anchor, RecordOp::Query { wait }).await?;
     loop {
         match record.state {
             TxnState::Committed { at } => {
                 request.shared.committed.learn(txn, at);
-                return Ok(Fate::Committed(at));
+                return Ok(TxnOutcome::Committed(at));
             }
-            TxnState::Aborted => return Ok(Fate::Aborted),
-            TxnState::Missing | TxnState::Pending => return Ok(Fate::Undecided),
+            TxnState::Aborted => return Ok(TxnOutcome::Aborted),
+            TxnState::Missing | TxnState::Pending => return Ok(TxnOutcome::Undecided),
             TxnState::Prepared => return Box::pin(read_decision(request, anchor)).await,
             TxnState::Staging { at, attempt, keys } => {
                 probe!("recovered_a_staging_transaction");
@@ -231,7 +233,7 @@ async fn fate(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration
                 record = ask_record(request, txn, anchor, RecordOp::Recover { commit, at, attempt }).await?;
                 if matches!(record.state, TxnState::Staging { attempt: now, .. } if now != attempt) {
                     // It was staged again meanwhile, so its coordinator is alive.
-                    return Ok(Fate::Undecided);
+                    return Ok(TxnOutcome::Undecided);
                 }
             }
         }
@@ -239,7 +241,7 @@ async fn fate(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration
 }
 
 /// The read pushes a decision that is being made above its timestamp (rule 58). A decision is deleted only when no intent is left.
-async fn read_decision(request: &Evaluation<'_>, anchor: &Key) -> KvResult<Fate> {
+async fn read_decision(request: &Evaluation<'_>, anchor: &Key) -> KvResult<TxnOutcome> {
     let (at, bytes_max) = (request.fresh_timestamp().await?.first, request.shared.env.knobs().scan_page_bytes);
     let reads = vec![ReadOp::Get { key: anchor.clone(), program: None }];
     let read = RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max, layer: None });
@@ -247,10 +249,10 @@ async fn read_decision(request: &Evaluation<'_>, anchor: &Key) -> KvResult<Fate>
         RangeReply::Read(mut reply) => reply.results.pop().and_then(|mut result| result.rows.pop()),
         other => return Err(unexpected(&other)),
     };
-    let Some(row) = row else { return Ok(Fate::Prepared { undecided_at: at }) };
+    let Some(row) = row else { return Ok(TxnOutcome::Prepared { undecided_at: at }) };
     let in_other_range = |error: KvError| KvError::Unavailable { range: request.replica.range, why: error.to_string() };
     let is_committed = PreparedTxn::from_row(&row.value).map_err(in_other_range)?.is_committed;
-    Ok(if is_committed { Fate::Committed(row.at) } else { Fate::Aborted })
+    Ok(if is_committed { TxnOutcome::Committed(row.at) } else { TxnOutcome::Aborted })
 }
 
 async fn ask_record(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnRecord> {
@@ -312,7 +314,7 @@ async fn clean(
     commit_at: Option<Timestamp>,
 ) -> KvResult<()> {
     let span = Span::new(key.clone(), until.clone()).intersection(&request.replica.descriptor().span);
-    let keys = request.replica.intents.of_txn(&span, txn, TOGETHER_MAX);
+    let keys = request.replica.intents.of_txn(&span, txn, RESOLVE_BATCH_MAX);
     let resolve = ResolveRequest { txn, commit_at, keys: ResolveKeys::These(keys) };
     super::resolve::resolve(request, resolve).await
 }

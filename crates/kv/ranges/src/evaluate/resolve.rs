@@ -16,7 +16,7 @@ use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
 /// The time within which the intent index catches up with the engine.
-pub(super) const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
+pub(super) const INTENT_INDEX_LAG: Duration = Duration::from_millis(1);
 
 /// How long the coordinator of a committed transaction may make no progress before a leader resolves its intents.
 const COORDINATOR_GRACE: Duration = Duration::from_secs(2);
@@ -164,7 +164,7 @@ async fn resolve_some(
     if batch.is_empty() {
         // The index lags behind the engine, where these intents are already gone.
         drop(in_flight_write);
-        request.shared.env.sleep(INDEX_FOLLOWS).await;
+        request.shared.env.sleep(INTENT_INDEX_LAG).await;
         return Ok(());
     }
     // The locks are released with the first resolved intents, so that a leader transfer does not carry them along.

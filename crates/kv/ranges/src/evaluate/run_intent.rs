@@ -7,7 +7,7 @@ use mvcc::Intent;
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
-use super::resolve::INDEX_FOLLOWS;
+use super::resolve::INTENT_INDEX_LAG;
 use super::run::{compresses_runs, holding, propose_run};
 use super::{Evaluation, engine_error};
 use crate::format::command::Run;
@@ -17,7 +17,7 @@ use crate::replica::intents::RunIntent;
 use crate::replica::leadership::Ticket;
 
 /// A run's intent, with the exclusive right to change it.
-struct Seized {
+struct LatchedIntent {
     ticket: Ticket,
     in_flight_write: InFlightWrite,
     intent: Intent,
@@ -26,7 +26,7 @@ struct Seized {
 
 /// Turns the run into versions, or removes it. The caller repeats this until the index no longer has it.
 pub async fn resolve(request: &Evaluation<'_>, run: &RunIntent, commit_at: Option<Timestamp>) -> KvResult<()> {
-    let Some(Seized { ticket, in_flight_write, rows, .. }) = seize(request, run).await? else { return Ok(()) };
+    let Some(LatchedIntent { ticket, in_flight_write, rows, .. }) = seize(request, run).await? else { return Ok(()) };
     let held = Held { ends: Some((request.replica.clone(), run.txn)), ..holding(in_flight_write) };
     let Some(at) = commit_at else {
         let mut batch = Batch::new();
@@ -40,7 +40,9 @@ pub async fn resolve(request: &Evaluation<'_>, run: &RunIntent, commit_at: Optio
 
 /// Replaces the run by an intent for each key. The caller repeats this until the index no longer has it.
 pub async fn expand(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<()> {
-    let Some(Seized { ticket, in_flight_write, intent, rows }) = seize(request, run).await? else { return Ok(()) };
+    let Some(LatchedIntent { ticket, in_flight_write, intent, rows }) = seize(request, run).await? else {
+        return Ok(());
+    };
     probe!("run_expanded");
     let mut batch = Batch::new();
     mvcc::expand_run(&mut batch, &intent, &rows);
@@ -63,7 +65,7 @@ pub async fn keep_clear(request: &Evaluation<'_>, key: &Key) -> KvResult<Held> {
 
 /// Claims the run by registering its span as in flight. `None` if another request was first, and the caller must look
 /// again. The registration has the highest timestamp, and so blocks no reader.
-async fn seize(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<Option<Seized>> {
+async fn seize(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<Option<LatchedIntent>> {
     let ticket = request.admit().await?;
     request.check_keys_inside([&run.first, &run.last])?;
     let in_flight_write = match request.replica.in_flight.register_span(run.txn, Timestamp::MAX, &run.first, &run.last)
@@ -77,10 +79,10 @@ async fn seize(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<Option<Sei
     let stored = mvcc::get_intent(&request.latest(), &run.first).map_err(engine_error)?;
     let Some(intent) = stored.filter(|it| it.txn == run.txn && it.run_last.as_ref() == Some(&run.last)) else {
         drop(in_flight_write);
-        request.shared.env.sleep(INDEX_FOLLOWS).await;
+        request.shared.env.sleep(INTENT_INDEX_LAG).await;
         return Ok(None);
     };
     let unreadable = || KvError::Corrupt { what: format!("the run of intents at {} cannot be read", run.first) };
     let rows = intent.value.clone().and_then(Block::decode).ok_or_else(unreadable)?;
-    Ok(Some(Seized { ticket, in_flight_write, intent, rows }))
+    Ok(Some(LatchedIntent { ticket, in_flight_write, intent, rows }))
 }

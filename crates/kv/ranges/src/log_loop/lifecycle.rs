@@ -326,7 +326,7 @@ pub fn merge(
 /// are released ([`Peer::release`]), by quarantined ones, by non-voters without a leader, and occasionally by
 /// sleeping ones, which may have missed their removal.
 fn check_memberships(replicas: &mut Replicas) {
-    let sleepers_ask = replicas.ticks.is_multiple_of(SLEEPERS_ASK_TICKS);
+    let sleepers_ask = replicas.ticks.is_multiple_of(MEMBERSHIP_CHECK_TICKS);
     let asks = |peer: &&Peer| {
         matches!(peer.halted, Some(Halt::Defect))
             || peer.consensus.is_orphaned_learner()
@@ -413,7 +413,7 @@ fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
 }
 
 /// The interval at which sleeping replicas check their membership: ten minutes.
-const SLEEPERS_ASK_TICKS: u64 = 6_000;
+const MEMBERSHIP_CHECK_TICKS: u64 = 6_000;
 
 /// The identity of an uninitialized replica.
 pub fn waiting_identity(descriptor: &RangeDescriptor, replica: ReplicaId) -> Identity {

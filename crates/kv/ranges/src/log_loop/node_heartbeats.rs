@@ -12,11 +12,11 @@ pub struct NodeHeartbeats {
     incarnation: u64,
     /// The nodes that share a sleeping range with this one.
     peers: BTreeSet<NodeId>,
-    heard: BTreeMap<NodeId, Heard>,
+    heard: BTreeMap<NodeId, LastHeartbeat>,
 }
 
 #[derive(Clone, Copy)]
-struct Heard {
+struct LastHeartbeat {
     tick: u64,
     incarnation: Option<u64>,
 }
@@ -29,7 +29,7 @@ impl NodeHeartbeats {
     /// Starts to exchange heartbeats with `node`.
     pub fn expect(&mut self, node: NodeId, tick: u64) {
         self.peers.insert(node);
-        self.heard.entry(node).or_insert(Heard { tick, incarnation: None }).tick = tick;
+        self.heard.entry(node).or_insert(LastHeartbeat { tick, incarnation: None }).tick = tick;
     }
 
     pub fn set_peers(&mut self, peers: BTreeSet<NodeId>) {
@@ -46,7 +46,7 @@ impl NodeHeartbeats {
 
     /// Records a heartbeat. Returns true if the node has restarted since its last one.
     pub fn receive(&mut self, node: NodeId, incarnation: u64, tick: u64) -> bool {
-        let previous = self.heard.insert(node, Heard { tick, incarnation: Some(incarnation) });
+        let previous = self.heard.insert(node, LastHeartbeat { tick, incarnation: Some(incarnation) });
         previous.and_then(|previous| previous.incarnation).is_some_and(|previous| previous != incarnation)
     }
 

@@ -269,7 +269,7 @@ impl Peer {
 
     /// True if the replica could take over now, as far as we know.
     pub fn may_take_over(&self, replica: ReplicaId) -> bool {
-        !self.is_unready(replica) && self.is_heard(replica, LATELY_TICKS)
+        !self.is_unready(replica) && self.is_heard(replica, RECENT_TICKS)
     }
 
     /// True if the replica has reported that it cannot take over, and has not responded to a heartbeat without
@@ -666,7 +666,7 @@ impl Peer {
 }
 
 /// The ticks within which a healthy replica responds at least twice.
-const LATELY_TICKS: u64 = 5;
+const RECENT_TICKS: u64 = 5;
 
 /// The receiver of a snapshot is too slow for the load if its backlog grows by more than this factor.
 const BACKLOG_GROWTH_MAX: u64 = 2;

@@ -342,9 +342,9 @@ mod tests {
 
     use super::*;
 
-    struct Story(TimestampCache);
+    struct Fixture(TimestampCache);
 
-    impl goldenscript::Runner for Story {
+    impl goldenscript::Runner for Fixture {
         type Command = goldenscript::Command;
 
         fn run(&mut self, command: &Self::Command, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn stories() {
         for entry in std::fs::read_dir("testscripts/read_cache").unwrap() {
-            goldenscript::run(&mut Story(TimestampCache::new(1024)), entry.unwrap().path()).unwrap();
+            goldenscript::run(&mut Fixture(TimestampCache::new(1024)), entry.unwrap().path()).unwrap();
         }
     }
 

@@ -24,7 +24,7 @@ wire_enum!(ClusterRequest {
     15 => MayHoldLocks { txn },
     41 => ImplicitLocks { txn, keys },
     16 => SetNodeMode { node, mode },
-    17 => Move { range, wish },
+    17 => Move { range, manual_move },
     18 => NodeModes,
     19 => PlacementLog,
     20 => RefuseSessions,
@@ -104,7 +104,7 @@ wire_enum!(NodeMode {
     2 => Draining { life },
     3 => Decommissioning,
 });
-wire_enum!(Wish {
+wire_enum!(ManualMove {
     1 => Leader { on },
     2 => Replica { from, to },
 });

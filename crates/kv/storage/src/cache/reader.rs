@@ -15,7 +15,7 @@ use crate::{Error, Family, Iter, Latest, Result, SUFFIX_LEN, Snapshot};
 const STEPS_MAX: usize = 8;
 
 /// The further leaves that a lookup loads while the cache has free space.
-const NEIGHBOURS: usize = 3;
+const PREFETCHED_LEAVES: usize = 3;
 
 /// The leaves of one span. Each includes all writes that ended before the reader's [`Latest`] was created.
 pub struct LeafReader<'l> {
@@ -127,11 +127,11 @@ impl<'l> LeafReader<'l> {
     /// Loads leaves after `leaf`. If that reaches cached ones, the keys around are in use, and the gap before it is filled too.
     /// Lookups would otherwise need a miss for every halving of each gap.
     pub(super) fn read_around(&mut self, leaf: &Leaf) -> Result<()> {
-        if self.loads_neighbours() && self.read_ahead(leaf.span.end.clone(), NEIGHBOURS)? < NEIGHBOURS {
+        if self.loads_neighbours() && self.read_ahead(leaf.span.end.clone(), PREFETCHED_LEAVES)? < PREFETCHED_LEAVES {
             let start = &leaf.span.start;
             let gap = self.cache.shards.read_below(start, |leaves| leaves.gap_start(start).clone());
             if gap > self.span.start {
-                self.read_ahead(gap, NEIGHBOURS + 1)?;
+                self.read_ahead(gap, PREFETCHED_LEAVES + 1)?;
             }
         }
         Ok(())

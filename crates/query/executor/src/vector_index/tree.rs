@@ -19,7 +19,7 @@ use crate::Context;
 const LOADED_TOGETHER: usize = 64;
 
 /// After a split, the rows of so many leaves nearby are reconsidered too.
-const NEIGHBOURS: usize = 2;
+const NEARBY_LEAVES: usize = 2;
 
 pub struct Tree<'a> {
     ctx: &'a Context,
@@ -158,7 +158,7 @@ impl<'a> Tree<'a> {
         for (leaf, point) in moved {
             self.reassign(leaf, point).await?;
         }
-        for leaf in neighbours.into_iter().take(NEIGHBOURS) {
+        for leaf in neighbours.into_iter().take(NEARBY_LEAVES) {
             let members = self.members(leaf).await?;
             for point in &members.placed {
                 self.reassign(leaf, point).await?;

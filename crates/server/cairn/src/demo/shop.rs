@@ -26,7 +26,7 @@ const SPLITS: [&str; 3] = [
 const SHOPPERS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(30);
 /// A shopper reconnects after this time, so that a node that is new or back gets its share.
-const VISIT: Duration = Duration::from_secs(10);
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(10);
 /// A shopper leaves a node that takes longer than an election to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the start waits for three replicas of every range.
@@ -74,7 +74,7 @@ async fn visit(address: &str, rng: &mut SmallRng) -> Option<()> {
     let url = format!("postgresql://root@{address}/cairn?application_name=shop&options=-cstatement_timeout%3D4s");
     let config = Config::of_url(&url).ok()?;
     let client = timeout(RESPONSE_TIMEOUT, connect::connect(&config)).await.ok()?.ok()?;
-    let end = Instant::now() + VISIT.mul_f64(rng.random_range(0.5..1.5));
+    let end = Instant::now() + CONNECTION_LIFETIME.mul_f64(rng.random_range(0.5..1.5));
     while Instant::now() < end {
         let (statement, numbers) = next_statement(rng);
         let parameters: Vec<_> = numbers.iter().map(|number| (number as &(dyn ToSql + Sync), Type::INT4)).collect();

@@ -7,8 +7,8 @@ use node::MemoryPlan;
 use crate::allocator::release_free_pages;
 
 /// The intervals at which the resident size is read, below and above half of the memory.
-const WATCH_FAR: Duration = Duration::from_millis(100);
-const WATCH_NEAR: Duration = Duration::from_millis(10);
+const SLOW_POLL: Duration = Duration::from_millis(100);
+const FAST_POLL: Duration = Duration::from_millis(10);
 
 pub fn enforce(plan: MemoryPlan) -> std::io::Result<()> {
     interrupt::set_heap_limit(plan.heap_bytes_max());
@@ -31,7 +31,7 @@ fn watch(memory_bytes: usize) {
         if resident > memory_bytes / 4 * 3 {
             release_free_pages();
         }
-        let interval = if resident > memory_bytes / 2 { WATCH_NEAR } else { WATCH_FAR };
+        let interval = if resident > memory_bytes / 2 { FAST_POLL } else { SLOW_POLL };
         std::thread::sleep(interval.max(began.elapsed()));
     }
 }

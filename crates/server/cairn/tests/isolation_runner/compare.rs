@@ -1,7 +1,7 @@
 //! Compares two outputs of one spec, permutation by permutation.
 //!
 //! A range that responds a little later changes where a step is seen to wait. A database that detects a conflict at
-//! another point than PostgreSQL fails another step of the same pair of transactions. [`Likeness`] distinguishes these
+//! another point than PostgreSQL fails another step of the same pair of transactions. [`Similarity`] distinguishes these
 //! harmless differences from real ones.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use super::spec::Spec;
 
 /// How alike two outputs of a permutation are, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Likeness {
+pub enum Similarity {
     /// To the letter.
     Equal,
     /// Every step has the same output, but some were seen to wait or to end at another point.
@@ -23,26 +23,28 @@ pub enum Likeness {
     Different,
 }
 
-impl Likeness {
+impl Similarity {
     /// True if the outputs differ only in where steps wait and in which step gets the 40001.
     pub fn is_alike(self) -> bool {
-        self <= Likeness::OtherStep
+        self <= Similarity::OtherStep
     }
 }
 
 /// The likeness of each permutation of `expected` (one that is missing in `got` is different).
-pub fn compare(spec: &Spec, expected: &str, got: &str) -> Vec<Likeness> {
+pub fn compare(spec: &Spec, expected: &str, got: &str) -> Vec<Similarity> {
     let got = permutations(got);
     let pairs = permutations(expected).into_iter().enumerate();
-    pairs.map(|(at, expected)| got.get(at).map_or(Likeness::Different, |got| likeness(spec, expected, got))).collect()
+    pairs
+        .map(|(at, expected)| got.get(at).map_or(Similarity::Different, |got| similarity(spec, expected, got)))
+        .collect()
 }
 
 /// The best of several expected outputs: the one with the most permutations alike, then the most equal.
-pub fn best(spec: &Spec, expected: &[String], got: &str) -> (usize, Vec<Likeness>) {
+pub fn best(spec: &Spec, expected: &[String], got: &str) -> (usize, Vec<Similarity>) {
     let all = expected.iter().map(|expected| compare(spec, expected, got)).enumerate();
-    let rank = |list: &[Likeness]| {
-        let count = |is: fn(Likeness) -> bool| list.iter().filter(|likeness| is(**likeness)).count();
-        (count(Likeness::is_alike), count(|likeness| likeness == Likeness::Equal))
+    let rank = |list: &[Similarity]| {
+        let count = |is: fn(Similarity) -> bool| list.iter().filter(|similarity| is(**similarity)).count();
+        (count(Similarity::is_alike), count(|similarity| similarity == Similarity::Equal))
     };
     all.max_by_key(|(at, list)| (rank(list), std::cmp::Reverse(*at))).unwrap_or_default()
 }
@@ -54,13 +56,13 @@ fn permutations(text: &str) -> Vec<&str> {
     starts.windows(2).map(|pair| text[pair[0]..pair[1]].trim_end()).collect()
 }
 
-fn likeness(spec: &Spec, expected: &str, got: &str) -> Likeness {
+fn similarity(spec: &Spec, expected: &str, got: &str) -> Similarity {
     if expected == got {
-        return Likeness::Equal;
+        return Similarity::Equal;
     }
     let (expected, got) = (Outcomes::read(spec, expected), Outcomes::read(spec, got));
     if expected == got {
-        return Likeness::Waits;
+        return Similarity::Waits;
     }
     let failed = |outcomes: &Outcomes| -> Vec<bool> {
         (0..spec.sessions.len()).map(|session| outcomes.fails_to_serialize(session)).collect()
@@ -70,9 +72,9 @@ fn likeness(spec: &Spec, expected: &str, got: &str) -> Likeness {
         .filter(|session| !must_fail[*session] && !fails[*session])
         .all(|session| expected.steps.get(&session) == got.steps.get(&session));
     match (must_fail.contains(&true), fails.contains(&true)) {
-        (true, true) if is_same => Likeness::OtherStep,
-        (true, false) => Likeness::NoFailure,
-        _ => Likeness::Different,
+        (true, true) if is_same => Similarity::OtherStep,
+        (true, false) => Similarity::NoFailure,
+        _ => Similarity::Different,
     }
 }
 
@@ -107,9 +109,9 @@ impl Outcomes {
             let end = rest.find('\n').map_or(rest.len(), |end| end + 1);
             let (line, after) = rest.split_at(end);
             rest = after;
-            let said = current.and_then(|session| outcomes.steps.get_mut(&session)?.last_mut());
-            match said {
-                Some((_, said)) if !line.contains(": NOTICE:  ") => said.push_str(line.trim_end()),
+            let printed = current.and_then(|session| outcomes.steps.get_mut(&session)?.last_mut());
+            match printed {
+                Some((_, printed)) if !line.contains(": NOTICE:  ") => printed.push_str(line.trim_end()),
                 _ => outcomes.others.push(line.trim_end().to_owned()),
             }
         }
@@ -119,8 +121,8 @@ impl Outcomes {
     }
 
     fn fails_to_serialize(&self, session: usize) -> bool {
-        let mut said = self.steps.get(&session).into_iter().flatten();
-        said.any(|(_, said)| said.contains("could not serialize access"))
+        let mut printed = self.steps.get(&session).into_iter().flatten();
+        printed.any(|(_, printed)| printed.contains("could not serialize access"))
     }
 }
 

@@ -13,15 +13,15 @@ use super::print;
 pub struct Connection {
     client: Arc<Client>,
     pub pid: i32,
-    told: Arc<Mutex<Told>>,
+    async_messages: Arc<Mutex<AsyncMessages>>,
     step: Option<JoinHandle<String>>,
     /// The output of the step that has ended.
-    said: Option<String>,
+    printed: Option<String>,
 }
 
 /// The asynchronous messages that the server has sent.
 #[derive(Default)]
-struct Told {
+struct AsyncMessages {
     notices: Vec<String>,
     notices_total: usize,
     notifications: Vec<Notification>,
@@ -30,23 +30,23 @@ struct Told {
 impl Connection {
     pub async fn open(config: &Config) -> Result<Connection, String> {
         let (client, mut connection) = config.connect(NoTls).await.map_err(failure)?;
-        let told = Arc::new(Mutex::new(Told::default()));
-        let ear = told.clone();
+        let async_messages = Arc::new(Mutex::new(AsyncMessages::default()));
+        let ear = async_messages.clone();
         tokio::spawn(async move {
             while let Some(Ok(message)) = futures::future::poll_fn(|cx| connection.poll_message(cx)).await {
-                let told = &mut *ear.lock();
+                let async_messages = &mut *ear.lock();
                 match message {
                     AsyncMessage::Notice(notice) => {
-                        told.notices.push(print::notice(&notice));
-                        told.notices_total += 1;
+                        async_messages.notices.push(print::notice(&notice));
+                        async_messages.notices_total += 1;
                     }
-                    AsyncMessage::Notification(notification) => told.notifications.push(notification),
+                    AsyncMessage::Notification(notification) => async_messages.notifications.push(notification),
                     _ => {}
                 }
             }
         });
         let pid = client.query_one("SELECT pg_backend_pid()", &[]).await.map_err(failure)?.get(0);
-        Ok(Connection { client: Arc::new(client), pid, told, step: None, said: None })
+        Ok(Connection { client: Arc::new(client), pid, async_messages, step: None, printed: None })
     }
 
     /// Runs `sql` to its end, and returns its rows as text or its error.
@@ -74,8 +74,8 @@ impl Connection {
     /// Waits at most `limit` for the launched step, and returns whether it has ended.
     pub async fn ends_within(&mut self, limit: Duration) -> bool {
         if let Some(step) = &mut self.step {
-            let Ok(said) = tokio::time::timeout(limit, step).await else { return false };
-            self.said = Some(said.expect("a step does not panic"));
+            let Ok(printed) = tokio::time::timeout(limit, step).await else { return false };
+            self.printed = Some(printed.expect("a step does not panic"));
             self.step = None;
         }
         true
@@ -83,7 +83,7 @@ impl Connection {
 
     /// Takes the output of the step that has ended.
     pub fn take_output(&mut self) -> String {
-        self.said.take().expect("a step was launched and has ended")
+        self.printed.take().expect("a step was launched and has ended")
     }
 
     pub async fn cancel(&self) {
@@ -92,15 +92,15 @@ impl Connection {
     }
 
     pub fn take_notices(&self) -> Vec<String> {
-        std::mem::take(&mut self.told.lock().notices)
+        std::mem::take(&mut self.async_messages.lock().notices)
     }
 
     pub fn notices_total(&self) -> usize {
-        self.told.lock().notices_total
+        self.async_messages.lock().notices_total
     }
 
     pub fn take_notifications(&self) -> Vec<Notification> {
-        std::mem::take(&mut self.told.lock().notifications)
+        std::mem::take(&mut self.async_messages.lock().notifications)
     }
 }
 

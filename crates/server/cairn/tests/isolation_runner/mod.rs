@@ -31,10 +31,10 @@ pub struct Run {
 }
 
 /// The interval at which a step is polled for its end. Between two polls the server is asked whether it is blocked.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Locks are released just after the response to COMMIT, so a blocked session is polled this many more times.
-const DOUBTS: u32 = 4;
+const EXTRA_POLLS: u32 = 4;
 
 /// What PostgreSQL's own tests set for every session.
 const SETTINGS: &str = "-c timezone=PST8PDT -c datestyle=Postgres,\\ MDY -c intervalstyle=postgres_verbose";
@@ -99,7 +99,7 @@ struct Launched<'e> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Look {
+enum PollMode {
     /// Just launched; may be found blocked.
     First,
     /// It was blocked, and may still be.
@@ -184,23 +184,23 @@ impl Tester {
                 let at =
                     waiting.iter().position(|step| step.entry.id == busy).expect("a busy session has a waiting step");
                 let mut step = waiting.remove(at);
-                if !self.is_complete(stage, &mut step, Look::ToTheEnd).await? {
+                if !self.is_complete(stage, &mut step, PollMode::ToTheEnd).await? {
                     // Done, but held back by a marker.
                     waiting.insert(at, step);
                 }
-                self.complete(stage, &mut waiting, Look::Again).await?;
+                self.complete(stage, &mut waiting, PollMode::Again).await?;
             }
             stage.sessions[session].launch(&stage.spec.step(entry.id).sql);
             stage.active[session] = Some(entry.id);
             let notices = stage.sessions.iter().map(Connection::notices_total).collect();
             let mut step = Launched { entry, notices, at: Instant::now(), cancelled: false };
-            let is_complete = self.is_complete(stage, &mut step, Look::First).await?;
-            self.complete(stage, &mut waiting, Look::Again).await?;
+            let is_complete = self.is_complete(stage, &mut step, PollMode::First).await?;
+            self.complete(stage, &mut waiting, PollMode::Again).await?;
             if !is_complete {
                 waiting.push(step);
             }
         }
-        self.complete(stage, &mut waiting, Look::ToTheEnd).await?;
+        self.complete(stage, &mut waiting, PollMode::ToTheEnd).await?;
         if !waiting.is_empty() {
             return Err("failed to complete permutation due to mutually-blocking steps".into());
         }
@@ -212,13 +212,13 @@ impl Tester {
         &mut self,
         stage: &mut Stage<'_>,
         waiting: &mut Vec<Launched<'_>>,
-        look: Look,
+        poll_mode: PollMode,
     ) -> Result<(), String> {
         loop {
             let before = waiting.len();
             let mut at = 0;
             while at < waiting.len() {
-                if self.is_complete(stage, &mut waiting[at], look).await? {
+                if self.is_complete(stage, &mut waiting[at], poll_mode).await? {
                     waiting.remove(at);
                 } else {
                     at += 1;
@@ -236,15 +236,15 @@ impl Tester {
         &mut self,
         stage: &mut Stage<'_>,
         step: &mut Launched<'_>,
-        look: Look,
+        poll_mode: PollMode,
     ) -> Result<bool, String> {
         let (id, session) = (step.entry.id, step.entry.id.session);
         let (name, sql) = (&stage.spec.step(id).name, &stage.spec.step(id).sql);
-        let mut is_blocked = look == Look::First && step.entry.blockers.contains(&Blocker::Once);
-        let mut doubts = if look == Look::Again { DOUBTS } else { 0 };
-        while !is_blocked && !stage.sessions[session].ends_within(LOOK).await {
+        let mut is_blocked = poll_mode == PollMode::First && step.entry.blockers.contains(&Blocker::Once);
+        let mut doubts = if poll_mode == PollMode::Again { EXTRA_POLLS } else { 0 };
+        while !is_blocked && !stage.sessions[session].ends_within(POLL_INTERVAL).await {
             self.show_notices(stage, session);
-            if look != Look::ToTheEnd
+            if poll_mode != PollMode::ToTheEnd
                 && stage.control.is_blocked(stage.sessions[session].pid, &stage.pids).await?
                 && !stage.sessions[session].ends_within(Duration::ZERO).await
             {
@@ -264,14 +264,14 @@ impl Tester {
         }
         self.show_notices(stage, session);
         if is_blocked || stage.is_held_back(step) {
-            if look == Look::First {
+            if poll_mode == PollMode::First {
                 writeln!(self.out, "step {name}: {sql} <waiting ...>").expect("text grows");
             }
             return Ok(false);
         }
-        match look {
-            Look::First => writeln!(self.out, "step {name}: {sql}"),
-            Look::Again | Look::ToTheEnd => writeln!(self.out, "step {name}: <... completed>"),
+        match poll_mode {
+            PollMode::First => writeln!(self.out, "step {name}: {sql}"),
+            PollMode::Again | PollMode::ToTheEnd => writeln!(self.out, "step {name}: <... completed>"),
         }
         .expect("text grows");
         let rows = stage.sessions[session].take_output();

@@ -18,7 +18,7 @@ pub struct Wire {
 
 /// The messages that arrived until the server was ready again, or closed the connection.
 #[derive(Debug, Default)]
-pub struct Said {
+pub struct Replies {
     /// SQLSTATE and message of each error.
     pub errors: Vec<(String, String)>,
     pub rows: usize,
@@ -27,7 +27,7 @@ pub struct Said {
     pub closed: bool,
 }
 
-impl Said {
+impl Replies {
     pub fn state(&self) -> &str {
         self.errors.first().map_or("", |(state, _)| state)
     }
@@ -46,8 +46,8 @@ impl Wire {
     pub fn session(address: &str) -> Wire {
         let mut wire = Wire::connect(address);
         wire.send(&startup(b"user\0root\0database\0cairn\0\0"));
-        let said = wire.until_ready();
-        assert!(said.errors.is_empty() && !said.closed, "{said:?}");
+        let replies = wire.until_ready();
+        assert!(replies.errors.is_empty() && !replies.closed, "{replies:?}");
         wire
     }
 
@@ -60,7 +60,7 @@ impl Wire {
         self.send(&message(kind, body));
     }
 
-    pub fn query(&mut self, text: &str) -> Said {
+    pub fn query(&mut self, text: &str) -> Replies {
         self.send(&query(text));
         self.until_ready()
     }
@@ -116,24 +116,24 @@ impl Wire {
         Some((head[0], self.take(length - 4)?))
     }
 
-    pub fn until_ready(&mut self) -> Said {
-        let mut said = Said::default();
+    pub fn until_ready(&mut self) -> Replies {
+        let mut replies = Replies::default();
         loop {
             match self.next() {
                 None => {
-                    said.closed = true;
-                    return said;
+                    replies.closed = true;
+                    return replies;
                 }
-                Some((b'Z', _)) => return said,
+                Some((b'Z', _)) => return replies,
                 Some((b'K', body)) => self.backend_key = body,
-                Some((b'E', body)) => said.errors.push((field(&body, b'C'), field(&body, b'M'))),
+                Some((b'E', body)) => replies.errors.push((field(&body, b'C'), field(&body, b'M'))),
                 Some((b'D', body)) => {
-                    said.rows += 1;
-                    if said.rows == 1
+                    replies.rows += 1;
+                    if replies.rows == 1
                         && let Some(length) = body.get(2..).and_then(|rest| rest.first_chunk::<4>())
                     {
                         let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(0);
-                        said.first = Some(String::from_utf8_lossy(&body[6..6 + length]).into_owned());
+                        replies.first = Some(String::from_utf8_lossy(&body[6..6 + length]).into_owned());
                     }
                 }
                 Some(_) => {}

@@ -47,8 +47,8 @@ pub struct Clearing {
 }
 
 /// Each command is followed by a pause of this many times its duration, so that clients come first.
-const REST: u32 = 3;
-const REST_MAX: Duration = Duration::from_secs(1);
+const PAUSE_FACTOR: u32 = 3;
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The most tables that are cleared as one span. Their rows in the catalog stay until all of them are found empty.
 const GROUP_MAX: usize = 256;
@@ -324,7 +324,7 @@ impl Clearing {
                 }
                 _ => return Err(TxnError::Unavailable { why: "unexpected kind of response".into(), range: None }),
             }
-            self.history.env.sleep((self.history.env.now().since(began) * REST).min(REST_MAX)).await;
+            self.history.env.sleep((self.history.env.now().since(began) * PAUSE_FACTOR).min(PAUSE_MAX)).await;
         }
         Ok(versions)
     }

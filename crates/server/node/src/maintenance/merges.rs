@@ -18,7 +18,7 @@ use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::{Placement, colocating_move};
 use ranges::Store;
 use ranges::format::merging::{Merging, may_merge};
-use rpc::cluster::{ClusterRequest, Wish};
+use rpc::cluster::{ClusterRequest, ManualMove};
 use rpc::range::{AdminReply, AdminRequest, MergeStep, RangeBody, RangeDescriptor, RangeReply, RangeRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};
 use tokio::sync::watch;
@@ -32,12 +32,12 @@ const VERSION: u32 = 2;
 /// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, after which requests to the
 /// right range fail.
 const TIMEOUT: Duration = Duration::from_secs(7);
-const LOOK_FOR_ATTEMPTS: Duration = Duration::from_secs(1);
+const ATTEMPT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time that the replicas of a range get to apply its freeze and make it durable.
-const SETTLING: Duration = Duration::from_secs(5);
+const FREEZE_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 /// The longest pause between two searches that found nothing to merge.
-const LOOK_AGAIN_MAX: Duration = Duration::from_secs(10);
+const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// Two ranges are merged if their total size is at most the split size divided by this.
 const SIZE_DIVISOR: u64 = 4;
 
@@ -72,15 +72,15 @@ impl Merges {
         let mut pause = shortest;
         while self.pause(pause, &mut stopping).await {
             let may = !after.is_zero() && self.contact.version() >= VERSION;
-            let was_one = may && self.look_for_neighbours(&mut tried, after).await;
+            let was_one = may && self.search_for_merges(&mut tried, after).await;
             // If no range has been idle long enough, none will be soon.
-            pause = if was_one { shortest } else { (after / 60).min(LOOK_AGAIN_MAX).max(shortest) };
+            pause = if was_one { shortest } else { (after / 60).min(SEARCH_INTERVAL_MAX).max(shortest) };
         }
     }
 
     async fn end_attempts(&self, mut stopping: watch::Receiver<bool>) {
         let mut seen = BTreeMap::new();
-        while self.pause(LOOK_FOR_ATTEMPTS, &mut stopping).await {
+        while self.pause(ATTEMPT_CHECK_INTERVAL, &mut stopping).await {
             self.end_what_was_left(&mut seen).await;
         }
     }
@@ -97,7 +97,7 @@ impl Merges {
     // ---- choosing ranges ----
 
     /// Returns true if some range was a candidate for a merge.
-    async fn look_for_neighbours(&self, tried: &mut BTreeMap<RangeId, Mono>, after: Duration) -> bool {
+    async fn search_for_merges(&self, tried: &mut BTreeMap<RangeId, Mono>, after: Duration) -> bool {
         let size_max = self.env.knobs().range_bytes_max.get() / SIZE_DIVISOR;
         let led = self.store.leading();
         let is_candidate = |range: RangeId, bytes: u64| {
@@ -123,7 +123,8 @@ impl Merges {
             return true;
         }
         if let Some((from, to)) = colocating_move(&status.descriptor, &right, &self.contact.localities()) {
-            let move_replica = || ClusterRequest::Move { range: right.id, wish: Wish::Replica { from, to } };
+            let move_replica =
+                || ClusterRequest::Move { range: right.id, manual_move: ManualMove::Replica { from, to } };
             let asked = self.placement.leader().ask(move_replica).await;
             tracing::debug!(%left, right = %right.id, %from, %to, ?asked, "neighbouring ranges are on different nodes");
             return true;
@@ -266,7 +267,7 @@ impl Merges {
     }
 
     async fn settle_on(&self, range: &RangeDescriptor, node: NodeId) -> KvResult<()> {
-        let deadline = self.env.now() + SETTLING;
+        let deadline = self.env.now() + FREEZE_TIMEOUT;
         loop {
             let body = RangeBody::Admin(AdminRequest::Merge(MergeStep::Settle { epoch: range.epoch }));
             let request = RangeRequest { range: range.id, epoch: range.epoch, body };

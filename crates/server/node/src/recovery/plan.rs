@@ -19,7 +19,7 @@ use super::tables;
 
 /// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
 /// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
-const NUMBERS_MARGIN_MS: u64 = 60_000;
+const TIMESTAMP_MARGIN_MS: u64 = 60_000;
 /// The increase of the configuration epoch. Lost replicas that keep running on their own never catch up with it.
 const CONFIG_MARGIN: u64 = 1_000_000;
 /// The ranges that recovery creates get this id plus the time in milliseconds, which the system range never reaches.
@@ -327,7 +327,7 @@ fn bounds(reports: &[Report], wall_ms: u64) -> Bounds {
     };
     let node = reports.iter().map(|report| report.node).chain(lost_nodes(reports)).max().unwrap_or(0);
     Bounds {
-        numbers: seen + (NUMBERS_MARGIN_MS << Timestamp::COUNTER_BITS),
+        numbers: seen + (TIMESTAMP_MARGIN_MS << Timestamp::COUNTER_BITS),
         version: reports.iter().map(|report| report.version).max().unwrap_or(0),
         range: highest(&ranges),
         replica: highest(&members),
@@ -499,7 +499,7 @@ mod tests {
         let made = plan(&[one], 5, false).unwrap();
         assert_eq!(steps(&made), ["r1: n2 alone under 1000004.8", "r2: n2 alone under 1000004.8"]);
         let bounds = made.system.unwrap();
-        assert_eq!(bounds.numbers, (77 + NUMBERS_MARGIN_MS) << Timestamp::COUNTER_BITS);
+        assert_eq!(bounds.numbers, (77 + TIMESTAMP_MARGIN_MS) << Timestamp::COUNTER_BITS);
         assert_eq!((bounds.range, bounds.replica, bounds.node, bounds.table, bounds.version), (12, 300, 3, 1_034, 2));
         assert_eq!(bounds.members, [(Hex(2), Place { node: 2, ..Place::default() })]);
         assert!(made.notes.last().unwrap().contains("start n2 first"), "{:?}", made.notes);

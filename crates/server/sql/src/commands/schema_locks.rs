@@ -19,7 +19,7 @@ use crate::statement::two_phase;
 type Lock = (Table, LockMode);
 
 /// How long a concurrent change blocks new writers at its first attempt. The time doubles until the lock is granted.
-const FIRST_TURN: Duration = Duration::from_millis(50);
+const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The pauses between the requests for a lock while others are held. They outlast a writer that is about to step back.
 const PAUSES: [Duration; 3] = [Duration::from_millis(2), Duration::from_millis(8), Duration::from_millis(32)];
@@ -177,7 +177,7 @@ async fn together(cx: &StatementContext, open: &Open, wanted: &[Lock], locking: 
         }
     }
     let (savepoint, modes) = (open.txn.savepoint(), open.used.modes_at_savepoint());
-    let (mut order, mut turn) = (wanted.to_vec(), is_concurrent.then_some(FIRST_TURN));
+    let (mut order, mut turn) = (wanted.to_vec(), is_concurrent.then_some(FIRST_ATTEMPT_TIMEOUT));
     let mut has_waited = is_concurrent;
     for attempt in 0.. {
         if is_concurrent {

@@ -23,7 +23,7 @@ const ENTRIES_PER_SHARD: usize = 128;
 /// Longer texts are not cached.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 /// Slots for the hashes of keys that were seen once.
-const SEEN: usize = 4096;
+const CANDIDATE_SLOTS: usize = 4096;
 
 pub struct StatementCache {
     hasher: FixedState,
@@ -65,7 +65,7 @@ impl Default for StatementCache {
         StatementCache {
             hasher: FixedState::default(),
             shards: (0..SHARDS).map(|_| ReadMostly::default()).collect(),
-            seen: (0..SEEN).map(|_| AtomicU64::new(0)).collect(),
+            seen: (0..CANDIDATE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 }
@@ -162,7 +162,7 @@ impl StatementCache {
     /// Returns the key's hash if the key has been seen often enough.
     fn admit(&self, key: Key<'_>, paths: &FastPaths) -> Option<u64> {
         let hash = self.hash(key)?;
-        let was_seen = self.seen[(hash >> 20) as usize % SEEN].swap(hash, Ordering::Relaxed) == hash;
+        let was_seen = self.seen[(hash >> 20) as usize % CANDIDATE_SLOTS].swap(hash, Ordering::Relaxed) == hash;
         let path = if key.is_template { FastPath::LiteralLifting } else { FastPath::StatementCache };
         paths.allow(path, 1 + usize::from(was_seen)).then_some(hash)
     }

@@ -45,7 +45,7 @@ use crate::{Call, Verdict};
 pub use generate::{Generator, Sizes};
 
 impl Checked for Txn {
-    fn judge(calls: &[Call<'_, Txn>], verdict: &mut Verdict) {
+    fn check_calls(calls: &[Call<'_, Txn>], verdict: &mut Verdict) {
         match versions::Versions::of(calls) {
             Err(why) => verdict.unknown = Some(why),
             Ok(versions) => {

@@ -1,9 +1,9 @@
 //! One small history for each anomaly, and valid histories that must not be reported.
 
-use crate::{History, Level, Verdict, judge_text};
+use crate::{History, Level, Verdict, check_text};
 
 /// Events as `PROCESS KIND TRANSACTION`.
-fn judge(events: &[&str]) -> Verdict {
+fn check_events(events: &[&str]) -> Verdict {
     let lines = events.iter().enumerate().map(|(index, event)| {
         let (process, rest) = event.split_once(' ').unwrap();
         format!("{index} {process} 0 {rest}\n")
@@ -13,7 +13,7 @@ fn judge(events: &[&str]) -> Verdict {
     let mut written = Vec::new();
     again.write_to(&mut written).unwrap();
     assert_eq!(String::from_utf8(written).unwrap(), text, "text and back");
-    judge_text(&text).unwrap()
+    check_text(&text).unwrap()
 }
 
 /// Checks transactions that are all concurrent, so that they have no real-time or process edges.
@@ -21,7 +21,7 @@ fn at_once(txns: &[&str]) -> Verdict {
     let begins = txns.iter().enumerate().map(|(process, txn)| format!("{process} invoke {}", ask(txn)));
     let ends = txns.iter().enumerate().map(|(process, txn)| format!("{process} ok {txn}"));
     let events: Vec<String> = begins.chain(ends).collect();
-    judge(&events.iter().map(String::as_str).collect::<Vec<_>>())
+    check_events(&events.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// Checks transactions that run one after the other, in separate processes or all in one.
@@ -34,7 +34,7 @@ fn in_order(txns: &[&str], one_process: bool) -> Verdict {
             [format!("{process} invoke {}", ask(txn)), format!("{process} ok {txn}")]
         })
         .collect();
-    judge(&events.iter().map(String::as_str).collect::<Vec<_>>())
+    check_events(&events.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// The invocation of a transaction, which lacks the results of its reads.
@@ -71,10 +71,10 @@ fn what_is_right_is_valid() {
         "1 invoke read 1",
         "1 ok read 1 [1]",
     ];
-    assert!(judge(&late).is_valid());
+    assert!(check_events(&late).is_valid());
     let failed = ["0 invoke append 1 1", "0 fail append 1 1", "1 invoke read 1", "1 ok read 1 []"];
-    assert!(judge(&failed).is_valid());
-    assert!(judge(&[]).is_valid());
+    assert!(check_events(&failed).is_valid());
+    assert!(check_events(&[]).is_valid());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn process_and_real_time_make_cycles() {
     let reversed = ["append 1 1", "append 1 2", "read 1 [2 1]"];
     assert_found(&in_order(&reversed, false), &["G0-realtime"], Some(Level::StrongSession));
     let from_the_future = ["0 invoke read 1", "0 ok read 1 [1]", "1 invoke append 1 1", "1 ok append 1 1"];
-    assert_found(&judge(&from_the_future), &["G1c-realtime"], Some(Level::StrongSession));
+    assert_found(&check_events(&from_the_future), &["G1c-realtime"], Some(Level::StrongSession));
 }
 
 #[test]
@@ -155,13 +155,13 @@ fn anti_dependencies_make_cycles_with_both() {
         "0 ok read 2 []",
         "1 ok read 1 []",
     ];
-    assert_found(&judge(&apart), &["G-nonadjacent-process", "lost-append"], Some(Level::Serializable));
+    assert_found(&check_events(&apart), &["G-nonadjacent-process", "lost-append"], Some(Level::Serializable));
     let overlapping =
         [&apart[..3], &["0 invoke read 2", "0 ok read 2 []", "1 ok append 2 1", "1 invoke read 1", "1 ok read 1 [1]"]];
-    assert!(judge(&overlapping.concat()).is_valid());
+    assert!(check_events(&overlapping.concat()).is_valid());
 
     let chain = |process: &str| {
-        judge(&[
+        check_events(&[
             "1 invoke read 3; append 2 1",
             "2 invoke read 1; append 3 1",
             "0 invoke append 1 1",
@@ -188,7 +188,7 @@ fn what_is_wrong_without_a_cycle() {
     read("lost-update", &["read 1 []; append 1 1", "read 1 []; append 1 2", "read 1 [1 2]"]);
     read("garbage-read", &["read 1 [7]"]);
     let failed = ["0 invoke append 1 1", "0 fail append 1 1", "1 invoke append 1 2", "1 ok append 1 2"];
-    let seen = |list: &str| judge(&[&failed[..], &["1 invoke read 1", &format!("1 ok read 1 {list}")]].concat());
+    let seen = |list: &str| check_events(&[&failed[..], &["1 invoke read 1", &format!("1 ok read 1 {list}")]].concat());
     assert!(seen("[2]").is_valid());
     assert_found(&seen("[2 1]"), &["G1a"], Some(Level::ReadUncommitted));
     assert_found(&seen("[1 2]"), &["G1a", "dirty-update"], Some(Level::ReadUncommitted));

@@ -20,7 +20,7 @@ pub(super) struct Append {
 
 /// How a transaction executes its steps.
 #[derive(Clone, Copy)]
-struct Manner {
+struct ExecutionMode {
     /// An append locks its list before it reads it.
     locks: bool,
     /// Reads go through scans.
@@ -55,14 +55,14 @@ impl Workload for Append {
     async fn perform(&self, nodes: &[Gateway], op: Txn, random: &mut Random) -> Outcome<Txn> {
         // READ COMMITTED always locks, because it is allowed to lose an unlocked append.
         let locks = random.chance(0.3) || self.isolation == Isolation::ReadCommitted;
-        let manner = Manner { locks, scans: random.chance(0.2) };
+        let execution_mode = ExecutionMode { locks, scans: random.chance(0.2) };
         let only_reads = op.0.iter().all(|step| matches!(step, Step::Read { .. }));
         let read_only = only_reads && random.chance(0.5);
         let options = TxnOptions { isolation: self.isolation, read_only, ..TxnOptions::default() };
         let body = move |txn: std::sync::Arc<Transaction>| async move {
             let mut done = Vec::new();
             for step in &op.0 {
-                done.push(statement(&txn, || carry_out(&txn, step, manner)).await?);
+                done.push(statement(&txn, || carry_out(&txn, step, execution_mode)).await?);
             }
             Ok(Txn(done))
         };
@@ -78,14 +78,14 @@ impl Workload for Append {
     }
 }
 
-async fn carry_out(txn: &Transaction, step: &Step, manner: Manner) -> TxnResult<Step> {
+async fn carry_out(txn: &Transaction, step: &Step, execution_mode: ExecutionMode) -> TxnResult<Step> {
     match step {
-        Step::Read { key, .. } => Ok(Step::Read { key: *key, seen: Some(read(txn, *key, manner).await?) }),
+        Step::Read { key, .. } => Ok(Step::Read { key: *key, seen: Some(read(txn, *key, execution_mode).await?) }),
         Step::Append { key, value } => {
             let row = LISTS.key(*key);
-            let before = match manner.locks {
+            let before = match execution_mode.locks {
                 true => list(get(txn, &row, Some(exclusive())).await?)?,
-                false => read(txn, *key, manner).await?,
+                false => read(txn, *key, execution_mode).await?,
             };
             txn.put(row, Some(encode(&[&before[..], &[*value]].concat())), false)?;
             Ok(step.clone())
@@ -93,9 +93,9 @@ async fn carry_out(txn: &Transaction, step: &Step, manner: Manner) -> TxnResult<
     }
 }
 
-async fn read(txn: &Transaction, key: u32, manner: Manner) -> TxnResult<Vec<u32>> {
+async fn read(txn: &Transaction, key: u32, execution_mode: ExecutionMode) -> TxnResult<Vec<u32>> {
     let row = LISTS.key(key);
-    if !manner.scans {
+    if !execution_mode.scans {
         return list(get(txn, &row, None).await?);
     }
     let rows = scan(txn, Span::point(row)).await?;

@@ -51,7 +51,7 @@ struct Doctor {
 
 /// The mechanism that makes a change safe at its isolation level.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Manner {
+enum Safeguard {
     /// SERIALIZABLE, without locks.
     Plain,
     /// READ COMMITTED: both rows are read with a lock.
@@ -65,7 +65,7 @@ struct Turn {
     number: u64,
     pair: i64,
     side: i64,
-    manner: Manner,
+    safeguard: Safeguard,
     /// The pause between the read of its own row and the check of the other.
     thinks: Duration,
 }
@@ -116,9 +116,9 @@ impl OnCall {
                         workload.look(&gateway, pair, Duration::from_millis(random.below(200))).await;
                     }
                     Some(gateway) => {
-                        let manner = Manner::draw(&mut random);
+                        let safeguard = Safeguard::draw(&mut random);
                         let thinks = Duration::from_millis(random.below(100));
-                        workload.change(&gateway, pair, side, manner, thinks).await;
+                        workload.change(&gateway, pair, side, safeguard, thinks).await;
                     }
                 }
                 shift.turn().await;
@@ -128,15 +128,15 @@ impl OnCall {
         });
     }
 
-    async fn change(&self, gateway: &Gateway, pair: i64, side: i64, manner: Manner, thinks: Duration) {
+    async fn change(&self, gateway: &Gateway, pair: i64, side: i64, safeguard: Safeguard, thinks: Duration) {
         let number = {
             let mut state = self.state.lock();
             state.begun += 1;
             state.begun
         };
-        let turn = Turn { number, pair, side, manner, thinks };
+        let turn = Turn { number, pair, side, safeguard, thinks };
         let world = self.world.clone();
-        let options = TxnOptions { isolation: manner.isolation(), ..TxnOptions::default() };
+        let options = TxnOptions { isolation: safeguard.isolation(), ..TxnOptions::default() };
         let outcome = gateway.transact(options, move |txn| {
             let world = world.clone();
             async move { take_turn(&world, &txn, turn).await }
@@ -147,7 +147,7 @@ impl OnCall {
                 self.state.lock().acknowledged += 1;
                 self.check_turns(&seen);
                 // A check reads the two rows at different timestamps.
-                if manner != Manner::Checked {
+                if safeguard != Safeguard::Checked {
                     self.check(pair, seen);
                 }
             }
@@ -211,29 +211,29 @@ impl OnCall {
     }
 }
 
-impl Manner {
-    fn draw(random: &mut Random) -> Manner {
+impl Safeguard {
+    fn draw(random: &mut Random) -> Safeguard {
         match random.below(6) {
-            0 => Manner::Locked,
-            1 | 2 => Manner::Checked,
-            _ => Manner::Plain,
+            0 => Safeguard::Locked,
+            1 | 2 => Safeguard::Checked,
+            _ => Safeguard::Plain,
         }
     }
 
     fn isolation(self) -> Isolation {
-        if self == Manner::Plain { Isolation::Serializable } else { Isolation::ReadCommitted }
+        if self == Safeguard::Plain { Isolation::Serializable } else { Isolation::ReadCommitted }
     }
 }
 
 /// Goes off call if the other doctor is on call, or on call if this one is off. Returns the rows that it read.
 async fn take_turn(world: &World, txn: &Transaction, turn: Turn) -> TxnResult<[Doctor; 2]> {
-    let Turn { number, pair, side, manner, thinks } = turn;
+    let Turn { number, pair, side, safeguard, thinks } = turn;
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode: LockMode::Update, wait, absent_too: false };
-    let seen = match manner {
-        Manner::Plain => read(txn, pair, None).await?,
-        Manner::Locked => read(txn, pair, Some(lock)).await?,
-        Manner::Checked => {
+    let seen = match safeguard {
+        Safeguard::Plain => read(txn, pair, None).await?,
+        Safeguard::Locked => read(txn, pair, Some(lock)).await?,
+        Safeguard::Checked => {
             let mine = decode(get(txn, &doctor(pair, side), None).await?)?;
             world.sleep(thinks).await;
             let key = doctor(pair, 1 - side);

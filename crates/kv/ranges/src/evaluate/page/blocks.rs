@@ -254,9 +254,9 @@ impl<'r> BlockReader<'r> {
         let options = ReadOptions { is_reverse, fill_cache, next_start, ..limits };
         let reads_ahead =
             is_first_scan && !self.is_one_off && lookup.has_free_space && self.has(Caching::NeighbourColumns);
-        let neighbours = if reads_ahead { page.neighbour_columns(&self.unread, &self.wanted)? } else { Vec::new() };
-        let (block, bytes) = match page.decode_block(&self.unread, &self.wanted, &neighbours, options.clone()) {
-            Err(KvError::Evaluation { .. }) if !neighbours.is_empty() => {
+        let extra_columns = if reads_ahead { page.extra_columns_of(&self.unread, &self.wanted)? } else { Vec::new() };
+        let (block, bytes) = match page.decode_block(&self.unread, &self.wanted, &extra_columns, options.clone()) {
+            Err(KvError::Evaluation { .. }) if !extra_columns.is_empty() => {
                 page.decode_block(&self.unread, &self.wanted, &[], options)?
             }
             decoded => decoded?,

@@ -17,7 +17,7 @@ use crate::reader::column_cache::{CachedColumn, SpanBlock};
 const SMALL_DIVISOR: usize = 8;
 
 /// The most columns that are decoded beside those of a scan.
-const NEIGHBOURS_MAX: usize = 24;
+const EXTRA_COLUMNS_MAX: usize = 24;
 
 /// How a block is read.
 #[derive(Clone)]
@@ -60,16 +60,16 @@ pub(super) fn malformed(error: Malformed) -> KvError {
 }
 
 impl Page<'_> {
-    /// Decodes the first block of `span`, and returns it with the size of its rows. It keeps those of the `neighbours`
+    /// Decodes the first block of `span`, and returns it with the size of its rows. It keeps those of the `extra_columns`
     /// columns that compress.
     pub(super) fn decode_block(
         &self,
         span: &Span,
         wanted: &[ColumnSource],
-        neighbours: &[ColumnSource],
+        extra_columns: &[ColumnSource],
         mut options: ReadOptions,
     ) -> KvResult<(SpanBlock, usize)> {
-        let (sources, is_reverse) = ([wanted, neighbours].concat(), options.is_reverse);
+        let (sources, is_reverse) = ([wanted, extra_columns].concat(), options.is_reverse);
         let layout = ColumnSource::layout_of(&sources);
         let snapshot: &dyn Snapshot = if options.fill_cache { self.snapshot } else { &NoFill(self.snapshot) };
         let (mut builder, mut keys) = (BlockBuilder::new(&layout), BlockKeys::new(is_reverse));
@@ -102,15 +102,15 @@ impl Page<'_> {
 
     /// The other columns that are worth decoding with `wanted`, judged by the first row of `span`. Reading a row from
     /// the engine costs far more than decoding one more column, and the next query seldom needs exactly the same ones.
-    pub(super) fn neighbour_columns(&self, span: &Span, wanted: &[ColumnSource]) -> KvResult<Vec<ColumnSource>> {
-        let mut neighbours = Vec::new();
+    pub(super) fn extra_columns_of(&self, span: &Span, wanted: &[ColumnSource]) -> KvResult<Vec<ColumnSource>> {
+        let mut extra_columns = Vec::new();
         let visit = |row: Row<'_>| {
-            neighbours.extend(ColumnSource::short_ones_in(row.value, wanted).take(NEIGHBOURS_MAX));
+            extra_columns.extend(ColumnSource::short_ones_in(row.value, wanted).take(EXTRA_COLUMNS_MAX));
             Ok(Visit::StopBefore)
         };
         let snapshot = NoFill(self.snapshot);
         scan_occupied(&self.empty, &snapshot, span, self.read.at, Direction::Forward, Limits::default(), visit)?;
-        Ok(neighbours)
+        Ok(extra_columns)
     }
 }
 

@@ -33,7 +33,7 @@ pub use table::{Acquired, Changes, LockTable, WaitId};
 const ENDED_MIN: usize = 16_384;
 
 /// The most holders whose last check a range remembers.
-const LOOKED_AT_MAX: usize = 4096;
+const CHECKED_HOLDERS_MAX: usize = 4096;
 
 /// The result of a non-blocking lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +106,7 @@ struct State {
     /// The last round of [`Locks::keep_only`] for each transaction, by which delayed requests are ignored.
     rounds: HashMap<TxnId, u64, FixedState>,
     /// When each blocking holder was first seen or last checked.
-    looked_at: HashMap<TxnId, Mono, FixedState>,
+    checked_holders: HashMap<TxnId, Mono, FixedState>,
 }
 
 impl State {
@@ -144,8 +144,8 @@ impl Locks {
     pub fn new(env: Env, range: RangeId, deadlocks: Arc<Deadlocks>, memory: PinnedCharge) -> Locks {
         let sessions_over = deadlocks.sessions_over.lock().clone();
         let id = another_table(&env);
-        let (table, ended, rounds, looked_at) = Default::default();
-        let state = Mutex::new(State { table, memory, id, ended, sessions_over, rounds, looked_at });
+        let (table, ended, rounds, checked_holders) = Default::default();
+        let state = Mutex::new(State { table, memory, id, ended, sessions_over, rounds, checked_holders });
         Locks { env, range, deadlocks, state, revocations: AtomicU64::new(0) }
     }
 
@@ -300,10 +300,10 @@ impl Locks {
     /// per interval.
     pub fn is_due_for_check(&self, holder: TxnId, now: Mono, interval: Duration) -> bool {
         let mut state = self.state.lock();
-        if state.looked_at.len() >= LOOKED_AT_MAX {
-            state.looked_at.clear();
+        if state.checked_holders.len() >= CHECKED_HOLDERS_MAX {
+            state.checked_holders.clear();
         }
-        let last = state.looked_at.entry(holder).or_insert(now);
+        let last = state.checked_holders.entry(holder).or_insert(now);
         let is_due = now.since(*last) >= interval;
         if is_due {
             *last = now;

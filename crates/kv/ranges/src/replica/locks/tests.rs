@@ -14,13 +14,13 @@ use super::waits_for::{Resolution, WaitsFor};
 use super::*;
 
 #[derive(Default)]
-struct Story {
+struct Fixture {
     table: LockTable,
     graph: WaitsFor,
     next: u64,
 }
 
-impl Story {
+impl Fixture {
     fn publish(&mut self, changes: Changes, out: &mut String) {
         for id in changes.granted {
             self.graph.remove(id);
@@ -58,7 +58,7 @@ fn mode(word: &str) -> Result<LockMode, Box<dyn Error>> {
     })
 }
 
-impl goldenscript::Runner for Story {
+impl goldenscript::Runner for Fixture {
     type Command = goldenscript::Command;
 
     fn run(&mut self, command: &Self::Command, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
@@ -138,7 +138,7 @@ impl goldenscript::Runner for Story {
 #[test]
 fn stories() {
     for entry in std::fs::read_dir("testscripts/lock_table").unwrap() {
-        goldenscript::run(&mut Story::default(), entry.unwrap().path()).unwrap();
+        goldenscript::run(&mut Fixture::default(), entry.unwrap().path()).unwrap();
     }
 }
 

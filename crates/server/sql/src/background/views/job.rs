@@ -18,7 +18,7 @@ use crate::services::job_service::JobService;
 
 /// How often a node checks whether the catalog has changed, and after how many checks it reconciles the jobs anyway.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const LOOKS_MAX: u32 = 10;
+const CHECKS_PER_RECONCILE: u32 = 10;
 
 /// The age of a timestamp when it is read. A writer that is still open then has to commit at a later one.
 const SETTLE: Duration = Duration::from_millis(50);
@@ -47,14 +47,14 @@ pub struct ViewJobs {
 impl ViewJobs {
     /// Keeps one job for each view. The leader of the system range always has the newest catalog loaded.
     pub async fn maintain(&self) {
-        let (mut version, mut has_work, mut looks) = (None, false, 0);
+        let (mut version, mut has_work, mut checks) = (None, false, 0);
         loop {
             self.server.config.env.sleep(CHECK_INTERVAL).await;
             let Some(catalog) = self.server.catalogs.newest() else { continue };
             let has_changed = version.replace(catalog.base()) != Some(catalog.base());
             has_work = has_work || has_changed && !maintained_views(&catalog).is_empty();
-            looks = (looks + 1) % LOOKS_MAX;
-            if has_work && (has_changed || looks == 0) {
+            checks = (checks + 1) % CHECKS_PER_RECONCILE;
+            if has_work && (has_changed || checks == 0) {
                 match self.reconcile().await {
                     Ok(has_views) => has_work = has_views,
                     Err(error) => tracing::debug!(%error, "could not check the jobs of incremental views"),

@@ -9,7 +9,7 @@ use keyspace::Timestamp;
 use super::problem::{Check, Problem, brief};
 
 /// A failure that was neither fixed nor dismissed is reported for this long.
-const FAILURE_REPORTED: Duration = Duration::from_secs(7 * 24 * 3600);
+const FAILURE_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The time that a due job may take to find a node, and that a backup may be late.
 const GRACE: Duration = Duration::from_secs(30);
 /// For jobs that follow the stream of changes.
@@ -89,7 +89,7 @@ impl JobChecks<'_> {
             count => format!("{count} {kind} jobs in a row have failed, most recently job {id} with error {sqlstate}."),
         };
         let problem = Problem { check: check_of(job), subject: format!("{kind} {description}"), text };
-        (self.since(job.finished_ms?) < FAILURE_REPORTED).then_some(problem)
+        (self.since(job.finished_ms?) < FAILURE_RETENTION).then_some(problem)
     }
 
     /// Reports an unfinished job that is failing, is due but runs on no node, or lags too far behind.
@@ -171,7 +171,7 @@ mod tests {
         let expected = "2 backup jobs in a row have failed, most recently job 5 with error 58030.";
         assert_eq!(text(&at(&backups, GRACE)), expected);
         assert_eq!(text(&at(&backups[..2], GRACE)), "");
-        assert_eq!(text(&at(&backups, FAILURE_REPORTED)), "");
+        assert_eq!(text(&at(&backups, FAILURE_RETENTION)), "");
         backups[4].needs_attention = false;
         assert_eq!(text(&at(&backups, GRACE)), "");
         assert_eq!(text(&at(&series("changefeed", &[Failed, Running]), GRACE)), "");

@@ -7,14 +7,14 @@
 
 /// The ranking of one leader's voters. It only affects when messages are sent, so it may be stale.
 #[derive(Default)]
-pub struct Quickest {
+pub struct VoterRanking {
     /// Replica ids with their acknowledged indexes, the quickest first.
     ranking: Vec<(u64, u64)>,
     /// The end of the log at the last tick.
     ticked_at_index: u64,
 }
 
-impl Quickest {
+impl VoterRanking {
     pub fn acknowledged(&mut self, voter: u64, index: u64) {
         match self.ranking.iter_mut().find(|(id, _)| *id == voter) {
             Some((_, matched)) => *matched = index.max(*matched),
@@ -40,15 +40,16 @@ mod tests {
 
     #[test]
     fn a_quorum_gets_each_append_at_once_and_a_stalled_follower_is_replaced() {
-        let mut quickest = Quickest::default();
-        let deferred = |quickest: &Quickest, index| [2, 3].map(|follower| quickest.may_defer(follower, index, 1));
-        assert_eq!(deferred(&quickest, 5), [false, false], "no follower has responded");
-        quickest.acknowledged(3, 6);
-        quickest.acknowledged(2, 6);
-        assert_eq!(deferred(&quickest, 6), [true, false]);
-        quickest.acknowledged(2, 7);
-        assert_eq!(deferred(&quickest, 7), [false, true]);
-        quickest.tick(8);
-        assert_eq!([deferred(&quickest, 8), deferred(&quickest, 9)], [[false, false], [false, true]]);
+        let mut voter_ranking = VoterRanking::default();
+        let deferred =
+            |voter_ranking: &VoterRanking, index| [2, 3].map(|follower| voter_ranking.may_defer(follower, index, 1));
+        assert_eq!(deferred(&voter_ranking, 5), [false, false], "no follower has responded");
+        voter_ranking.acknowledged(3, 6);
+        voter_ranking.acknowledged(2, 6);
+        assert_eq!(deferred(&voter_ranking, 6), [true, false]);
+        voter_ranking.acknowledged(2, 7);
+        assert_eq!(deferred(&voter_ranking, 7), [false, true]);
+        voter_ranking.tick(8);
+        assert_eq!([deferred(&voter_ranking, 8), deferred(&voter_ranking, 9)], [[false, false], [false, true]]);
     }
 }
