@@ -80,6 +80,14 @@ fn tests<'t>(principal: &Principal<'t>, table: &'t Table, parts: &[(PolicyComman
     tests
 }
 
+/// Sets [`Scan::has_policies`](crate::plan::Scan::has_policies) for the table whose rows the plan returns.
+fn mark_policies(rows: &mut Plan) {
+    match &mut rows.node {
+        Node::Scan(scan) => scan.has_policies = true,
+        node => node.inputs_mut().into_iter().take(1).for_each(mark_policies),
+    }
+}
+
 impl<'a> Binder<'a> {
     /// The role with its privileges, if the table's policies restrict it. `None` as `role` is the current role.
     pub(super) fn restricted(&self, table: &Table, role: Option<Oid>) -> SqlResult<Option<Principal<'a>>> {
@@ -108,6 +116,7 @@ impl<'a> Binder<'a> {
         commands: &[PolicyCommand],
     ) -> SqlResult<Plan> {
         let Some(principal) = self.restricted(table, role)? else { return Ok(rows) };
+        mark_policies(&mut rows);
         let parts: Vec<_> = commands.iter().map(|command| (*command, Part::Using)).collect();
         for test in tests(&principal, table, &parts) {
             rows = self.passing(table, rows, role, &test)?;

@@ -91,6 +91,7 @@ impl Scan {
             lock: None,
             statistics: None,
             is_protected: false,
+            has_policies: false,
             key_limits: Vec::new(),
         }
     }

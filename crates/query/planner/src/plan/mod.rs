@@ -217,6 +217,8 @@ pub struct Scan {
     pub statistics: Option<Arc<TableStatistics>>,
     /// Row security or a security barrier hides some of the rows, so only leakproof conditions may consult the statistics.
     pub is_protected: bool,
+    /// The table's policies restrict the role that reads it. As bound, they are the filters between the scan and its barrier.
+    pub has_policies: bool,
     /// The indexes that have limits, which the choice of an index must respect.
     pub key_limits: Vec<(IndexId, KeyLimits)>,
 }

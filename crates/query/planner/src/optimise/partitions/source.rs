@@ -55,6 +55,7 @@ impl<'a> Partitions<'a> {
             filter,
             statistics: (self.statistics_of)(table).filter(|statistics| statistics.rows > 0.0),
             is_protected: parent.is_protected,
+            has_policies: parent.has_policies,
             ..Scan::with_key_limits(self.catalog, table, columns)
         }
     }

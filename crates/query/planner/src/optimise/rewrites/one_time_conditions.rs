@@ -14,7 +14,6 @@
 
 use std::ops::Range;
 
-use catalog::Catalog;
 use functions::Expr;
 use sqlstate::SqlResult;
 use types::SqlType;
@@ -31,17 +30,16 @@ pub fn name_one_time_conditions(plan: &mut Plan, cx: &mut PassContext<'_>) -> Sq
         return Ok(());
     }
     let first = cx.slots;
-    name_below(plan, &mut Vec::new(), false, cx)?;
+    name_below(plan, &mut Vec::new(), cx)?;
     cx.one_time_slots = first..cx.slots;
     Ok(())
 }
 
-/// `outer` has the slots of the enclosing subqueries. `is_hidden` is true below a barrier.
-fn name_below(plan: &mut Plan, outer: &mut Vec<usize>, is_hidden: bool, cx: &mut PassContext<'_>) -> SqlResult<()> {
+/// `outer` has the slots of the enclosing subqueries.
+fn name_below(plan: &mut Plan, outer: &mut Vec<usize>, cx: &mut PassContext<'_>) -> SqlResult<()> {
     let depth = outer.len();
-    let is_hidden = is_hidden || matches!(plan.node, Node::Barrier { .. });
     match &mut plan.node {
-        Node::Filter { input, .. } if is_hidden && is_table_with_policies(input, cx.partitions.catalog()) => {}
+        Node::Filter { input, .. } if is_table_with_policies(input) => {}
         Node::Filter { condition, .. } | Node::Join(Join { kind: JoinKind::Inner, condition: Some(condition), .. }) => {
             let terms = if let Expr::And(terms) = condition { &mut terms[..] } else { std::slice::from_mut(condition) };
             for term in terms.iter_mut().filter(|it| is_scan_constant(it) && reads_settings(it) && !has_slot(it, outer))
@@ -54,17 +52,17 @@ fn name_below(plan: &mut Plan, outer: &mut Vec<usize>, is_hidden: bool, cx: &mut
         Node::Apply(apply) => outer.extend(bound_by(apply)),
         _ => {}
     }
-    cx.each_input(plan, |input, cx| name_below(input, outer, is_hidden, cx))?;
+    cx.each_input(plan, |input, cx| name_below(input, outer, cx))?;
     outer.truncate(depth);
     Ok(())
 }
 
-/// Whether the plan returns the rows of a table with row security before they have passed its barrier.
-fn is_table_with_policies(mut plan: &Plan, catalog: &Catalog) -> bool {
+/// Whether the plan returns the rows of a table with policies before they have passed its barrier.
+fn is_table_with_policies(mut plan: &Plan) -> bool {
     while matches!(plan.node, Node::Filter { .. } | Node::Project { .. } | Node::Apply(_) | Node::Sample { .. }) {
         plan = plan.node.input_list()[0];
     }
-    plan.node.scan().is_some_and(|scan| catalog.has_row_security(&scan.table))
+    plan.node.scan().is_some_and(|scan| scan.has_policies)
 }
 
 fn outcome(slot: usize) -> Expr {
