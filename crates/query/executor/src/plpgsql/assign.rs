@@ -156,7 +156,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         let name = &self.program.function().variables[id].name;
         let whole = self.frame.types()[id];
         let (mut steps, mut declared, mut ty) = (Vec::with_capacity(path.len()), whole, whole);
-        let declaration = self.frame.field_declaration(id);
+        let declaration = self.frame.declaration(id);
         // The length of the path to each enclosing part that has a domain, and that domain.
         let mut domains = Vec::new();
         for step in path {

@@ -107,9 +107,12 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         branches: &'a [Branch],
         otherwise: Option<&'a [Statement]>,
     ) -> SqlResult<Flow> {
-        if let Some((variable, value)) = operand {
-            let value = self.evaluate(value).await?;
+        if let Some((variable, expression)) = operand {
+            let value = self.evaluate(expression).await?;
+            // The domain of the operand may have its own `=`.
+            let declaration = if value.ty.is_row() { None } else { self.declaration(expression)? };
             self.frame.set(variable, value);
+            self.frame.declare(variable, declaration);
         }
         let not_found = || {
             SqlError::new(sqlstate::CASE_NOT_FOUND, "case not found").with_hint("CASE statement is missing ELSE part.")

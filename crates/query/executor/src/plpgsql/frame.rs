@@ -18,8 +18,8 @@ pub(super) struct Frame {
     values: Vec<Variable>,
     /// The type of each value. It differs from the declared type for a domain and for a `record`.
     types: Vec<SqlType>,
-    /// For each `record` that has a field of a domain, its type with those domains.
-    field_declarations: Vec<(VariableId, SqlType)>,
+    /// For each `record` that has a field of a domain, its type with those domains. For the operand of a CASE, its domain.
+    declarations: Vec<(VariableId, SqlType)>,
     /// The variables that have not been assigned since the type of their row was altered.
     former_rows: Vec<(VariableId, FormerRow)>,
     layout: Arc<Layout>,
@@ -53,7 +53,7 @@ impl Frame {
         Ok(Frame {
             values,
             types: layout.base.clone(),
-            field_declarations: Vec::new(),
+            declarations: Vec::new(),
             former_rows: Vec::new(),
             layout,
             catalog,
@@ -83,17 +83,21 @@ impl Frame {
 
     /// Notes the domains of the fields of the value that has just been stored in a `record` variable.
     pub fn declare_fields(&mut self, id: VariableId, declaration: Option<SqlType>) {
-        let declaration = declaration.filter(|ty| ty.oid == SqlType::RECORD.oid);
-        if self.field_declaration(id) != declaration || self.former_row(id).is_some() {
+        self.declare(id, declaration.filter(|ty| ty.oid == SqlType::RECORD.oid));
+    }
+
+    /// Notes the type with its domains of the value that has just been stored in a variable without a fixed type.
+    pub fn declare(&mut self, id: VariableId, declaration: Option<SqlType>) {
+        if self.declaration(id) != declaration || self.former_row(id).is_some() {
             self.former_rows.retain(|(variable, _)| *variable != id);
-            self.field_declarations.retain(|(variable, _)| *variable != id);
-            self.field_declarations.extend(declaration.map(|ty| (id, ty)));
+            self.declarations.retain(|(variable, _)| *variable != id);
+            self.declarations.extend(declaration.map(|ty| (id, ty)));
             self.invalidate();
         }
     }
 
-    pub fn field_declaration(&self, id: VariableId) -> Option<SqlType> {
-        self.field_declarations.iter().find(|(variable, _)| *variable == id).map(|(_, ty)| *ty)
+    pub fn declaration(&self, id: VariableId) -> Option<SqlType> {
+        self.declarations.iter().find(|(variable, _)| *variable == id).map(|(_, ty)| *ty)
     }
 
     pub fn former_row(&self, id: VariableId) -> Option<&FormerRow> {
@@ -117,7 +121,7 @@ impl Frame {
     /// The type that SQL sees. A scalar and the fields of a `record` keep their domain, which matters to overloads and to `pg_typeof`.
     pub fn type_in_sql(&self, id: VariableId) -> TypeInSql {
         let ty = if self.declared(id) == self.base(id) || self.types[id].is_row() {
-            self.field_declaration(id).unwrap_or(self.types[id])
+            self.declaration(id).unwrap_or(self.types[id])
         } else {
             self.declared(id)
         };
@@ -163,7 +167,7 @@ impl Frame {
         for (ty, value) in self.types.iter().zip(&mut self.values).filter(|(ty, _)| ty.has_parts()) {
             adjust_rows(value.get_mut(), *ty, &self.catalog, &catalog);
         }
-        self.field_declarations.retain(|(_, ty)| has_all_domains(*ty, &catalog));
+        self.declarations.retain(|(_, ty)| has_all_domains(*ty, &catalog));
         self.catalog = catalog;
     }
 

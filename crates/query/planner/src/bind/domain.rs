@@ -18,7 +18,7 @@ use types::{Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
 use super::placeholder::Placeholder;
-use super::scope::Level;
+use super::scope::{Level, Scope};
 use crate::plan::{ApplyKind, Callee, Node, Plan, SetCall, SetExpr, WindowCall, WindowFunction, deeper};
 
 /// The most plan nodes that are visited for one value. Nested expressions that repeat a column multiply the paths.
@@ -88,12 +88,23 @@ impl Binder<'_> {
         bindings: &[(usize, Expr)],
         ty: SqlType,
     ) -> Option<SqlType> {
-        let slots = |slot| match bindings.iter().find(|(known, _)| *known == slot) {
+        let slots = |slot| self.bound_slot_declaration(slot, bindings);
+        Tracer::new(self.catalog(), self.bound_ctes().collect(), &slots).subquery(kind, inner, ty)
+    }
+
+    /// The declaration of each result column of a subquery.
+    pub(super) fn result_declarations(&self, inner: &Plan, bindings: &[(usize, Expr)]) -> Vec<Option<SqlType>> {
+        let slots = |slot| self.bound_slot_declaration(slot, bindings);
+        let of_column = |column| Tracer::new(self.catalog(), self.bound_ctes().collect(), &slots).result(inner, column);
+        (0..inner.result_fields().len()).map(of_column).collect()
+    }
+
+    /// The declaration of a slot within a subquery that has these bindings.
+    fn bound_slot_declaration(&self, slot: usize, bindings: &[(usize, Expr)]) -> Option<SqlType> {
+        match bindings.iter().find(|(known, _)| *known == slot) {
             Some((_, value)) => self.declaration(value),
             None => self.slot_declaration(slot),
-        };
-        let mut tracer = Tracer::new(self.catalog(), self.bound_ctes().collect(), &slots);
-        tracer.subquery(kind, inner, ty)
+        }
     }
 
     /// The domain that arrays with these declarations share. Each is then one element of an array that collects them, except
@@ -113,12 +124,41 @@ impl Binder<'_> {
         Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint))
     }
 
+    /// Runs `bind` while slots or columns that no scope knows have the declarations of the operands for which they stand.
+    pub(super) fn with_stand_ins<T>(
+        &mut self,
+        stand_ins: impl IntoIterator<Item = (Expr, Option<SqlType>)>,
+        bind: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let outside = self.scopes.stand_ins.len();
+        if !self.is_of_earlier_release() {
+            self.scopes.stand_ins.extend(stand_ins);
+        }
+        let result = bind(self);
+        self.scopes.stand_ins.truncate(outside);
+        result
+    }
+
+    /// The columns of `scope` that an expression reads, as [stand-ins](Self::with_stand_ins).
+    pub(super) fn declared_columns(&self, expr: &Expr, scope: &Scope) -> Vec<(Expr, Option<SqlType>)> {
+        let mut columns = Vec::new();
+        expr.walk(&mut |part| {
+            if let Expr::Column { index, .. } = part {
+                columns.push((part.clone(), self.declaration_in(scope, *index)));
+            }
+        });
+        columns
+    }
+
     fn input_declaration(&self, input: &Expr) -> Option<SqlType> {
+        if let Some((_, declaration)) = self.scopes.stand_ins.iter().rfind(|(stand_in, _)| stand_in.same_as(input)) {
+            return *declaration;
+        }
         let (catalog, level) = (self.catalog(), self.scopes.levels.last()?);
         let (pending, inputs) = (&level.pending, &mut |input: &Expr| self.input_declaration(input));
         match input {
             Expr::Column { index, ty } => match Placeholder::of(*index) {
-                None => self.declaration_in(level, *index),
+                None => self.declaration_in(&level.scope, *index),
                 Some(Placeholder::Aggregate(number)) => of_aggregate(catalog, pending.aggregates.get(number)?, inputs),
                 Some(Placeholder::Window(number)) => of_window(catalog, pending.windows.get(number)?, inputs),
                 Some(Placeholder::Set(number)) => of_set(catalog, pending.sets.get(number)?, inputs),
@@ -133,8 +173,8 @@ impl Binder<'_> {
         }
     }
 
-    fn declaration_in(&self, level: &Level, id: usize) -> Option<SqlType> {
-        let column = level.scope.column_by_id(id)?;
+    fn declaration_in(&self, scope: &Scope, id: usize) -> Option<SqlType> {
+        let column = scope.column_by_id(id)?;
         column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
     }
 
@@ -142,7 +182,9 @@ impl Binder<'_> {
     /// they chose overloads.
     fn slot_declaration(&self, slot: usize) -> Option<SqlType> {
         let of_level = |level: &Level| match level.bindings.iter().find(|(known, _)| *known == slot)? {
-            (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => self.declaration_in(level, *index),
+            (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => {
+                self.declaration_in(&level.scope, *index)
+            }
             _ => None,
         };
         let of_column = || self.scopes.levels.iter().find_map(of_level).filter(|_| !self.is_of_earlier_release());

@@ -225,7 +225,9 @@ impl Binder<'_> {
         build: impl FnOnce(&mut Self, Expr) -> SqlResult<Expr>,
     ) -> SqlResult<Expr> {
         let slot = self.slots.for_let(0);
-        let body = build(self, Expr::Param { index: slot, ty: value.ty() })?;
+        let stand_in = Expr::Param { index: slot, ty: value.ty() };
+        let declared = [(stand_in.clone(), self.declaration(&value))];
+        let body = self.with_stand_ins(declared, |binder| build(binder, stand_in))?;
         Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body), each_element: false })
     }
 

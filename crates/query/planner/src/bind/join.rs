@@ -164,7 +164,8 @@ impl Binder<'_> {
             }
             let column = self.merged_column(&a, &b, kind, *at)?;
             visible.push(Column { merged_at: column.computed.is_some().then_some(join.at), ..column });
-            conditions.push(self.binary("=", a.expr(), b.expr(), join.at)?);
+            let stand_ins = [&a, &b].map(|column| self.declared_columns(&column.expr(), &scope)).concat();
+            conditions.push(self.with_stand_ins(stand_ins, |binder| binder.binary("=", a.expr(), b.expr(), join.at))?);
         }
         if matches!(join.constraint, JoinConstraint::Natural) {
             self.record_common_columns(&visible, join.at);

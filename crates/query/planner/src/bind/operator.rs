@@ -7,6 +7,7 @@ use syntax::ast::{self, LikeKind};
 use types::{FunctionId, SqlType, operators};
 
 use super::Binder;
+use super::domain::has_domain;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 
@@ -45,21 +46,49 @@ impl Binder<'_> {
                 *ty = self.erase_domain(known);
             }
         }
-        // Only a user-defined operator can be declared for a domain.
         let (erased, declared) = ([left.ty(), right.ty()], [self.declared_type(&left), self.declared_type(&right)]);
-        let is_user_defined = |found: OperatorMatch| operators::by_oid(found.operator.oid).is_none();
-        let sees_domains = declared != erased
-            && self.find_operator(name, Some(declared[0]), declared[1], at).is_ok_and(is_user_defined);
-        let [left_type, right_type] = if sees_domains { declared } else { erased };
-        let found = self.use_operator(name, Some(left_type), right_type, at)?;
+        let found = self.binary_operator(name, erased, declared, at)?;
         self.align_records(&mut left, &mut right, found.operator.function, at)?;
         let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
         let (mut left, mut right) =
-            (self.implicit(left, left_type, at)?, self.implicit(right, found.right.into(), at)?);
+            (self.argument(left, left_type, at)?, self.argument(right, found.right.into(), at)?);
         if found.result == SqlType::BOOL.oid {
             self.align_collations(&mut [&mut left, &mut right], name.name, at)?;
         }
         Ok((self.checked_ctid(left, name.name), self.checked_ctid(right, name.name), found))
+    }
+
+    /// Chooses the operator for operands that have the types `erased` in the plan, and were `declared` with domains or without.
+    pub(super) fn binary_operator(
+        &mut self,
+        name: QualifiedName<'_>,
+        erased: [SqlType; 2],
+        declared: [SqlType; 2],
+        at: ast::At,
+    ) -> SqlResult<OperatorMatch> {
+        // Only a user-defined operator can be declared for a domain.
+        let is_user_defined = |found: OperatorMatch| operators::by_oid(found.operator.oid).is_none();
+        let sees_domains = declared != erased
+            && self.find_operator(name, Some(declared[0]), declared[1], at).is_ok_and(is_user_defined);
+        let [left, right] = if sees_domains { declared } else { erased };
+        self.use_operator(name, Some(left), right, at)
+    }
+
+    /// Like [`Binder::binary_operator`] for the operand of ANY or ALL, and the `element` of its array or subquery.
+    pub(super) fn quantified_operator(
+        &mut self,
+        name: QualifiedName<'_>,
+        left: &Expr,
+        (element, declaration): (SqlType, Option<SqlType>),
+        at: ast::At,
+    ) -> SqlResult<OperatorMatch> {
+        let erased = [left.ty(), element];
+        // Earlier releases ignored domains here.
+        let declared = match self.is_of_earlier_release() {
+            true => erased,
+            false => [self.declared_type(left), declaration.filter(|it| has_domain(*it)).unwrap_or(element)],
+        };
+        self.binary_operator(name, erased, declared, at)
     }
 
     pub(super) fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
@@ -132,14 +161,15 @@ impl Binder<'_> {
             None => return Err(requires(self, "array on right side")),
         };
         let name = name.into();
-        let found = self.use_operator(name, Some(left.ty()), element, at)?;
+        let declaration = self.declaration(&array).and_then(SqlType::element);
+        let found = self.quantified_operator(name, &left, (element, declaration), at)?;
         if found.result != SqlType::BOOL.oid {
             return Err(requires(self, "operator to yield boolean"));
         }
         let wanted = SqlType::from(found.right);
         let array_type = self.array_type(wanted, at)?;
-        let mut left = self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?;
-        let mut array = if element == wanted { array } else { self.implicit(array, array_type, at)? };
+        let mut left = self.argument(left, found.left.map_or(wanted, SqlType::from), at)?;
+        let mut array = if element == wanted { array } else { self.argument(array, array_type, at)? };
         self.align_collations(&mut [&mut left, &mut array], name.name, at)?;
         if functions::by_id(found.operator.function).is_none() && self.level().clause.without_subqueries().is_none() {
             return self.compare_elements(name, left, array, all, at);

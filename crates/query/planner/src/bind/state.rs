@@ -25,6 +25,8 @@ pub(super) struct Scopes {
     pub nesting: usize,
     /// Within the RETURNING list of MERGE: its level, and the value of `merge_action()` there.
     pub merge_action: Option<(usize, functions::Expr)>,
+    /// Slots and columns that stand for an operand, innermost last, each with the declaration of that operand.
+    pub stand_ins: Vec<(functions::Expr, Option<SqlType>)>,
 }
 
 /// The stored definitions whose text is being bound.

@@ -211,8 +211,9 @@ impl Binder<'_> {
         let (inner, bindings) = self.inner_query(query, RowUse::Read)?;
         self.check_subquery_width(left.len(), inner.result_fields().len(), at)?;
         let mut matches = Vec::with_capacity(left.len());
-        for (operand, field) in left.iter().zip(inner.result_fields()) {
-            matches.push(self.use_operator(name, Some(operand.ty()), field.ty, at)?);
+        let declarations = self.result_declarations(&inner, &bindings);
+        for ((operand, field), declaration) in left.iter().zip(inner.result_fields()).zip(&declarations) {
+            matches.push(self.quantified_operator(name, operand, (field.ty, *declaration), at)?);
         }
         // `ApplyKind::Compare` evaluates built-in operators, and compares rows only for IN and NOT IN.
         let is_test = |found: &OperatorMatch| {
@@ -220,7 +221,7 @@ impl Binder<'_> {
         };
         let is_membership = !left.is_empty() && matches!((name.name, all), ("=", false) | ("<>", true));
         if !matches.iter().all(is_test) || left.len() != 1 && !is_membership {
-            return self.compare_inside(name, left, inner, bindings, all, at);
+            return self.compare_inside(name, left, (inner, declarations), bindings, all, at);
         }
         let (mut operands, mut columns) = (Vec::with_capacity(left.len()), Vec::with_capacity(left.len()));
         for ((operand, column), found) in left.into_iter().zip(inner.row_exprs()).zip(&matches) {
@@ -261,24 +262,29 @@ impl Binder<'_> {
         let call = self.builtin_call("unnest", vec![argument], at)?.into_set_call();
         let fields = call.columns.iter().map(|ty| Field::unnamed(*ty)).collect();
         let elements = self.ids.define(Node::FunctionScan { calls: vec![call], ordinality: false }, fields);
-        let test = self.compare_inside(name, vec![left], elements, bindings, all, at)?;
+        let declarations = vec![self.declaration(&array).and_then(SqlType::element)];
+        let test = self.compare_inside(name, vec![left], (elements, declarations), bindings, all, at)?;
         let exists = Expr::IsNull { arg: Box::new(array), negated: true };
         Ok(Expr::Case { whens: vec![(exists, test)], otherwise: None, ty: SqlType::BOOL })
     }
 
     /// Lets the subquery compare each of its rows with `left`, and combines the results as `true = ANY|ALL (…)`.
+    /// `declarations` are those of its columns.
     fn compare_inside(
         &mut self,
         name: QualifiedName<'_>,
         left: Vec<Expr>,
-        inner: Plan,
+        (inner, declarations): (Plan, Vec<Option<SqlType>>),
         mut bindings: Vec<(usize, Expr)>,
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let fields =
+        let of_fields: Vec<_> = left.iter().map(|field| self.declaration(field)).collect();
+        let fields: Vec<Expr> =
             left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
-        let test = self.compare_rows(name, fields, inner.row_exprs(), at)?;
+        let stand_ins =
+            fields.clone().into_iter().zip(of_fields).chain(inner.row_exprs().into_iter().zip(declarations));
+        let test = self.with_stand_ins(stand_ins, |binder| binder.compare_rows(name, fields, inner.row_exprs(), at))?;
         let (always, _, equals) = self.equality(None, literal::boolean(true), literal::boolean(true), "ANY", at)?;
         let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
         // The subquery now includes the left operand, so its position identifies it, not its text.
