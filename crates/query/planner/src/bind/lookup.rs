@@ -365,7 +365,16 @@ impl<'a> Binder<'a> {
         right: SqlType,
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
-        let found = self.find_operator(name, left, right, at)?;
+        let found = self.find_operator(name, left, right, at);
+        if found.as_ref().is_err_and(|error| error.state() == sqlstate::UNDEFINED_FUNCTION)
+            && name.name == "<->"
+            && left.is_some_and(|left| has_distance(left, right))
+            && self.catalog().extension(self.environment.path.database, "btree_gist").is_some()
+        {
+            let message = "the distance operator <-> of btree_gist is not supported";
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let found = found?;
         self.calls_operator(found.operator.function);
         self.record_operator(&found.operator, at);
         Ok(found)
@@ -402,6 +411,13 @@ impl<'a> Binder<'a> {
         self.record(name_at, ObjectId::of_collation(oid), || Referent::Collation(oid));
         Ok(Collation::from_oid(oid))
     }
+}
+
+/// Whether the operands are numbers or times, of which one may be untyped.
+fn has_distance(left: SqlType, right: SqlType) -> bool {
+    use TypeCategory::{DateTime, Numeric, Timespan, Unknown};
+    let categories = [left.category(), right.category()];
+    categories != [Unknown; 2] && categories.iter().all(|it| matches!(it, Numeric | DateTime | Timespan | Unknown))
 }
 
 pub(super) fn dotted(names: &[ast::Name]) -> String {
