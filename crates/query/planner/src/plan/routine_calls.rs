@@ -3,25 +3,20 @@
 use std::collections::BTreeSet;
 
 use catalog::{Catalog, SearchPath};
-use functions::{DomainCheck, Expr, ExprDefinitions, PostponedChecks};
+use functions::{DomainCheck, ExprDefinitions, PostponedChecks};
 use types::{Definitions, SqlType, TypeShape};
 
-use super::expression::any_evaluated;
 use super::{Callee, Plan};
 
 impl Plan {
     pub fn calls_routine(&self, catalog: &Catalog) -> bool {
-        let is_call = |part: &Expr| {
-            matches!(part, Expr::Routine { .. })
-                || PostponedChecks::arise_at(part) && is_checked_by_routine(part.ty(), catalog)
-        };
+        let is_checked = |ty: SqlType| is_checked_by_routine(ty, catalog);
         self.nodes().any(|node| {
-            node.any_expr(|expr| any_evaluated(expr, &is_call))
+            node.any_expr(|expr| expr.calls_routine_given(&is_checked))
                 || node.set_calls().any(|call| match call.function {
                     Callee::Routine(_) => true,
                     Callee::Builtin(function) => {
-                        PostponedChecks::arise_in(function, call.result())
-                            && is_checked_by_routine(call.result(), catalog)
+                        PostponedChecks::arise_in(function, call.result()) && is_checked(call.result())
                     }
                 })
                 || node.aggregates().any(|call| call.user.is_some())

@@ -59,23 +59,26 @@ impl Expr {
         highest
     }
 
-    /// Whether evaluation may call a user-defined function, directly or in a constraint of a domain.
-    pub fn calls_routine(&self) -> bool {
+    /// Whether evaluation may call a user-defined function, directly or in a constraint of a domain. `is_checked` tells whether
+    /// a type that a node reads from text may cause [`PostponedChecks`].
+    pub fn calls_routine_given(&self, is_checked: &impl Fn(SqlType) -> bool) -> bool {
         self.any(&mut |node| match node {
             Expr::Routine { .. } => true,
-            Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| check.condition.calls_routine()),
-            _ => PostponedChecks::arise_at(node),
+            Expr::CheckDomain { domain, .. } => {
+                domain.checks.iter().any(|check| check.condition.calls_routine_given(is_checked))
+            }
+            _ => PostponedChecks::arise_at(node) && is_checked(node.ty()),
         })
     }
 
-    /// Like [`Expr::calls_routine`], but without the [`PostponedChecks`] that a cast or a built-in function may or may not meet.
-    /// A rule that refuses user-defined functions needs this exact result.
+    /// [`Expr::calls_routine_given`] for a caller without a catalog, which must assume that any type is checked.
+    pub fn calls_routine(&self) -> bool {
+        self.calls_routine_given(&|_| true)
+    }
+
+    /// [`Expr::calls_routine_given`] for a rule that refuses user-defined functions, which must not count mere possibilities.
     pub fn names_routine(&self) -> bool {
-        self.any(&mut |node| match node {
-            Expr::Routine { .. } => true,
-            Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| check.condition.names_routine()),
-            _ => false,
-        })
+        self.calls_routine_given(&|_| false)
     }
 
     /// The built-in function that this node calls, if it names one.
