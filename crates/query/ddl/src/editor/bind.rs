@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Deparser, StoredExpr, StoredQuery, TableDescriptor};
+use catalog::{Catalog, Deparser, StoredExpr, StoredQuery, TableDescriptor};
 use functions::resolve::Resolver;
-use functions::{Expr, ExprDefinitions};
+use functions::{Expr, ExprDefinitions, PostponedChecks};
 use planner::bind::{self, Bound, Definition, Environment};
 use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
@@ -34,8 +34,32 @@ impl Editor<'_> {
 
     /// Binds a part of a definition. Its literals are read at once, so that they mean the same in every session.
     pub fn bind_stored<T>(&self, source: &str, bind: impl FnOnce(Environment<'_>) -> SqlResult<T>) -> SqlResult<T> {
-        let session = self.cx.host.executor_context(&self.snapshot())?;
-        bind(Environment::new(&self.catalog, &self.path, source).read_literals_in(session.eval()))
+        self.bind_stored_in(&self.catalog, source, bind)
+    }
+
+    /// Like [`Editor::bind_stored`], against another catalog.
+    pub fn bind_stored_in<T>(
+        &self,
+        catalog: &Catalog,
+        source: &str,
+        bind: impl FnOnce(Environment<'_>) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let session = self.cx.host.executor_context(&Arc::new(catalog.clone()))?;
+        let postpone = |checks: PostponedChecks| self.literal_checks.lock().0.extend(checks.0);
+        bind(
+            Environment::new(catalog, &self.path, source)
+                .read_literals_in(session.eval())
+                .with_postponed_checks(&postpone),
+        )
+    }
+
+    /// Runs the checks of the domains in literals that binding has left, because they call a routine.
+    pub(super) async fn check_literals(&self) -> SqlResult<()> {
+        let checks = std::mem::take(&mut *self.literal_checks.lock());
+        if checks.is_empty() {
+            return Ok(());
+        }
+        self.cx.host.executor_context(&self.snapshot())?.run_postponed(checks).await
     }
 
     // ---- types ----

@@ -27,6 +27,8 @@ use catalog::{
 };
 use catalog_store::rows::{descriptor_key, name_key, name_value};
 use catalog_store::{rows, schema_diff};
+use env::sync::Mutex;
+use functions::PostponedChecks;
 use keyspace::cluster_version::V8;
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
@@ -82,6 +84,8 @@ pub struct Editor<'a> {
     pub unchecked_keys: BTreeMap<(Oid, Oid), bool>,
     /// A saved descriptor is beyond the limits of its format. Once committed, it would keep every node from loading the catalog.
     has_unreadable: bool,
+    /// See [`Editor::check_literals`].
+    literal_checks: Mutex<PostponedChecks>,
     /// See [`Editor::reserve`].
     reserved: BTreeSet<DescriptorId>,
     /// The session's catalog when the statement last looked at it.
@@ -119,6 +123,7 @@ impl<'a> Editor<'a> {
             edited: BTreeSet::new(),
             unchecked_keys: BTreeMap::new(),
             has_unreadable: false,
+            literal_checks: Mutex::default(),
             reserved: BTreeSet::new(),
         }
     }
@@ -543,6 +548,7 @@ impl<'a> Editor<'a> {
     }
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
+        Box::pin(self.check_literals()).await?;
         self.adopt_nested_changes()?;
         Box::pin(self.check_nested_writes()).await?;
         self.check_dropped_columns()?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catalog::cluster_version::V8;
 use catalog::{CheckDescriptor, Descriptor, StoredExpr, SystemColumn, TableDescriptor};
 use functions::Expr;
-use planner::bind::{Definition, Environment, bind_definition};
+use planner::bind::{Definition, bind_definition};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr, TableConstraint};
 
@@ -97,10 +97,7 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, condition: &SourceExpr) ->
     }
     let mut catalog = editor.catalog.clone();
     catalog.put_own(Descriptor::Relation(Arc::new(table.clone())));
-    let catalog = Arc::new(catalog);
-    let session = editor.cx.host.executor_context(&catalog)?;
-    let environment = Environment::new(&catalog, &editor.path, editor.cx.source);
-    bind_definition(written, usage, environment.read_literals_in(session.eval()))
+    editor.bind_stored_in(&catalog, editor.cx.source, |environment| bind_definition(written, usage, environment))
 }
 
 /// Adds the CHECK constraints among those of a column.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath, StoredQuery, Table};
+use functions::PostponedChecks;
 use sqlstate::SqlResult;
 use types::{EvalContext, Oid};
 
@@ -29,6 +30,7 @@ pub struct Environment<'a> {
     /// The source is a view that an earlier release has stored without bindings.
     pub(super) is_unbound_view: bool,
     pub(super) session: Option<EvalContext<'a>>,
+    pub(super) postponed_checks: Option<&'a dyn Fn(PostponedChecks)>,
     /// The arguments of [`Environment::fix_literals_in`].
     pub(super) literal_context: Option<(EvalContext<'a>, bool)>,
     /// The argument of [`Environment::match_indexes_in`].
@@ -64,6 +66,7 @@ impl<'a> Environment<'a> {
             bindings: None,
             is_unbound_view: false,
             session: None,
+            postponed_checks: None,
             literal_context: None,
             index_context: None,
         }
@@ -100,12 +103,18 @@ impl<'a> Environment<'a> {
         Environment { session: Some(session), ..self }
     }
 
+    /// Also reads a literal that contains a domain whose check calls a routine. The caller must run the checks that `postpone` gets.
+    pub fn with_postponed_checks(self, postpone: &'a dyn Fn(PostponedChecks)) -> Environment<'a> {
+        Environment { postponed_checks: Some(postpone), ..self }
+    }
+
     /// Reads the literals of [`super::Bound::has_dependent_literals`] at once, in this context and with this value of `array_nulls`.
     pub fn fix_literals_in(self, context: EvalContext<'a>, array_nulls: bool) -> Environment<'a> {
         Environment { literal_context: Some((context, array_nulls)), ..self }
     }
 
-    /// Reads in this context the literals that may have to match those of an index. The plan is then valid only under its settings.
+    /// Reads in this context the literals that may have to match those of an index or of GROUP BY. The plan is then valid only
+    /// under its settings.
     pub fn match_indexes_in(self, context: EvalContext<'a>) -> Environment<'a> {
         Environment { index_context: Some(context), ..self }
     }

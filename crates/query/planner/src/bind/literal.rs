@@ -66,17 +66,17 @@ impl Binder<'_> {
         Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN }
     }
 
-    fn position_of_text(&self, text: &Arc<str>) -> Option<ast::At> {
+    pub(super) fn position_of_text(&self, text: &Arc<str>) -> Option<ast::At> {
         self.literals.positions.get(&Arc::as_ptr(text).addr()).map(|(_, at)| *at)
     }
 
     /// Converts a string literal to a type. `at` is the position of the construct that requires the type.
     ///
     /// A literal whose meaning depends on settings is read by a cast when the plan runs, so that the plan can be cached.
-    /// In a definition, every literal is read at once, unless the check of a domain in it calls a routine.
+    /// In a definition, every literal is read at once.
     pub(super) fn typed_literal(
         &mut self,
-        mut text: Arc<str>,
+        text: Arc<str>,
         to: SqlType,
         context: CastContext,
         at: ast::At,
@@ -94,11 +94,12 @@ impl Binder<'_> {
             Some(stored) => stored.value().cloned(),
             None => checks.collect(|| self.read_literal(&text, ty)).map_err(self.placed(own_position.unwrap_or(at)))?,
         };
-        // The cast runs the checks. It gets a text that has this meaning in every session.
-        if let Some(unchecked) = value.take_if(|_| !checks.is_empty())
-            && let Some(session) = self.environment.session
-        {
-            text = unchecked.text_form(ty, &EvalContext { settings: &Settings::default(), ..session })?.into();
+        if !checks.is_empty() {
+            match self.environment.postponed_checks {
+                Some(postpone) => postpone(checks),
+                // The cast runs the checks.
+                None => value = None,
+            }
         }
         if value.is_none() && depends_on_settings(&text, ty) {
             self.findings.has_dependent_literals = true;
@@ -111,6 +112,11 @@ impl Binder<'_> {
                 let environment = WithArrayNulls { session: context.environment, array_nulls };
                 Datum::parse(&text, ty, &EvalContext { environment: &environment, ..context }).ok()
             });
+        }
+        // As constants, two spellings of a value match in GROUP BY and DISTINCT.
+        if value.is_none() && self.scopes.levels.iter().any(|level| level.matches_expressions) && self.is_plannable(ty)
+        {
+            value = self.environment.index_context.and_then(|context| self.value_in_plan(&text, ty, &context));
         }
         let Some(value) = value else {
             return Ok(cast(

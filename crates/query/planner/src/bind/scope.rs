@@ -30,6 +30,8 @@ pub(super) struct Level {
     pub references: Vec<(usize, ast::At)>,
     /// The items of FROM that a locking clause applies to.
     pub locked: Locked,
+    /// The clauses after WHERE are being bound, and GROUP BY or DISTINCT requires their expressions to match.
+    pub matches_expressions: bool,
 }
 
 /// The names that a FROM clause defines.

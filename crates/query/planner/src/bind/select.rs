@@ -119,6 +119,7 @@ impl Binder<'_> {
         if let Some(filter) = &select.filter {
             plan = self.filtered(plan, filter, Clause::Where)?;
         }
+        self.level().matches_expressions = !select.group_by.is_empty() || !matches!(select.distinct, Distinctness::All);
         self.named_windows(&select.windows)?;
         let mut upper = self.upper(select, around)?;
         let mut grouping = self.group_by(select, &mut upper.targets)?;

@@ -424,7 +424,7 @@ impl DdlHost for Host<'_> {
 
     fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
         let Some(prepared) = self.prepared else { return Environment::new(catalog, path, source) };
-        let environment = prepared.environment(catalog, path);
+        let environment = prepared.environment(catalog, path).match_indexes_in(self.ctx.eval());
         match prepared.query_literal_settings.as_deref() {
             Some(fixed) => {
                 environment.fix_literals_in(EvalContext { settings: &fixed.eval, ..self.ctx.eval() }, fixed.array_nulls)
