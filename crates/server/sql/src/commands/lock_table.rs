@@ -78,12 +78,17 @@ fn tables_named(
             let environment = bind::Environment::new(catalog, &path, "").with_cancellation(&cancellation);
             let bound = bind::bind(&statement, environment)?;
             // The tables of a view are locked on behalf of the role that reads them.
-            for read in bound.privileges.iter().filter(|read| matches!(read.object, Securable::Relation(_))) {
+            let mut permitted = BTreeSet::new();
+            for read in &bound.privileges {
+                let Securable::Relation(oid) = read.object else { continue };
                 let role = read.role.unwrap_or_else(|| cx.state().role().oid);
                 catalog.principal(path.database, role).require(&read.object, privileges_for(mode))?;
+                let family = catalog.table(oid).into_iter().flat_map(|table| catalog.with_descendants(table));
+                permitted.extend(family.map(|table| table.oid));
             }
+            // The binder also lists tables that need no privilege, such as those of a CTE that nothing reads.
             let tables = bound.tables.own().iter().flat_map(|(table, _)| catalog.partition_tree(table));
-            Ok(tables.filter(|table| table.is_table()).cloned().collect())
+            Ok(tables.filter(|table| table.is_table() && permitted.contains(&table.oid)).cloned().collect())
         }
         RelationKind::Virtual => Ok(Vec::new()),
         _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table or view", relation.name))),
