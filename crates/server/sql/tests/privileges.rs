@@ -145,6 +145,38 @@ fn the_past_needs_usage_on_the_schema_of_then_and_now() {
 }
 
 #[test]
+fn the_past_needs_execute_on_a_definer_of_then_and_now() {
+    let open = "GRANT EXECUTE ON FUNCTION f TO ann";
+    for (security, before, expected) in [("DEFINER", "", "42501"), ("DEFINER", open, "7"), ("INVOKER", "", "7")] {
+        let function = format!("CREATE FUNCTION f() RETURNS int SECURITY {security} RETURN 7");
+        let before = format!("{function}; REVOKE ALL ON FUNCTION f FROM PUBLIC; {before}");
+        let after = "GRANT EXECUTE ON FUNCTION f TO PUBLIC";
+        assert_eq!(outcome_in_the_past(&before, after, "SELECT max(f()) FROM t"), expected, "{before}");
+    }
+}
+
+#[test]
+fn an_imported_snapshot_of_the_past_needs_the_privileges_of_then() {
+    block_on(async {
+        const START_MS: u64 = 1_795_233_600_000;
+        let (server, cluster) = cluster(Vec::new()).await;
+        let mut root = connect(&server).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+        execute(&mut root, SETUP).await;
+        execute(&mut root, "CREATE TABLE u AS TABLE t").await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+        execute(&mut root, "DELETE FROM t; DELETE FROM u; GRANT SELECT ON u TO ann").await;
+        let (mut exporter, mut importer) = (log_in(&server, "ann").await, log_in(&server, "ann").await);
+        execute(&mut exporter, "BEGIN AS OF SYSTEM TIME '-5s'").await;
+        let id = outcome(&mut exporter, "SELECT pg_export_snapshot()").await;
+        execute(&mut importer, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{id}'"))
+            .await;
+        assert_eq!(outcome(&mut importer, "SELECT id FROM t").await, "1 2");
+        assert_eq!(outcome(&mut importer, "SELECT id FROM u").await, "42501");
+    });
+}
+
+#[test]
 fn a_function_in_a_closed_schema_is_not_found_by_its_old_name() {
     let before = "CREATE FUNCTION f() RETURNS int RETURN 7; CREATE VIEW v AS SELECT f(); GRANT SELECT ON v TO ann";
     let close = "ALTER FUNCTION f SET SCHEMA closed";

@@ -6,8 +6,9 @@
 //! Today's owner and grants must not apply to a definition that they were not meant for. Views and routines therefore have
 //! today's definitions, and a grant does not open rows or columns that were removed before it.
 //!
-//! A read AS OF SYSTEM TIME needs each right both then and now: the grants on relations and schemas are intersected, and a row
-//! must pass the policies of both times. So does an open transaction, for the tables that have lost data since its snapshot.
+//! A read AS OF SYSTEM TIME needs each right both then and now: the grants on relations, schemas and the routines that lend
+//! privileges are intersected, and a row must pass the policies of both times. So does an open transaction, for the tables that
+//! have lost data since its snapshot.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -225,15 +226,17 @@ impl Catalog {
                 }
             }
             (Descriptor::Schema(shown), Descriptor::Schema(then)) => {
-                let items_of = |schema: &SchemaDescriptor| {
-                    let protection =
-                        Protection { class: AclClass::Schema, owner: schema.owner, acl: Cow::Borrowed(&schema.acl) };
-                    protection.items().into_owned()
-                };
-                let shown = Arc::make_mut(shown);
-                let (old, new) = (items_of(then), items_of(shown));
+                let [old, new] = [then, &*shown].map(|it| grants(AclClass::Schema, it.owner, &it.acl));
                 if old != new {
-                    shown.acl = Acl::of(now.common_grants(then.database, &old, &new));
+                    Arc::make_mut(shown).acl = Acl::of(now.common_grants(then.database, &old, &new));
+                }
+            }
+            (Descriptor::Routine(shown), Descriptor::Routine(then))
+                if shown.security_definer || shown.aggregate().is_some() =>
+            {
+                let [old, new] = [then, &*shown].map(|it| grants(AclClass::Routine, it.owner, &it.acl));
+                if old != new {
+                    Arc::make_mut(shown).acl = Acl::of(now.common_grants(then.database, &old, &new));
                 }
             }
             _ => {}
@@ -242,11 +245,7 @@ impl Catalog {
 
     /// Reduces the grants on `table` and its columns to those that held for `then` too.
     fn keep_common_grants(&self, table: &mut TableDescriptor, then: &TableDescriptor) {
-        let items_of = |table: &TableDescriptor| {
-            let protection =
-                Protection { class: table.acl_class(), owner: table.owner, acl: Cow::Borrowed(&table.acl) };
-            protection.items().into_owned()
-        };
+        let items_of = |table: &TableDescriptor| grants(table.acl_class(), table.owner, &table.acl);
         let (database, old, new) = (table.database, items_of(then), items_of(table));
         let columns: Vec<ColumnId> = then.column_acls.iter().chain(&table.column_acls).map(|(id, _)| *id).collect();
         let mut column_acls = Vec::new();
@@ -283,6 +282,11 @@ impl Catalog {
         AclItem::merge(&mut items);
         items
     }
+}
+
+/// The items of an ACL, with the defaults of its class.
+fn grants(class: AclClass, owner: Oid, acl: &Acl) -> Vec<AclItem> {
+    Protection { class, owner, acl: Cow::Borrowed(acl) }.items().into_owned()
 }
 
 fn without_grants(table: &TableDescriptor) -> Descriptor {

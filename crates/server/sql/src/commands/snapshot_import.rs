@@ -7,7 +7,7 @@ use types::Oid;
 
 use crate::services::Modes;
 use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};
-use crate::statement::{Execution, StatementContext, snapshot, transaction};
+use crate::statement::{Execution, StatementContext, history, snapshot, transaction};
 
 pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     transaction::warn_outside_block(cx, "SET TRANSACTION");
@@ -29,7 +29,12 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     let found = cx.guard(cx.server().find_snapshot(SnapshotId::parse(id).ok_or_else(invalid)?)).await?;
     let shared = found.ok_or_else(invalid)?;
     check_import(&shared, modes, cx.state().database.oid)?;
-    snapshot::open_transaction(cx).await?.txn.adopt_snapshot(shared.timestamp)?;
+    // The past needs the privileges of its time, whichever way a transaction gets there.
+    history::read_at(cx, shared.is_historic.then_some(shared.timestamp.at))?;
+    let open = snapshot::open_transaction(cx).await?;
+    if !shared.is_historic {
+        open.txn.adopt_snapshot(shared.timestamp)?;
+    }
     // The snapshot is fixed, as after a query.
     cx.session().block(|block| (block.has_queried, block.schema.ends_checked) = (true, None));
     Ok(Execution::done("SET"))

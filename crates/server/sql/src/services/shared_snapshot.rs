@@ -31,6 +31,8 @@ pub(crate) struct SharedSnapshot {
     pub database: Oid,
     pub is_serializable: bool,
     pub read_only: bool,
+    /// The exporter reads AS OF SYSTEM TIME.
+    pub is_historic: bool,
 }
 
 impl fmt::Display for SnapshotId {

@@ -160,8 +160,13 @@ async fn create_slot(
             let txn = exported.insert(cx.guard(server.config.txn.begin(options)).await?);
             state.set_txn(txn, &UsedTables::new(server.catalogs.clone(), txn.isolation()));
             let timestamp = txn.share_snapshot();
-            let shared =
-                SharedSnapshot { timestamp, database: state.database.oid, is_serializable: false, read_only: true };
+            let shared = SharedSnapshot {
+                timestamp,
+                database: state.database.oid,
+                is_serializable: false,
+                read_only: true,
+                is_historic: false,
+            };
             let id = |number| SnapshotId { session: state.id, txn: txn.id(), number }.to_string();
             name = state.share(shared).map(id).map_or(Datum::Null, Datum::text);
             timestamp.at

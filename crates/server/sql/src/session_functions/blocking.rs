@@ -118,6 +118,7 @@ fn export_snapshot(session: &Functions, ctx: &Context) -> SqlResult<Datum> {
         database: state.database.oid,
         is_serializable: block.is_serializable,
         read_only: block.read_only,
+        is_historic: ctx.txn().is_historic(),
     };
     let outside = || SqlError::new(sqlstate::INTERNAL_ERROR, "a snapshot was exported outside a transaction");
     let number = state.share(snapshot).ok_or_else(outside)?;

@@ -272,10 +272,10 @@ fn take_announcement(rest: &mut &[u8]) -> Option<Announcement> {
 }
 
 fn put_snapshot(out: &mut Vec<u8>, snapshot: &SharedSnapshot) {
-    let SharedSnapshot { timestamp: CatalogTimestamp { at, catalog, unsettled }, database, is_serializable, read_only } =
-        snapshot;
+    let SharedSnapshot { timestamp, database, is_serializable, read_only, is_historic } = snapshot;
+    let CatalogTimestamp { at, catalog, unsettled } = timestamp;
     [at.0, catalog.0, u64::from(database.0)].iter().for_each(|number| put_uint(out, *number));
-    [unsettled, is_serializable, read_only].iter().for_each(|flag| put_uint(out, u64::from(**flag)));
+    [unsettled, is_serializable, read_only, is_historic].iter().for_each(|flag| put_uint(out, u64::from(**flag)));
 }
 
 fn take_snapshot(rest: &mut &[u8]) -> Option<SharedSnapshot> {
@@ -288,6 +288,8 @@ fn take_snapshot(rest: &mut &[u8]) -> Option<SharedSnapshot> {
         database,
         is_serializable,
         read_only,
+        // An earlier release does not send it.
+        is_historic: flag().unwrap_or(false),
     })
 }
 
@@ -357,7 +359,8 @@ mod tests {
         ];
         let users = [PeerResponse::User(None), PeerResponse::User(Some(Oid(u32::MAX)))];
         let timestamp = CatalogTimestamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };
-        let shared = SharedSnapshot { timestamp, database: Oid(5), is_serializable: true, read_only: false };
+        let shared =
+            SharedSnapshot { timestamp, database: Oid(5), is_serializable: true, read_only: false, is_historic: true };
         let snapshots = [PeerResponse::Snapshot(None), PeerResponse::Snapshot(Some(shared))];
         let short = [PeerResponse::Done, PeerResponse::Failed, PeerResponse::Announced(vec![lock, lock])];
         for response in short.into_iter().chain(lists).chain(users).chain(snapshots) {
