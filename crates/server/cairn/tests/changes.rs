@@ -160,6 +160,25 @@ fn a_swap_of_unique_values_is_published_as_an_update() {
 }
 
 #[test]
+fn a_feed_that_is_behind_sends_nothing_after_a_revocation() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(
+        url,
+        "CREATE TABLE t AS SELECT 1 AS n; CREATE ROLE ann LOGIN IN ROLE pg_write_server_files; GRANT ALL ON t TO ann",
+    );
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let create = format!("CREATE CHANGEFEED FOR TABLE t INTO 'http://{address}' WITH (check_destination = false)");
+    operator.prints(&format!("psql -XU ann -c \"{create}\""), "job_id");
+    // The destination refuses the initial scan once the revocation has committed.
+    let (connection, _) = listener.accept().unwrap();
+    psql(url, "REVOKE SELECT ON t FROM ann");
+    drop(connection);
+    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "failed\n");
+}
+
+#[test]
 fn a_feed_fails_when_its_creator_may_no_longer_write_files() {
     let operator = Operator::new();
     let url = &operator.node.url;

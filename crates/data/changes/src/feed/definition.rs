@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, Privileges, Securable, Table};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
@@ -109,6 +110,23 @@ impl Feed {
             &self.destination;
         self.skips_bad_rows
             || [sasl_token_url, sasl_scope, cert_file, key_file, compression, crl_file].into_iter().any(Option::is_some)
+    }
+
+    /// Fails if the table is gone, or the creator of the feed may not send its rows.
+    pub(super) fn permitted<'c>(&self, followed: &FeedTable, catalog: &'c Catalog) -> SqlResult<&'c Table> {
+        let table = followed.readable(catalog, Oid(self.owner))?;
+        if !catalog.principal(table.database, Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
+            let message = "the creator of the change feed lacks the privileges of the pg_write_server_files role";
+            return Err(SqlError::permission_denied(message));
+        }
+        Ok(table)
+    }
+
+    /// Fails if the creator has lost a privilege, which a feed that is behind would notice only when it reaches that time.
+    /// The last changes of a table that has been dropped are still sent.
+    pub(super) fn check_current_privileges(&self, now: &Catalog) -> SqlResult<()> {
+        let mut remaining = self.tables.iter().filter(|followed| now.table(Oid(followed.oid)).is_some());
+        remaining.try_for_each(|followed| self.permitted(followed, now).map(drop))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jobs::{JobError, Lease};
 use sqlstate::{SqlError, SqlResult};
 
+use super::definition::Feed;
 use super::outbox::{Next, Outbox};
 use super::sink::{self, Message, Sink};
 use crate::service::Service;
@@ -18,7 +19,7 @@ pub(super) struct Delivery<'s> {
     lease: Lease,
     sink: Box<dyn Sink>,
     outbox: Outbox,
-    skips_bad_rows: bool,
+    feed: &'s Feed,
     pub skipped: Option<Skipped>,
     /// The last pause, while the job shows an error.
     pause: Option<Duration>,
@@ -39,10 +40,10 @@ impl<'s> Delivery<'s> {
         service: &'s Service,
         lease: Lease,
         sink: Box<dyn Sink>,
-        skips_bad_rows: bool,
+        feed: &'s Feed,
         skipped: Option<Skipped>,
     ) -> Self {
-        Delivery { service, lease, sink, outbox: Outbox::new(), skips_bad_rows, skipped, pause: None }
+        Delivery { service, lease, sink, outbox: Outbox::new(), feed, skipped, pause: None }
     }
 
     /// Queues the messages of one change. If they cannot be computed, the row is treated like one that the sink refuses.
@@ -80,6 +81,7 @@ impl<'s> Delivery<'s> {
     }
 
     async fn attempt(&mut self) -> SqlResult<()> {
+        self.feed.check_current_privileges(&*self.service.catalogs.latest(None).await?)?;
         let (first, batch) = self.outbox.batch();
         let outcome = sink::send(&self.service.env, &mut *self.sink, first, batch).await;
         if outcome.is_ok() && self.pause.take().is_some() {
@@ -100,7 +102,7 @@ impl<'s> Delivery<'s> {
     /// Returns true if the row that `error` names is left out.
     async fn skip_or_wait(&mut self, error: SqlError) -> SqlResult<bool> {
         let job = self.lease.job;
-        if !self.skips_bad_rows {
+        if !self.feed.skips_bad_rows {
             let hint = format!("To leave out such rows, run ALTER CHANGEFEED {job} SET (on_error = 'skip').");
             return self.wait(error.with_hint(hint)).await.map(|()| false);
         }

@@ -118,11 +118,11 @@ impl JobKind for FeedJobs {
             let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
             let interval =
                 feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
-            let delivery = Delivery::new(service, lease, sink, feed.skips_bad_rows, checkpoint.skipped);
+            let delivery = Delivery::new(service, lease, sink, &feed, checkpoint.skipped);
             let (projections, stored_at) = (BTreeMap::new(), service.env.now());
             let mut run = FeedRun {
                 service,
-                feed,
+                feed: feed.clone(),
                 lease,
                 delivery,
                 catalog: None,

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use keyspace::Timestamp;
 use serde_json::Value;
 use sqlstate::{SqlError, SqlResult};
-use types::{EvalContext, FunctionId, Oid, Row, SqlType};
+use types::{EvalContext, FunctionId, Row, SqlType};
 
 use super::definition::{Feed, FeedTable};
 use super::sink::{Message, MessageKind, describe_row};
@@ -65,11 +64,7 @@ impl Feed {
     pub(super) fn projections(&self, catalog: &Arc<Catalog>) -> SqlResult<Vec<Projection>> {
         let mut projections = Vec::new();
         for followed in &self.tables {
-            let named = followed.readable(catalog, Oid(self.owner))?;
-            if !catalog.principal(named.database, Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
-                let message = "the creator of the change feed lacks the privileges of the pg_write_server_files role";
-                return Err(SqlError::permission_denied(message));
-            }
+            let named = self.permitted(followed, catalog)?;
             for table in catalog.partition_tree(named).into_iter().filter(|table| table.stores_rows()) {
                 projections.push(Projection::new(catalog, followed, named, table)?);
             }
