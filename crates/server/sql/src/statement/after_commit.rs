@@ -4,7 +4,7 @@ use catalog::{Catalog, Table};
 use ddl::AfterCommit;
 use env::BoxFuture;
 use keyspace::{IndexId, Key, Timestamp, TxnId};
-use sqlstate::{Notice, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::StatementContext;
 use crate::services::Server;
@@ -12,15 +12,25 @@ use crate::services::Server;
 /// Ranges are split further when their load calls for it.
 const SHARD_RANGES_PER_NODE: usize = 4;
 
-/// A timeout or a cancel request skips the remaining splits. That is only a warning, because the commit stands.
+/// Only a superuser may grow the list of all ranges beyond this size. The list must fit into a message between nodes.
+const RANGE_LIST_BYTES_MAX: usize = 16 << 20;
+
+/// What a range counts in that list besides its bounds.
+const RANGE_BYTES: usize = 1 << 10;
+
+/// A session measures the list again after it has added this much, because other sessions may be adding to it too.
+const UNMEASURED_BYTES_MAX: usize = 128 << 10;
+
+/// A timeout, a cancel request or a full list of ranges skips the remaining splits. That is only a warning, because the commit
+/// stands.
 pub fn run(cx: &StatementContext, steps: Vec<AfterCommit>) -> BoxFuture<'_, ()> {
     Box::pin(async move {
-        let server = cx.server();
+        let (server, mut allowed_bytes) = (cx.server(), 0);
         for step in steps {
             for key in split_keys(server, step).await {
-                if let Err(interruption) = cx.state().cancel.check() {
-                    let message = format!("the remaining ranges were not split: {}", interruption.0.message);
-                    cx.notice(Notice::warning(sqlstate::QUERY_CANCELED, message));
+                if let Err(mut error) = admit_split(cx, &key, &mut allowed_bytes).await {
+                    error.0.message.insert_str(0, "the remaining ranges were not split: ");
+                    cx.notice(Notice { severity: "WARNING", error });
                     return;
                 }
                 if let Err(error) = server.config.txn.split_and_keep_at(key.clone()).await {
@@ -29,6 +39,23 @@ pub fn run(cx: &StatementContext, steps: Vec<AfterCommit>) -> BoxFuture<'_, ()> 
             }
         }
     })
+}
+
+/// `allowed_bytes` is what the session may add to the list of ranges before it measures the list again.
+async fn admit_split(cx: &StatementContext, key: &Key, allowed_bytes: &mut usize) -> SqlResult<()> {
+    cx.state().cancel.check()?;
+    let is_superuser = cx.catalog().is_superuser(cx.state().role().oid);
+    let Some(cluster) = cx.server().views().cluster.as_ref().filter(|_| !is_superuser) else { return Ok(()) };
+    let bytes = RANGE_BYTES + 2 * key.len();
+    if *allowed_bytes < bytes {
+        let ranges = cx.guard(cluster.ranges()).await?;
+        let used: usize = ranges.iter().map(|range| RANGE_BYTES + range.start.len() + range.end.len()).sum();
+        *allowed_bytes = RANGE_LIST_BYTES_MAX.saturating_sub(used).min(UNMEASURED_BYTES_MAX);
+    }
+    let message = "the cluster has so many ranges that only a superuser may add more";
+    *allowed_bytes =
+        allowed_bytes.checked_sub(bytes).ok_or_else(|| SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))?;
+    Ok(())
 }
 
 async fn split_keys(server: &Server, step: AfterCommit) -> Vec<Key> {
