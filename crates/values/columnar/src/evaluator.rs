@@ -56,7 +56,7 @@ impl<'a> Evaluator<'a> {
         if let Some(vector) = self.by_dictionary(expr, &columns, rows) {
             return Ok(vector);
         }
-        let operands = Evaluator { depth: self.depth + 1, bytes_max: usize::MAX, ..self };
+        let operands = Evaluator { depth: self.depth + 1, ..self };
         if self.depth < DEPTH_MAX
             && let Some(words) = operands.by_words(expr, rows)?
         {
@@ -91,7 +91,14 @@ impl<'a> Evaluator<'a> {
     }
 
     fn words(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Option<Words>> {
-        if Kind::serves(expr.ty()) { Ok(self.values(expr, rows)?.into_words(rows.len()).ok()) } else { Ok(None) }
+        if !Kind::serves(expr.ty()) {
+            return Ok(None);
+        }
+        // A value on the heap is no word, so the evaluation can end at the first one.
+        Ok(match (Evaluator { bytes_max: 1, ..self }).values(expr, rows)? {
+            Vector::Values(values) if values.len() < rows.len() => None,
+            vector => vector.into_words(rows.len()).ok(),
+        })
     }
 
     /// Evaluates an expression over one column once for each of its distinct values. `None` if that fails, since the

@@ -347,6 +347,35 @@ fn a_patched_block_equals_one_that_is_decoded() {
 }
 
 #[test]
+fn a_grouping_with_large_numerics_stops_within_a_block() {
+    let value = Datum::parse(&"9".repeat(1 << 17), T::NUMERIC, &EvalContext::detached()).unwrap();
+    for name in ["sum", "avg", "max"] {
+        let entry = aggregates::by_name(name).find(|it| *it.function.args == [T::NUMERIC.oid]).unwrap();
+        let (function, args) = (entry.id, vec![Expr::Const { value: value.clone(), ty: T::NUMERIC }]);
+        let call = Aggregate {
+            function,
+            args,
+            distinct: false,
+            filter: None,
+            order_by: Vec::new(),
+            ty: T::NUMERIC,
+            user: None,
+        };
+        let keys = vec![Expr::Column { index: column_of(T::INT4), ty: T::INT4 }];
+        let fragment = fragment(None, Reduction::Aggregate { keys, calls: vec![call] });
+        let mut block = BlockBuilder::new(&fragment.program.layout);
+        for number in 0..1000 {
+            let mut row = vec![Datum::Null; COLUMNS.len()];
+            row[column_of(T::INT4)] = Datum::Int4(number);
+            block.push(&[], &stored(&row)).unwrap();
+        }
+        let mut reducer = Reducer::new(&fragment).unwrap();
+        let added = reducer.add_until_full(&block.finish().unwrap()).unwrap();
+        assert!(added <= 512 && reducer.is_full(), "{name}: {added}");
+    }
+}
+
+#[test]
 fn a_grouping_with_large_values_stops_within_a_block() {
     let text = |text: &str| Expr::Const { value: Datum::text(text), ty: T::TEXT };
     let [number, is_long] = [T::INT4, T::BOOL].map(|ty| Expr::Column { index: column_of(ty), ty });

@@ -4,7 +4,7 @@ use functions::{Accumulator, Aggregate, Expr};
 use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
 use types::word::Kind;
-use types::{Datum, EvalContext, Row, rows, stored};
+use types::{Datum, EvalContext, Row, SqlType, rows, stored};
 
 use crate::{Evaluator, RowIndex, Vector, Words};
 
@@ -32,8 +32,16 @@ pub(super) struct Groups {
 /// The argument of a call whose values have no fixed size, for the rows of a step that pass the call's filter.
 struct Argument {
     call: usize,
-    positions: Vec<usize>,
+    /// The positions of those rows in the step, if the call has a filter.
+    positions: Option<Vec<usize>>,
     values: Vector,
+}
+
+/// The order in which rows are added to their states. The rows of one group keep their order.
+struct Runs {
+    positions: Vec<RowIndex>,
+    /// The group of each of `positions`.
+    groups: Vec<u32>,
 }
 
 impl Groups {
@@ -61,7 +69,7 @@ impl Groups {
     ) -> SqlResult<usize> {
         let (mut added, step_max) = (0, (STEP_BYTES / size_of_val(&self.initial[..]).max(1)).max(1));
         while added < rows.len() && (added == 0 || !self.is_full()) {
-            let end = if keys.is_empty() { rows.len() } else { rows.len().min(added + step_max) };
+            let end = rows.len().min(added + step_max);
             added += self.add_step(keys, calls, eval, &rows[added..end])?;
         }
         Ok(added)
@@ -84,44 +92,48 @@ impl Groups {
         }
         for (number, call) in calls.iter().enumerate() {
             let Some(argument) = unsized_argument(call) else { continue };
-            let mut positions: Vec<usize> = (0..rows.len()).collect();
-            if let Some(filter) = &call.filter {
-                positions = eval.truth(filter, rows)?.select(&positions, |word| word != 0);
-            }
+            let Some(filter) = &call.filter else {
+                let (values, count) = leading_arguments(eval, argument, rows, share)?;
+                rows = &rows[..count];
+                arguments.push(Argument { call: number, positions: None, values });
+                continue;
+            };
+            let positions = eval.truth(filter, rows)?.select(&Vec::from_iter(0..rows.len()), |word| word != 0);
             if !positions.is_empty() {
                 let own: Vec<RowIndex> = positions.iter().map(|position| rows[*position]).collect();
-                let (values, count) = eval.leading_values(argument, &own, share)?;
+                let (values, count) = leading_arguments(eval, argument, &own, share)?;
                 rows = &rows[..positions.get(count).copied().unwrap_or(rows.len())];
-                arguments.push(Argument { call: number, positions, values });
+                arguments.push(Argument { call: number, positions: Some(positions), values });
             }
         }
         let groups = self.groups_of(&key_values, rows.len());
+        let runs = Runs::new(&groups, self.len());
         for Argument { call, positions, values } in arguments {
-            let own = positions.iter().map_while(|position| groups.get(*position));
-            self.add_values(call, &values, own, eval.ctx)?;
+            let filtered = positions.map(|positions| {
+                let own: Vec<u32> = positions.iter().map_while(|position| groups.get(*position).copied()).collect();
+                Runs::new(&own, self.len())
+            });
+            let Runs { positions, groups } = filtered.as_ref().unwrap_or(&runs);
+            match values {
+                Vector::Words(words) => self.add_words(call, &words.gather(positions), groups, eval.ctx)?,
+                _ => {
+                    self.add_values(call, positions.iter().map(|at| values.get(usize::from(*at))), groups, eval.ctx)?
+                }
+            }
         }
-        self.add_sized(calls, eval, rows, groups)?;
+        self.add_sized(calls, eval, rows, &runs)?;
         Ok(rows.len())
     }
 
     /// Adds rows to the states of the calls without an [`Argument`].
-    fn add_sized(
-        &mut self,
-        calls: &[Aggregate],
-        eval: Evaluator<'_>,
-        rows: &[RowIndex],
-        groups: Vec<u32>,
-    ) -> SqlResult<()> {
-        let (rows, groups) = match self.len() {
-            count @ 2..=CLUSTERED_GROUPS_MAX => clustered(rows, &groups, count),
-            _ => (rows.to_vec(), groups),
-        };
+    fn add_sized(&mut self, calls: &[Aggregate], eval: Evaluator<'_>, rows: &[RowIndex], runs: &Runs) -> SqlResult<()> {
+        let (rows, groups) = (Vec::from_iter(runs.positions.iter().map(|at| rows[usize::from(*at)])), &runs.groups);
         for (number, call) in calls.iter().enumerate().filter(|(_, call)| unsized_argument(call).is_none()) {
             match &call.filter {
-                None => self.update(number, call, eval, &rows, &groups)?,
+                None => self.update(number, call, eval, &rows, groups)?,
                 Some(filter) => {
                     let (truth, is_true) = (eval.truth(filter, &rows)?, |word| word != 0);
-                    self.update(number, call, eval, &truth.select(&rows, is_true), &truth.select(&groups, is_true))?;
+                    self.update(number, call, eval, &truth.select(&rows, is_true), &truth.select(groups, is_true))?;
                 }
             }
         }
@@ -174,31 +186,35 @@ impl Groups {
             None => Ok(Words::repeat(Kind::Bool, 1, rows.len())),
         };
         match values {
-            Ok(Words { kind, values, nulls: None }) => self.add_runs(number, kind, &values, groups, eval.ctx),
-            Ok(words) => {
-                let (values, groups) = (words.select(&words.values, |_| true), words.select(groups, |_| true));
-                self.add_runs(number, words.kind, &values, &groups, eval.ctx)
-            }
-            Err(values) => self.add_values(number, &values, groups.iter(), eval.ctx),
+            Ok(words) => self.add_words(number, &words, groups, eval.ctx),
+            Err(values) => self.add_values(number, (0..rows.len()).map(|index| values.get(index)), groups, eval.ctx),
         }
     }
 
-    /// Adds the leading values, one for each of `groups`.
-    fn add_values<'g>(
+    /// Adds one value to each of `groups`.
+    fn add_values(
         &mut self,
         number: usize,
-        values: &Vector,
-        groups: impl Iterator<Item = &'g u32>,
+        values: impl Iterator<Item = Datum>,
+        groups: &[u32],
         ctx: &EvalContext<'_>,
     ) -> SqlResult<()> {
-        for (index, group) in groups.enumerate() {
+        for (value, group) in values.zip(groups) {
             let state = self.state(*group, number);
-            let before = state.bytes();
-            state.update(&[values.get(index)], ctx)?;
-            let after = state.bytes();
+            let before = state.partial_bytes();
+            state.update(&[value], ctx)?;
+            let after = state.partial_bytes();
             self.bytes = (self.bytes + after).saturating_sub(before);
         }
         Ok(())
+    }
+
+    /// Adds one word to each of `groups`.
+    fn add_words(&mut self, number: usize, words: &Words, groups: &[u32], ctx: &EvalContext<'_>) -> SqlResult<()> {
+        if words.nulls.is_none() {
+            return self.add_runs(number, words.kind, &words.values, groups, ctx);
+        }
+        self.add_runs(number, words.kind, &words.select(&words.values, |_| true), &words.select(groups, |_| true), ctx)
     }
 
     /// Adds the words of each run of rows of one group at once.
@@ -238,8 +254,21 @@ impl Groups {
     }
 }
 
+/// Most numerics fit into a word, but one can have tens of kilobytes.
 fn unsized_argument(call: &Aggregate) -> Option<&Expr> {
-    call.args.first().filter(|argument| !Kind::serves(argument.ty()))
+    call.args.first().filter(|argument| !Kind::serves(argument.ty()) || argument.ty().base() == SqlType::NUMERIC)
+}
+
+/// [`Evaluator::leading_values`], as words if they have that form.
+fn leading_arguments(
+    eval: Evaluator<'_>,
+    argument: &Expr,
+    rows: &[RowIndex],
+    bytes_max: usize,
+) -> SqlResult<(Vector, usize)> {
+    let (values, count) = eval.leading_values(argument, rows, bytes_max)?;
+    let values = if Kind::serves(argument.ty()) { values.into_words(count).map(Vector::Words) } else { Err(values) };
+    Ok((values.unwrap_or_else(|values| values), count))
 }
 
 /// For each of `len` rows a number that is equal only for equal keys, and a bound on those numbers. `None` if the bound would
@@ -270,18 +299,23 @@ fn combinations(keys: &[Vector], len: usize) -> Option<(Vec<u32>, usize)> {
     Some((numbers, count as usize))
 }
 
-/// A stable counting sort of rows by their groups, of which there are `count`.
-fn clustered(rows: &[RowIndex], groups: &[u32], count: usize) -> (Vec<RowIndex>, Vec<u32>) {
-    let (mut starts, mut sorted_groups) = (vec![0; count], Vec::with_capacity(rows.len()));
-    groups.iter().for_each(|group| starts[*group as usize] += 1);
-    for (group, start) in (0..).zip(&mut starts) {
-        let size = std::mem::replace(start, sorted_groups.len());
-        sorted_groups.extend(std::iter::repeat_n(group, size));
+impl Runs {
+    /// `groups` has the group of each row. If their `count` is small, a counting sort gives each group one run.
+    fn new(groups: &[u32], count: usize) -> Runs {
+        if !(2..=CLUSTERED_GROUPS_MAX).contains(&count) {
+            return Runs { positions: (0..).take(groups.len()).collect(), groups: groups.to_vec() };
+        }
+        let (mut starts, mut sorted_groups) = (vec![0; count], Vec::with_capacity(groups.len()));
+        groups.iter().for_each(|group| starts[*group as usize] += 1);
+        for (group, start) in (0..).zip(&mut starts) {
+            let size = std::mem::replace(start, sorted_groups.len());
+            sorted_groups.extend(std::iter::repeat_n(group, size));
+        }
+        let mut positions = vec![0; groups.len()];
+        for (position, group) in (0..).zip(groups) {
+            positions[starts[*group as usize]] = position;
+            starts[*group as usize] += 1;
+        }
+        Runs { positions, groups: sorted_groups }
     }
-    let mut sorted_rows = vec![0; rows.len()];
-    for (row, group) in rows.iter().zip(groups) {
-        sorted_rows[starts[*group as usize]] = *row;
-        starts[*group as usize] += 1;
-    }
-    (sorted_rows, sorted_groups)
 }

@@ -31,6 +31,15 @@ impl Accumulator {
         )
     }
 
+    /// An estimate of the heap memory of [`Accumulator::into_partial`], in bytes.
+    #[inline]
+    pub fn partial_bytes(&self) -> usize {
+        match &self.state {
+            State::SumNumeric { sum: Some(sum) } | State::Average { sum, .. } => sum.heap_bytes(),
+            _ => self.bytes(),
+        }
+    }
+
     /// The state as one value. This is a wire format.
     pub fn into_partial(self) -> SqlResult<Datum> {
         match self.state {
