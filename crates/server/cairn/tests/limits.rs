@@ -192,6 +192,29 @@ fn channels_and_savepoints_count_for_the_session() {
 }
 
 #[test]
+fn the_plans_of_routines_cannot_fill_the_heap() {
+    let (_folder, node) = small_node();
+    check(&mut Wire::session(&node.sql), "", "ALTER ROLE root SET statement_memory = '16MB'");
+    let wire = &mut Wire::session(&node.sql);
+    for (number, language) in ["plpgsql", "sql"].into_iter().cycle().take(60).enumerate() {
+        let value = "$1 < repeat(repeat('x', 2000), 1000)";
+        let body =
+            if language == "sql" { format!("SELECT; SELECT {value}") } else { format!("BEGIN RETURN {value}; END") };
+        check(wire, "", &format!("CREATE FUNCTION f{number}(text) RETURNS bool LANGUAGE {language} AS $${body}$$"));
+        check(wire, "", &format!("SELECT f{number}('a')"));
+    }
+}
+
+#[test]
+fn huge_numerics_are_aggregated_in_steps() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 2000)");
+    check(wire, "", "SET cairn.fast_paths = eager");
+    assert_eq!(wire.query("SELECT max(1e131000 + k + 1) - 1e131000 FROM t").first.as_deref(), Some("2001"));
+}
+
+#[test]
 fn compiled_patterns_cannot_fill_the_heap() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);

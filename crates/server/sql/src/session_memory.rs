@@ -24,6 +24,10 @@ impl SessionMemory {
         SessionMemory(Budget::new(statement_memory.max(LIMIT_BYTES_MIN)))
     }
 
+    pub fn limit_bytes(&self) -> usize {
+        self.0.limit_bytes()
+    }
+
     pub fn reservation(&self) -> Reservation {
         self.0.reservation()
     }

@@ -244,6 +244,11 @@ impl Prepared {
         self.plans.read().last().is_some_and(|planned| planned.point().is_some())
     }
 
+    /// True for a statement in the body of a routine or of a DO block.
+    pub fn is_of_routine(&self) -> bool {
+        self.variables.is_some()
+    }
+
     /// True for a query or a statement that changes rows.
     pub fn is_planned(&self) -> bool {
         self.statement.as_ref().is_some_and(is_planned)

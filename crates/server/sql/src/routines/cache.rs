@@ -27,26 +27,30 @@ impl<K, T> Default for RoutineCache<K, T> {
     }
 }
 
-impl<K: Ord, T> RoutineCache<K, T> {
+impl<K: Ord + Send + 'static, T: Send + Sync + 'static> RoutineCache<K, T> {
+    /// Takes the routine from the session's cache of this type, or compiles it.
     pub fn get(
-        &self,
+        cx: &StatementContext,
         routine: &Arc<RoutineDescriptor>,
         key: K,
         compile: impl FnOnce() -> SqlResult<T>,
     ) -> SqlResult<Arc<T>> {
-        let key = (routine.oid, key);
-        let mut entries = self.0.lock();
+        let (cache, key) = (cx.routine_cache::<Self>(), (routine.oid, key));
+        let mut entries = cache.0.lock();
         if let Some(entry) = entries.get_mut(&key)
             && (Arc::ptr_eq(&entry.routine, routine) || entry.routine == *routine)
         {
             entry.routine = routine.clone();
             return Ok(entry.compiled.clone());
         }
-        let compiled = Arc::new(compile()?);
+        let (compiled, bytes) = interrupt::measure(compile);
+        let compiled = Arc::new(compiled?);
         if entries.len() >= ENTRIES_MAX {
             entries.clear();
         }
         entries.insert(key, Entry { routine: routine.clone(), compiled: compiled.clone() });
+        drop(entries);
+        cx.charge_routine_caches(bytes);
         Ok(compiled)
     }
 }

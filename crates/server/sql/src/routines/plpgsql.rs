@@ -67,7 +67,7 @@ pub(super) fn program(
     routine: &Arc<RoutineDescriptor>,
     trigger: Option<TriggerKey>,
 ) -> SqlResult<Arc<Program>> {
-    cx.session_cache::<RoutineCache<Option<TriggerKey>, Program>>().get(routine, trigger, || {
+    RoutineCache::get(cx, routine, trigger, || {
         let program = Program::compile(
             routine.oid,
             &routine.source,

@@ -38,8 +38,8 @@ pub(super) async fn call(
     args: Vec<Datum>,
 ) -> SqlResult<RoutineResult> {
     let at_startup = |error| in_sql_function(routine, " during startup", error);
-    let cache = cx.session_cache::<RoutineCache<Signature, Body>>();
-    let body = cache.get(routine, signature.clone(), || prepare(cx, routine, &signature)).map_err(at_startup)?;
+    let body =
+        RoutineCache::get(cx, routine, signature.clone(), || prepare(cx, routine, &signature)).map_err(at_startup)?;
     let call = Call { cx, routine, body: &body, signature: &signature, args: &args };
     let returns_void = signature.result == SqlType::VOID;
     for (index, statement) in body.statements.iter().enumerate() {

@@ -16,6 +16,7 @@
 mod after_commit;
 pub mod audit;
 pub mod block;
+mod caches;
 pub mod commit;
 mod context;
 pub mod cursor;

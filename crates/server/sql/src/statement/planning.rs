@@ -254,6 +254,10 @@ fn make_plan(
     });
     let mut planned = planned?;
     planned.bytes = bytes;
+    if prepared.is_of_routine() {
+        // As in `Prepared::bytes_with`, the syntax tree is taken to be as large as the plan.
+        cx.charge_routine_caches(2 * bytes);
+    }
     Ok(Arc::new(planned))
 }
 

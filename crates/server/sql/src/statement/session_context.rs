@@ -1,6 +1,5 @@
 //! The state that the statements of one session share.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -13,6 +12,7 @@ use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
+use super::caches::{Caches, CompiledRoutines};
 use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
 use crate::prepared::PlanSettings;
@@ -41,7 +41,8 @@ pub struct SessionContext {
     /// See [`changes::publish::SlotSession::is_drop_in_doubt`].
     pub(super) is_slot_drop_in_doubt: Arc<AtomicBool>,
     transaction: Mutex<TransactionState>,
-    caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
+    caches: Caches,
+    pub(super) compiled_routines: CompiledRoutines,
 }
 
 /// Whether functions may read tables. See [`table_reads`](super::table_reads).
@@ -133,7 +134,8 @@ impl SessionContext {
             dispatch,
             plan_settings: Mutex::default(),
             transaction: Mutex::new(TransactionState { catalog: Some(catalog), ..TransactionState::default() }),
-            caches: Mutex::default(),
+            caches: Caches::default(),
+            compiled_routines: CompiledRoutines::default(),
         }
     }
 
@@ -188,18 +190,12 @@ impl SessionContext {
 
     /// The session's one value of type `T`, which a layer above the runner keeps here.
     pub fn cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        let mut caches = self.caches.lock();
-        caches.iter().find(|cache| cache.is::<T>()).and_then(|cache| cache.clone().downcast().ok()).unwrap_or_else(
-            || {
-                let cache = Arc::new(T::default());
-                caches.push(cache.clone());
-                cache
-            },
-        )
+        self.caches.get()
     }
 
     pub fn clear_caches(&self) {
-        let _dropped_without_the_lock = std::mem::take(&mut *self.caches.lock());
+        self.caches.clear();
+        self.compiled_routines.clear();
     }
 }
 
