@@ -375,14 +375,14 @@ fn zone_names(call: &Call<'_>, _: &[&Datum]) -> SqlResult<Rows> {
 /// `{a=1,b}` as names and values.
 fn options(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let list = array(args[0])?;
-    let option = |option: &Datum| {
-        let Datum::Text(option) = option else { return Err(wrong_argument()) };
-        Ok(match option.split_once('=') {
-            Some((name, value)) => vec![Datum::text(name), Datum::text(value)],
-            None => vec![Datum::text(&**option), Datum::Null],
-        })
+    if list.elements.iter().any(Datum::is_null) {
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null array element not allowed in this context"));
+    }
+    let option = |option: &str| match option.split_once('=') {
+        Some((name, value)) => vec![Datum::text(name), Datum::text(value)],
+        None => vec![Datum::text(option), Datum::Null],
     };
-    Ok(crate::native::rows(list.elements.iter().map(option).collect::<SqlResult<_>>()?))
+    Ok(crate::native::rows(list.texts().map(option).collect()))
 }
 
 #[cfg(test)]

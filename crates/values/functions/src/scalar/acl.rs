@@ -49,13 +49,23 @@ fn contains(call: &Call<'_>, list: &ArrayValue, item: &str) -> SqlResult<bool> {
         let order = |column: usize| types::compare(&have[column], &want[column], SqlType::UNKNOWN);
         (0..3).all(|column| order(column).is_eq()) && order(3).is_ge()
     };
-    let held = list.texts().map(|item| grants(call, item)).collect::<SqlResult<Vec<_>>>()?;
+    let held = items(list)?.map(|item| grants(call, item)).collect::<SqlResult<Vec<_>>>()?;
     Ok(held.iter().any(|held| wanted.iter().all(|want| held.iter().any(|have| covers(have, want)))))
 }
 
 fn explode(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
-    let items = <&ArrayValue>::from_datum(args[0])?.texts();
+    let items = items(<&ArrayValue>::from_datum(args[0])?)?;
     Ok(rows(items.map(|item| grants(call, item)).collect::<SqlResult<Vec<_>>>()?.concat()))
+}
+
+fn items(list: &ArrayValue) -> SqlResult<impl Iterator<Item = &str>> {
+    if list.dimensions.len() > 1 {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "ACL arrays must be one-dimensional"));
+    }
+    if list.elements.iter().any(Datum::is_null) {
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "ACL arrays must not contain null values"));
+    }
+    Ok(list.texts())
 }
 
 /// A row of grantor, grantee, privilege and grant option for each privilege of an item. An empty grantee is PUBLIC.
