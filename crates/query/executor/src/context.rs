@@ -115,6 +115,17 @@ impl Context {
         Context { shared: Arc::new(shared), params: self.params.clone(), check_depth: self.check_depth }
     }
 
+    /// Moves to the session's catalog, which nested statements may have changed or advanced. Only for work that has no plan.
+    pub(crate) fn follow_session_catalog(&mut self) {
+        let latest = self.shared.host.session_catalog();
+        if let Some(catalog) = latest.filter(|catalog| !Arc::ptr_eq(catalog, &self.shared.catalog)) {
+            let mut context = self.with_catalog(catalog);
+            let shared = Arc::get_mut(&mut context.shared).expect("the context is new");
+            (shared.deferred, shared.is_schema_change) = (self.shared.deferred.clone(), self.shared.is_schema_change);
+            *self = context;
+        }
+    }
+
     /// The same statement, reading through another transaction and its catalog.
     pub(crate) fn reading_through(&self, txn: Transaction, catalog: Arc<Catalog>) -> Context {
         let mut context = self.with_catalog(catalog);

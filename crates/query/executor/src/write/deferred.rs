@@ -72,10 +72,10 @@ impl Due {
 
     /// Runs the events, and then those that their triggers have made due.
     pub async fn check(&self, ctx: &Context) -> SqlResult<()> {
-        let mut events = self.events.clone();
+        let (mut events, mut ctx) = (self.events.clone(), ctx.clone());
         while !events.is_empty() {
             ctx.yield_if_due().await?;
-            run(ctx, events).await?;
+            run(&mut ctx, events).await?;
             events = ctx.shared.deferred.as_ref().map(|it| it.take_due(self.at_end).events).unwrap_or_default();
         }
         Ok(())
@@ -83,25 +83,30 @@ impl Due {
 }
 
 /// Runs triggers in their order. The checks between two triggers are combined by constraint, to save round trips.
-async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
+///
+/// A trigger may change the schema, or wait for another session's change. Later events then belong to the new definitions.
+async fn run(ctx: &mut Context, mut events: Vector<Arc<Event>>) -> SqlResult<()> {
     let mut checks = CombinedChecks::default();
     let unchecked = ctx.shared.deferred.as_ref().map(|deferred| deferred.hold_unchecked());
     let is_alone = unchecked.as_ref().is_some_and(UncheckedRows::are_the_only_ones);
-    let last_exclusion = events.iter().rposition(|event| matches!(event.work, Work::Exclusion(_)));
-    for (position, event) in events.into_iter().enumerate() {
+    let after_exclusions = events.iter().rev().take_while(|event| !matches!(event.work, Work::Exclusion(_))).count();
+    while let Some(event) = events.pop_front() {
         match &event.work {
             Work::Children(keys) | Work::Exclusion(keys) => {
                 checks.of(event.constraint).row_keys.extend_from_slice(keys)
             }
             Work::Parents(keys) => checks.of(event.constraint).parent_keys.extend_from_slice(keys),
             Work::Trigger { table, event: trigger_event, old, new } => {
-                checks.run(ctx, is_alone && last_exclusion < Some(position)).await?;
+                checks.run(ctx, is_alone && events.len() < after_exclusions).await?;
                 let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
                 check_same_columns(table, &plan.table)?;
                 let mut triggers = plan.table.triggers.iter();
                 if let Some(number) = triggers.position(|it| it.constraint == Some(event.constraint.oid)) {
                     let firing = Firing { plan: &plan, event: *trigger_event, old: old.as_ref(), new: new.as_ref() };
+                    let waiting = ctx.shared.deferred.as_deref().map(|deferred| deferred.hold_waiting(&events));
                     firing.call(ctx, number, &[]).await?;
+                    drop(waiting);
+                    ctx.follow_session_catalog();
                 }
             }
         }

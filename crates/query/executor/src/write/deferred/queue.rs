@@ -23,6 +23,10 @@ struct State {
     current: DeferredAtSavepoint,
     /// The events at the start of the running top-level statement.
     at_statement: Vector<Arc<Event>>,
+    /// The constraints that have had an event in this transaction.
+    used: BTreeSet<Oid>,
+    /// For each deferred trigger that is running, the due events behind it.
+    waiting: Vec<Vector<Arc<Event>>>,
     /// Shared with every [`UncheckedRows`].
     unchecked: Option<Arc<()>>,
     /// Set while a running statement postpones uniqueness checks.
@@ -36,6 +40,15 @@ impl UncheckedRows {
     /// True if no other running statement of the transaction has such rows.
     pub fn are_the_only_ones(&self) -> bool {
         Arc::strong_count(&self.0) == 2
+    }
+}
+
+/// Held while a deferred trigger runs, so that the due events behind it still protect their tables from schema changes.
+pub(super) struct WaitingEvents<'d>(&'d DeferredChecks);
+
+impl Drop for WaitingEvents<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().waiting.pop();
     }
 }
 
@@ -130,9 +143,16 @@ impl DeferredChecks {
         UncheckedRows(self.0.lock().unchecked.get_or_insert_default().clone())
     }
 
+    pub(super) fn hold_waiting(&self, events: &Vector<Arc<Event>>) -> WaitingEvents<'_> {
+        self.0.lock().waiting.push(events.clone());
+        WaitingEvents(self)
+    }
+
     pub(super) fn push(&self, mut memory: Reservation, constraint: Constraint, work: Work) -> SqlResult<()> {
         memory.grow(size_of::<Event>() + work.bytes())?;
-        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, _memory: memory }));
+        let state = &mut *self.0.lock();
+        state.used.insert(constraint.oid);
+        state.current.events.push_back(Arc::new(Event { constraint, work, _memory: memory }));
         Ok(())
     }
 
@@ -180,12 +200,20 @@ impl DeferredChecks {
     pub fn concern(&self, catalog: &Catalog, table: Oid) -> bool {
         let parent_of = |table: &Oid| catalog.table(*table)?.partition_of;
         let is_within = |changed: Oid| std::iter::successors(Some(changed), parent_of).any(|it| it == table);
-        self.0.lock().current.events.iter().any(|event| is_within(event.constraint.changed))
+        let state = self.0.lock();
+        // Most waiting exclusion checks would pass, and PostgreSQL has no event for those. They are still run afterwards.
+        let waiting = state.waiting.iter().flatten().filter(|event| !matches!(event.work, Work::Exclusion(_)));
+        state.current.events.iter().chain(waiting).any(|event| is_within(event.constraint.changed))
     }
 
     /// Whether a check of this constraint is pending, so that rows may violate it for now.
     pub fn has_pending(&self, constraint: Oid) -> bool {
         self.0.lock().current.events.iter().any(|event| event.constraint.oid == constraint)
+    }
+
+    /// Whether the transaction has ever deferred a check of this constraint, which may no longer be deferrable.
+    pub(in crate::write) fn has_deferred(&self, constraint: Oid) -> bool {
+        self.0.lock().used.contains(&constraint)
     }
 
     /// Whether a check of a unique or exclusion constraint is pending.

@@ -151,13 +151,15 @@ impl ReferentialQueue {
         // A deferred check finds its row by primary key, so it must follow a row that moves. Only a row that
         // another command has written can have one. It may still be due while SET CONSTRAINTS runs the triggers before it.
         let may_be_pending = |old: &Row| -> SqlResult<bool> {
-            Ok(ctx.txn().first_writer(&plan.row_key(old)?)?.is_some_and(|first| first != command))
+            let was_deferred = || ctx.shared.deferred.as_ref().is_some_and(|it| it.has_deferred(key.descriptor.oid));
+            Ok((key.descriptor.deferrable || was_deferred())
+                && ctx.txn().first_writer(&plan.row_key(old)?)?.is_some_and(|first| first != command))
         };
         let mut rows: SmallVec<[&Row; 2]> = SmallVec::new();
         for change in changes {
             let needs_check = match change.pair() {
                 Some((old, new)) if !differ(old, new, &side.columns) || key.have_same_reference(old, new) => {
-                    key.descriptor.deferrable && differ(old, new, &plan.indexes[0].columns) && may_be_pending(old)?
+                    differ(old, new, &plan.indexes[0].columns) && may_be_pending(old)?
                 }
                 _ => true,
             };
