@@ -2,6 +2,8 @@
 //!
 //! This is not a query: it compares in the parent's types and collations, and reads the latest state at every isolation level.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use catalog::{ColumnId, IndexState};
 use functions::Expr;
@@ -57,7 +59,7 @@ impl<'k> ChildAccess<'k> {
         &self.key.child.format.indexes[self.number]
     }
 
-    /// Whether every entry in the spans belongs to a child.
+    /// Whether the spans cover all referencing columns, so that their entries need no filter.
     pub fn is_exact(&self) -> bool {
         (0..self.key.child.columns.len()).all(|at| self.prefix.contains(&at))
     }
@@ -72,7 +74,7 @@ impl<'k> ChildAccess<'k> {
         self.prefix.iter().map(|at| known(*at).unwrap_or(ASSUMED_VALUES * (at + 1) as f64)).product()
     }
 
-    /// The spans for distinct parent keys. Those of an exact search are in the order of the parents.
+    /// Disjoint spans for distinct parent keys. Those of an exact search are in the order of the parents.
     pub fn spans(&self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<Vec<Span>> {
         if self.prefix.is_empty() {
             return Ok(vec![self.index().span()]);
@@ -83,7 +85,15 @@ impl<'k> ChildAccess<'k> {
             let Some(leading) = self.prefix.iter().map(child_value).collect::<Option<Row>>() else { continue };
             spans.extend(self.index().prefixes_of(&leading)?.into_iter().map(|prefix| Span::prefix(prefix.into())));
         }
-        Ok(if self.is_exact() { spans } else { disjoint(spans) })
+        if !self.is_exact() {
+            return Ok(disjoint(spans));
+        }
+        // Different parent keys can be equal in the child's types, as `a` and `A` are in `citext`.
+        if spans.len() > 1 {
+            let mut starts = BTreeSet::new();
+            spans.retain(|span| starts.insert(span.start.clone()));
+        }
+        Ok(spans)
     }
 
     /// A program with which ranges leave out rows of the primary index that cannot be children, and send the references of
@@ -149,12 +159,14 @@ fn has_all_children(key: &ForeignKey, index: &IndexFormat) -> bool {
     predicate.over_row(table).is_ok_and(|predicate| implies(&known, &predicate))
 }
 
-/// True if different child values can equal one parent value, so that a single index lookup could miss rows.
+/// True if a parent value does not convert back to every child value that equals it, so that one index lookup could miss rows.
 fn merges_values(ctx: &Context, child: SqlType, parent: SqlType) -> bool {
     match parent.base() {
         SqlType::BPCHAR | SqlType::NAME | SqlType::INTERVAL => child.oid != parent.oid,
-        // A local time that a change of the clocks skips equals a later one.
-        SqlType::TIMESTAMPTZ => child.base() == SqlType::TIMESTAMP && !ctx.shared.host.settings().time_zone.is_utc(),
+        // A local time or a day that a change of the clocks skips equals a later one.
+        SqlType::TIMESTAMPTZ => child.oid != parent.oid && !ctx.shared.host.settings().time_zone.is_utc(),
+        // A negative number wraps around.
+        SqlType::OID => child == SqlType::INT2,
         SqlType::FLOAT4 | SqlType::FLOAT8 => !matches!(child.base(), SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::INT2),
         _ => false,
     }
