@@ -113,7 +113,7 @@ impl StoredQuery {
     }
 
     /// The position, which no token has, under which the implicit cast of the operand at `at` is a [`Referent::Type`].
-    /// Such casts are needed only to print the query.
+    /// Such casts are needed only to print the query. The type `unknown` marks a literal that is printed without a type.
     pub fn cast_position(at: At) -> At {
         at | 1 << 30
     }

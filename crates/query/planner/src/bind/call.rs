@@ -252,7 +252,25 @@ impl Binder<'_> {
         let type_of = |arg: &Expr| if sees_domains { self.declared_type(arg).oid } else { arg.ty().oid };
         let types: Vec<Oid> = args.iter().map(type_of).collect();
         let names: Vec<&str> = call.arg_names.iter().map(ast::Name::as_str).collect();
-        self.choose_overload(name, overloads, CallShape { types: &types, names: &names, variadic: call.variadic }, at)
+        let choose = |types: &[Oid]| {
+            self.choose_overload(name, overloads, CallShape { types, names: &names, variadic: call.variadic }, at)
+        };
+        choose(&types).or_else(|error| {
+            let is_over_array = |ty: &SqlType| ty.is_domain() && self.erase_domain(*ty).element().is_some();
+            // The function needs an array of its argument's type.
+            if error.state() == sqlstate::UNDEFINED_OBJECT
+                && let Some(domain) = args.iter().map(|arg| self.declared_type(arg)).find(is_over_array)
+            {
+                return Err(self.array_of_array_domain(domain, at));
+            }
+            // In earlier releases, COLLATE gave a literal the type `text`.
+            let earlier = args.iter().zip(&types).map(|(arg, ty)| match arg {
+                Expr::Collate { .. } if *ty == SqlType::UNKNOWN.oid => SqlType::TEXT.oid,
+                _ => *ty,
+            });
+            let earlier: Vec<Oid> = earlier.collect();
+            if earlier == types { Err(error) } else { choose(&earlier).or(Err(error)) }
+        })
     }
 
     pub(super) fn record_function(&mut self, function: &Function, at: ast::At) {
@@ -286,9 +304,12 @@ impl Binder<'_> {
     pub(super) fn function_call(
         &mut self,
         found: FunctionMatch,
-        args: Vec<Expr>,
+        mut args: Vec<Expr>,
         at: ast::At,
     ) -> SqlResult<FunctionCall> {
+        if found.args.iter().copied().eq((0..args.len()).map(ArgSource::Given)) {
+            self.share_domain(found.function.id(), &mut Vec::from_iter(&mut args), &found.arg_types, at)?;
+        }
         let mut given: Vec<Option<Expr>> = args.into_iter().map(Some).collect();
         let mut args = Vec::with_capacity(found.args.len());
         for (source, ty) in found.args.iter().zip(&found.arg_types) {

@@ -317,11 +317,13 @@ impl Binder<'_> {
     }
 
     /// The type of a construct that passes on values of type `ty`. `keeps_modifier` is PostgreSQL's rule for the construct.
-    ///
-    /// A recursive term must have the modifiers of the non-recursive term. Earlier releases had other rules, so each term gets
-    /// the type with which the query is valid.
+    /// Earlier releases had the opposite rule.
     pub(super) fn passed_on(&self, ty: SqlType, keeps_modifier: bool) -> SqlType {
-        if holds_records(ty) || self.is_in_recursive_term().unwrap_or(keeps_modifier) { ty } else { ty.with_typmod(-1) }
+        if ty.typmod < 0 || holds_records(ty) {
+            return ty;
+        }
+        self.findings.has_changed_modifier.set(true);
+        if keeps_modifier { ty } else { ty.with_typmod(-1) }
     }
 
     /// Converts all expressions to their common type.

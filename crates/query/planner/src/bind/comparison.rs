@@ -3,8 +3,8 @@
 //! Two row constructors are compared field by field, so a NULL field can make the result NULL. Any other row is one
 //! value of type record, in which NULL fields are equal.
 
-use functions::Expr;
 use functions::resolve::{OperatorMatch, Resolver};
+use functions::{Expr, ExprDefinitions};
 use types::casts::CastContext;
 use types::{Datum, SqlType};
 
@@ -129,7 +129,14 @@ impl Binder<'_> {
         let Some((a, b)) = pairs.pop() else {
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length"));
         };
-        let (symbol, last) = (name.name, self.binary(name, a, b, at)?);
+        // A printed definition names the schema of a user's operator for the first pair, which the last pair may lack.
+        let has_operator = |a: &Expr, b: &Expr| self.find_operator(name, Some(a.ty()), b.ty(), at).is_ok();
+        let is_of_first = self.may_be_printed_expression()
+            && name.schema.is_some()
+            && pairs.first().is_some_and(|(a, b)| has_operator(a, b))
+            && !has_operator(&a, &b);
+        let (symbol, last) =
+            (name.name, self.binary(if is_of_first { QualifiedName::from(name.name) } else { name }, a, b, at)?);
         if last.ty() != SqlType::BOOL {
             let ty = self.type_text(last.ty());
             let message = format!("row comparison operator must yield type boolean, not type {ty}");
@@ -233,21 +240,52 @@ impl Binder<'_> {
             let value = self.expr(other)?;
             return self.is_null_value(value, !negated, at);
         }
+        let (schema, right) = self.after_equality(right);
         match (self.operand(left)?, self.operand(right)?) {
-            (Operand::Row(left, _), Operand::Row(right, _)) => {
+            (Operand::Row(left, _), Operand::Row(right, _)) if schema.is_none() => {
                 let pairs = self.field_pairs(left, right, at)?.into_iter();
                 let tests = pairs.map(|(a, b)| self.distinct_pair(a, b, negated, at)).collect::<SqlResult<_>>()?;
                 Ok(if negated { Expr::And(tests) } else { Expr::Or(tests) })
             }
             (left, right) => {
                 let (left, right) = (left.into_value(self), right.into_value(self));
-                self.distinct_pair(left, right, negated, at)
+                self.distinct_by(schema, left, right, negated, at)
             }
         }
     }
 
     pub(super) fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, found) = self.equality_operands(None, left, right, "IS DISTINCT FROM", at)?;
+        self.distinct_by(None, left, right, negated, at)
+    }
+
+    /// Splits `OPERATOR(schema.=) operand`, by which a printed definition names the operator of NULLIF, IS DISTINCT FROM or a
+    /// simple CASE. PostgreSQL has no syntax for that.
+    pub(super) fn after_equality<'w>(&self, written: &'w ast::Expr) -> (Option<&'w str>, &'w ast::Expr) {
+        if let ExprKind::Prefix(ast::OperatorName { schema: Some(schema), symbol }, operand) = &written.kind
+            && symbol == "="
+            && self.may_be_printed_expression()
+            && self.definitions().operators(Some(schema.as_str()), symbol).iter().all(|it| it.left.is_some())
+        {
+            return (Some(schema.as_str()), &**operand);
+        }
+        (None, written)
+    }
+
+    /// Whether the text is that of a default, a check or another expression that is stored as a tree.
+    fn may_be_printed_expression(&self) -> bool {
+        self.is_definition && self.recorder.is_none()
+    }
+
+    /// `schema` is that of the operator `=`.
+    fn distinct_by(
+        &mut self,
+        schema: Option<&str>,
+        left: Expr,
+        right: Expr,
+        negated: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let (left, right, found) = self.equality_operands(schema, left, right, "IS DISTINCT FROM", at)?;
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals: equals.id, negated });
         }
@@ -256,8 +294,10 @@ impl Binder<'_> {
         Ok(if negated { same } else { Expr::Not(Box::new(same)) })
     }
 
-    pub(super) fn null_if(&mut self, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, found) = self.equality_operands(None, left, right, "NULLIF", at)?;
+    pub(super) fn null_if(&mut self, left: &ast::Expr, right: &ast::Expr, at: ast::At) -> SqlResult<Expr> {
+        let (schema, right) = self.after_equality(right);
+        let (left, right) = (self.expr(left)?, self.expr(right)?);
+        let (left, right, found) = self.equality_operands(schema, left, right, "NULLIF", at)?;
         let ty = if self.declared_type(&left).is_domain() { self.passed_on(left.ty(), false) } else { left.ty() };
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals: equals.id, ty });

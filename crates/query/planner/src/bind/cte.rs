@@ -234,15 +234,6 @@ impl Binder<'_> {
         })
     }
 
-    /// `None` outside both terms of a recursive query.
-    pub(super) fn is_in_recursive_term(&self) -> Option<bool> {
-        self.scopes.ctes.iter().rev().find_map(|cte| match cte.state {
-            CteState::RecursiveTerm { .. } => Some(true),
-            CteState::Binding(Part::NonRecursiveTerm) => Some(false),
-            _ => None,
-        })
-    }
-
     /// The number of trailing columns of the CTE `name` that `*` leaves out.
     pub(super) fn unexpanded_columns(&self, name: &ast::Name) -> usize {
         match self.scopes.ctes.iter().rfind(|cte| cte.name == name.text) {
@@ -315,14 +306,20 @@ impl Binder<'_> {
     fn recursive_union(&mut self, position: usize, cte: &ast::Cte, union: &Union<'_>) -> SqlResult<Plan> {
         self.set_state(position, CteState::Binding(Part::NonRecursiveTerm));
         let base = self.open_query(union.left)?;
+        self.recursion_from(base, position, cte, union)
+    }
+
+    /// Binds the recursive term for the columns of `base`, the non-recursive one.
+    fn recursion_from(&mut self, base: Plan, position: usize, cte: &ast::Cte, union: &Union<'_>) -> SqlResult<Plan> {
         let mut fields = base.result_fields().to_vec();
         self.rename(&mut fields, cte)?;
         for (field, id) in fields.iter_mut().zip(base.row_ids()) {
             // An array of a domain has no modifier, although the domain's base type may.
             let is_of_domain = field.ty.typmod >= 0
                 && self.output_domain(&base, id).and_then(SqlType::element).is_some_and(SqlType::is_domain);
+            let drops_modifier = is_of_domain || self.findings.has_differing_terms && !holds_records(field.ty);
             *field =
-                new_field(&field.name, settled_type(if is_of_domain { field.ty.with_typmod(-1) } else { field.ty }));
+                new_field(&field.name, settled_type(if drops_modifier { field.ty.with_typmod(-1) } else { field.ty }));
         }
         let traversal = has_traversal(cte).then(|| self.traversal(cte, &fields)).transpose()?;
         let mut right = Cow::Borrowed(union.right);
@@ -343,6 +340,15 @@ impl Binder<'_> {
                 return self.sorted_and_limited(plan, union.query);
             }
         };
+        // PostgreSQL refuses terms that differ in a modifier. If an earlier release may have accepted them, the recursive term is
+        // bound again for columns without modifiers.
+        let differs = |(field, given): (&Field, &Field)| loses_modifier(field.ty, given.ty);
+        if (self.findings.has_changed_modifier.get() || self.is_stored())
+            && fields[..fields.len() - added].iter().zip(step.result_fields()).any(differs)
+        {
+            self.findings.has_differing_terms = true;
+            return self.recursion_from(base, position, cte, union);
+        }
         let id = self.scopes.ctes[position].id;
         self.check_recursive_term(&cte.name, id, &step, &references)?;
         self.check_recursive_union(&cte.name, union, &fields, &step)?;
@@ -412,8 +418,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<()> {
         let overall = self.common_type(&[base, step], "UNION", |_| at)?;
-        // The release that checked a stored query may have derived other modifiers.
-        if overall.oid == base.oid && (overall.typmod == base.typmod || holds_records(base) || self.is_stored()) {
+        if overall.oid == base.oid && !loses_modifier(base, overall) {
             return Ok(());
         }
         let name_of = |ty: SqlType| self.definitions().format_type(ty.oid, Some(ty.typmod));
@@ -425,6 +430,11 @@ impl Binder<'_> {
             .error_at(at, sqlstate::DATATYPE_MISMATCH, message)
             .with_hint("Cast the output of the non-recursive term to the correct type."))
     }
+}
+
+/// Whether a column of type `ty` cannot keep its modifier if it also gets values of type `other`.
+fn loses_modifier(ty: SqlType, other: SqlType) -> bool {
+    ty.typmod >= 0 && !holds_records(ty) && (ty.oid, ty.typmod) != (other.oid, other.typmod)
 }
 
 fn has_traversal(cte: &ast::Cte) -> bool {

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use catalog::{Catalog, SearchPath, TableDescriptor};
 use functions::resolve::{Resolver, is_polymorphic};
 use functions::{Aggregate, Expr};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::At;
+use types::procs::FunctionEntry;
 use types::{Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
@@ -119,9 +120,13 @@ impl Binder<'_> {
         if for_json {
             return self.json_value_of(value, at);
         }
+        Err(self.array_of_array_domain(domain, at))
+    }
+
+    pub(super) fn array_of_array_domain(&self, domain: SqlType, at: At) -> SqlError {
         let message = format!("arrays of domain {} are not supported, because it is an array", self.type_text(domain));
         let hint = "Cast the values to the domain's base type to build a multidimensional array.";
-        Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint))
+        self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint)
     }
 
     /// Runs `bind` while slots or columns that no scope knows have the declarations of the operands for which they stand.
@@ -241,8 +246,21 @@ fn of_set(catalog: &Catalog, call: &SetCall, inputs: Inputs<'_>) -> Option<SqlTy
     }
 }
 
-/// A polymorphic function returns values of its arguments, which have passed the checks of their domain. Those that
-/// populate a row make a new value, and those on ranges and enums take the base type.
+/// Whether a built-in function returns values of its arguments. The polymorphic ones do, except those that populate a row.
+pub(super) fn passes_arguments(entry: &FunctionEntry) -> bool {
+    is_polymorphic(entry.result) && !entry.name.contains("populate_")
+}
+
+/// For a polymorphic type that keeps a domain, whether it is an array of it. Those of ranges and enums take the base type.
+pub(super) fn holds_elements(polymorphic: Oid) -> Option<bool> {
+    match SqlType::from(polymorphic) {
+        SqlType::ANYELEMENT | SqlType::ANYNONARRAY | SqlType::ANYCOMPATIBLE => Some(false),
+        SqlType::ANYARRAY | SqlType::ANYCOMPATIBLEARRAY => Some(true),
+        _ => None,
+    }
+}
+
+/// The arguments have passed the checks of their domain.
 fn of_builtin(
     catalog: &Catalog,
     function: FunctionId,
@@ -250,20 +268,16 @@ fn of_builtin(
     ty: SqlType,
     inputs: Inputs<'_>,
 ) -> Option<SqlType> {
-    let entry = functions::by_id(function).filter(|it| is_polymorphic(it.result) && !it.name.contains("populate_"))?;
-    let is_array = |oid: Oid| [SqlType::ANYARRAY.oid, SqlType::ANYCOMPATIBLEARRAY.oid].contains(&oid);
+    let entry = functions::by_id(function).filter(|entry| passes_arguments(entry))?;
     let element = |(arg, parameter): (&Expr, &Oid)| {
         let declared = deeper(|| of_expr(catalog, arg, inputs))?;
-        match SqlType::from(*parameter) {
-            SqlType::ANYELEMENT | SqlType::ANYNONARRAY | SqlType::ANYCOMPATIBLE => Some(declared),
-            _ => declared.element().filter(|_| is_array(*parameter)),
-        }
+        if holds_elements(*parameter)? { declared.element() } else { Some(declared) }
     };
     let polymorphic = args.iter().zip(entry.args.iter()).filter(|(_, parameter)| is_polymorphic(**parameter));
     let element = shared(polymorphic.map(element))?;
-    match is_array(entry.result) {
-        true => array_of(catalog, element, ty),
-        false => Some(element).filter(|declared| is_domain_over(catalog, *declared, ty)),
+    match holds_elements(entry.result) {
+        Some(true) => array_of(catalog, element, ty),
+        _ => Some(element).filter(|declared| is_domain_over(catalog, *declared, ty)),
     }
 }
 
@@ -287,7 +301,13 @@ fn of_routine(catalog: &Catalog, routine: Oid, args: &[Expr], ty: SqlType) -> Op
 }
 
 /// The domain that a polymorphic `result` has for these arguments. `ty` is the type that it has in the plan.
-fn instantiated(catalog: &Catalog, actual: &[Oid], parameters: &[Oid], result: Oid, ty: SqlType) -> Option<SqlType> {
+pub(super) fn instantiated(
+    catalog: &Catalog,
+    actual: &[Oid],
+    parameters: &[Oid],
+    result: Oid,
+    ty: SqlType,
+) -> Option<SqlType> {
     actual.iter().find(|oid| has_domain(SqlType::from(**oid)))?;
     let path = SearchPath::default();
     let declared = Resolver::new(&catalog.definitions(&path)).instantiate(actual, parameters, result).ok()?;

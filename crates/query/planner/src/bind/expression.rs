@@ -6,6 +6,7 @@ use types::casts::CastContext;
 use types::{CastMethod, Datum, EvalContext, SqlType};
 
 use super::coerce::cast;
+use super::lookup::QualifiedName;
 use super::scope::Clause;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
@@ -102,10 +103,7 @@ impl Binder<'_> {
                 let (args, ty) = self.without_sets("COALESCE", |binder| binder.unified(args, "COALESCE"))?;
                 Ok(Expr::Coalesce { args, ty })
             }
-            ExprKind::NullIf(pair) => {
-                let (left, right) = (self.expr(&pair.0)?, self.expr(&pair.1)?);
-                self.null_if(left, right, at)
-            }
+            ExprKind::NullIf(pair) => self.null_if(&pair.0, &pair.1, at),
             ExprKind::Greatest(args) => self.extreme(args, true, at),
             ExprKind::Least(args) => self.extreme(args, false, at),
             ExprKind::Row(fields) => self.row_fields(fields).map(|fields| self.constructed_row(fields, at)),
@@ -135,6 +133,8 @@ impl Binder<'_> {
             return Ok(bound);
         }
         if self.is_narrower(&bound, to) {
+            // Earlier releases kept the modifier.
+            *self.findings.has_changed_modifier.get_mut() |= from.typmod >= 0 && to.typmod < 0;
             return Ok(cast(bound, CastMethod::Relabel, to, CastContext::Explicit));
         }
         self.coerce(bound, to, CastContext::Explicit, at)
@@ -239,9 +239,12 @@ impl Binder<'_> {
             results.push((self.expr(otherwise)?, otherwise.at));
         }
         for (when, then) in &case.whens {
-            let condition = self.expr(when)?;
+            let (schema, compared) = if operand.is_some() { self.after_equality(when) } else { (None, when) };
+            let condition = self.expr(compared)?;
             conditions.push(match &operand {
-                Some(operand) => self.binary("=", operand.clone(), condition, when.at)?,
+                Some(operand) => {
+                    self.binary(QualifiedName { schema, name: "=" }, operand.clone(), condition, when.at)?
+                }
                 None => self.condition(condition, "CASE/WHEN", when.at)?,
             });
             results.push((self.expr(then)?, then.at));

@@ -59,6 +59,7 @@ mod ordering;
 mod pending;
 mod placeholder;
 mod policy;
+mod polymorphic;
 mod privileges;
 mod procedure;
 mod query;

@@ -50,6 +50,7 @@ impl Binder<'_> {
         let found = self.binary_operator(name, erased, declared, at)?;
         self.align_records(&mut left, &mut right, found.operator.function, at)?;
         let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
+        self.share_domain(found.operator.function, &mut [&mut left, &mut right], &[left_type.oid, found.right], at)?;
         let (mut left, mut right) =
             (self.argument(left, left_type, at)?, self.argument(right, found.right.into(), at)?);
         if found.result == SqlType::BOOL.oid {

@@ -1,5 +1,6 @@
 //! The parts of the binder's state.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -67,5 +68,9 @@ pub(super) struct Findings {
     pub calls_volatile_routine: bool,
     pub has_dependent_literals: bool,
     pub has_explicit_collation: bool,
+    /// An expression has another type modifier than it had in earlier releases.
+    pub has_changed_modifier: Cell<bool>,
+    /// The terms of a recursive query have differed in a modifier. The columns of recursive queries then have none.
+    pub has_differing_terms: bool,
     pub names_ctid: bool,
 }

@@ -1,6 +1,6 @@
 //! Structural equality of expressions: for GROUP BY, index expressions and common subexpressions.
 
-use types::{CastMethod, Datum, SqlType, casts, operators};
+use types::{CastMethod, Datum, SqlType, TypeCategory, casts, operators, procs};
 
 use super::{Expr, Quantifier, SliceBounds};
 
@@ -12,8 +12,21 @@ impl Expr {
             return abbreviates(self, other) || abbreviates(other, self);
         }
         let (own, others) = (operands(self), operands(other));
-        own.len() == others.len() && own.iter().zip(others).all(|(a, b)| a.same_as(b))
+        own.len() == others.len()
+            && own.iter().zip(others).all(|(a, b)| a.same_as(b) || adds_domain(self, a, b) || adds_domain(self, b, a))
     }
+}
+
+/// Whether the argument `checked` of a polymorphic built-in function is the constant `plain` with a domain. The function does not
+/// see the domain, and a stored expression may lack it.
+fn adds_domain(call: &Expr, checked: &Expr, plain: &Expr) -> bool {
+    let (Expr::Call { function, .. }, Expr::CheckDomain { arg, .. }, Expr::Const { value, ty }) =
+        (call, checked, plain)
+    else {
+        return false;
+    };
+    matches!(&**arg, Expr::Const { value: own, ty: own_type } if own_type.oid == ty.oid && own.is_identical(value))
+        && procs::by_id(*function).is_some_and(|entry| SqlType::from(entry.result).category() == TypeCategory::Pseudo)
 }
 
 /// The children without an `ELSE NULL`, and `(a AND b) AND c` as one list.

@@ -16,6 +16,12 @@ impl QueryWriter<'_> {
     pub(super) fn expr(&mut self, expr: &Expr) {
         let is_operation = is_operation(&expr.kind);
         if let Some(ty) = self.implicit_cast(expr) {
+            if ty == SqlType::UNKNOWN
+                && let Some(Referent::Literal(constant)) = self.referent(expr.at)
+                && let Some(value) = constant.value()
+            {
+                return self.push(quoted(&self.deparser.value_text(value, constant.ty())));
+            }
             let outer = self.converted.replace(expr.at);
             self.enclosed_if(is_operation || !self.deparser.pretty, |writer| writer.expr(expr));
             self.converted = outer;
