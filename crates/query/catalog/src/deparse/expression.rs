@@ -4,7 +4,7 @@ use functions::{Expr, ExprDefinitions, Quantifier, Routine, SliceBounds};
 use types::{Datum, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
-use super::sharing::{FirstPair, Sharing};
+use super::sharing::{Equality, FirstPair, Sharing, When};
 use crate::descriptor::{ArgMode, ColumnReference, TableDescriptor};
 use crate::quote::quote_ident;
 use crate::system_column::SystemColumn;
@@ -128,18 +128,29 @@ impl<'a> ExprWriter<'a> {
             Expr::Or(list) if list.is_empty() => self.push("false"),
             Expr::And(list) => self.junction(list, " AND ", Parent::And),
             Expr::Or(list) => self.junction(list, " OR ", Parent::Or),
+            Expr::Not(arg)
+                if let Expr::Let { value, body, .. } = &**arg
+                    && let Some(equality) = Equality::of(deparser, value, body) =>
+            {
+                self.distinct(&equality, false)
+            }
             Expr::Not(arg) => self.parenthesized(|writer| {
                 writer.push("NOT ");
                 writer.operand(arg, false, Parent::Not);
             }),
             Expr::IsNull { arg, negated } => self.test(arg, *negated, "NULL"),
             Expr::IsBool { arg, value, negated } => self.test(arg, *negated, truth_value(*value)),
-            Expr::IsDistinct { left, right, negated, .. } => self.distinct(left, right, *negated),
+            Expr::IsDistinct { left, right, negated, .. } => {
+                self.distinct(&Equality { left, right, qualified: None }, *negated)
+            }
             Expr::Case { whens, otherwise, ty } => {
-                self.case(None, whens.iter().map(|(when, then)| (when, then)).collect(), otherwise.as_deref(), *ty)
+                let whens = whens.iter().map(|(test, result)| When { qualified: None, test, result });
+                self.case(None, whens.collect(), otherwise.as_deref(), *ty)
             }
             Expr::Let { slot, value, body, .. } => match Sharing::of(deparser, *slot, value, body) {
                 Some(Sharing::Case { whens, otherwise, ty }) => self.case(Some(&**value), whens, otherwise, ty),
+                Some(Sharing::NotDistinct(equality)) => self.distinct(&equality, true),
+                Some(Sharing::NullIf(equality)) => self.null_if(&equality),
                 Some(Sharing::RowComparison { left, symbol, right }) => self.parenthesized(|writer| {
                     writer.list("ROW(", left, ")");
                     writer.list(&format!(" {symbol} ROW("), right, ")");
@@ -154,7 +165,7 @@ impl<'a> ExprWriter<'a> {
                 }
             },
             Expr::Coalesce { args, .. } => self.list("COALESCE(", args, ")"),
-            Expr::NullIf { left, right, .. } => self.list("NULLIF(", [&**left, &**right], ")"),
+            Expr::NullIf { left, right, .. } => self.null_if(&Equality { left, right, qualified: None }),
             Expr::Extreme { args, greatest, .. } => {
                 self.list(if *greatest { "GREATEST(" } else { "LEAST(" }, args, ")")
             }
@@ -268,15 +279,26 @@ impl<'a> ExprWriter<'a> {
     }
 
     /// PostgreSQL represents `IS NOT DISTINCT FROM` as a negation.
-    fn distinct(&mut self, left: &'a Expr, right: &'a Expr, negated: bool) {
+    fn distinct(&mut self, equality: &Equality<'a>, negated: bool) {
         self.enclosed_if(negated && !self.deparser.pretty, |writer| {
             writer.push(if negated { "NOT " } else { "" });
             writer.parenthesized(|writer| {
-                writer.operand(left, true, Parent::Other);
+                writer.operand(equality.left, true, Parent::Other);
                 writer.push(" IS DISTINCT FROM ");
-                writer.operand(right, true, Parent::Other);
+                match &equality.qualified {
+                    Some(operator) => writer.list(&format!("{operator} ("), [equality.right], ")"),
+                    None => writer.operand(equality.right, true, Parent::Other),
+                }
             });
         });
+    }
+
+    fn null_if(&mut self, equality: &Equality<'a>) {
+        self.list("NULLIF(", [equality.left], ", ");
+        match &equality.qualified {
+            Some(operator) => self.list(&format!("{operator} ("), [equality.right], "))"),
+            None => self.list("", [equality.right], ")"),
+        }
     }
 
     fn first_pair(&mut self, pair: FirstPair<'a>) {
@@ -285,13 +307,13 @@ impl<'a> ExprWriter<'a> {
             Some(name) => (format!("{name}({left}, {right})"), "0".to_owned()),
             None => (left, right),
         };
-        let symbol = pair.symbol;
+        let (symbol, operator) = (pair.symbol, pair.operator);
         // The operators for patterns compare only strings, and 'false' sorts before 'true'.
         let (low, rest) =
             if symbol.contains('~') { ("'false'::text", format!("({rest})::text")) } else { ("false", rest) };
         let text = match symbol.contains('<') {
-            true => format!("ROW({left}, {low}) {symbol} ROW({right}, {rest})"),
-            false => format!("ROW({left}, {rest}) {symbol} ROW({right}, {low})"),
+            true => format!("ROW({left}, {low}) {operator} ROW({right}, {rest})"),
+            false => format!("ROW({left}, {rest}) {operator} ROW({right}, {low})"),
         };
         self.parenthesized(|writer| writer.push(text));
     }
@@ -447,24 +469,21 @@ impl<'a> ExprWriter<'a> {
         self.push(format!("\n{}{keyword}", " ".repeat(self.indent)));
     }
 
-    fn case(
-        &mut self,
-        operand: Option<&'a Expr>,
-        whens: Vec<(&'a Expr, &'a Expr)>,
-        otherwise: Option<&'a Expr>,
-        ty: SqlType,
-    ) {
+    fn case(&mut self, operand: Option<&'a Expr>, whens: Vec<When<'a>>, otherwise: Option<&'a Expr>, ty: SqlType) {
         self.line("CASE");
         if let Some(value) = operand {
             self.push(" ");
             self.expr(value, true);
         }
         self.indent += 4;
-        for (when, then) in whens {
+        for When { qualified, test, result } in whens {
             self.line("WHEN ");
-            self.expr(when, false);
+            match qualified {
+                Some(operator) => self.list(&format!("{operator} ("), [test], ")"),
+                None => self.expr(test, false),
+            }
             self.push(" THEN ");
-            self.expr(then, true);
+            self.expr(result, true);
         }
         self.line("ELSE ");
         match otherwise {

@@ -4,7 +4,7 @@
 //! it has the original construct.
 
 use functions::Expr;
-use types::operators::OperatorEntry;
+use types::operators::{self, OperatorEntry};
 use types::{Oid, SqlType};
 
 use super::Deparser;
@@ -12,7 +12,11 @@ use super::expression::operator_of;
 
 pub(super) enum Sharing<'a> {
     /// `CASE operand WHEN value THEN result …`
-    Case { whens: Vec<(&'a Expr, &'a Expr)>, otherwise: Option<&'a Expr>, ty: SqlType },
+    Case { whens: Vec<When<'a>>, otherwise: Option<&'a Expr>, ty: SqlType },
+    /// `left IS NOT DISTINCT FROM right`
+    NotDistinct(Equality<'a>),
+    /// `NULLIF(left, right)`
+    NullIf(Equality<'a>),
     /// `ROW(…) < ROW(…)`
     RowComparison { left: Vec<&'a Expr>, symbol: String, right: Vec<&'a Expr> },
     /// A row comparison whose operators have no common spelling.
@@ -21,6 +25,31 @@ pub(super) enum Sharing<'a> {
     RowConversion(SqlType),
     /// A user's cast to `text` or `json`, which the enclosing function applies to its argument by itself.
     ArgumentCast,
+}
+
+pub(super) struct When<'a> {
+    /// See [`Equality::qualified`].
+    pub qualified: Option<String>,
+    pub test: &'a Expr,
+    pub result: &'a Expr,
+}
+
+/// The operands of a construct that implies a user's `=`.
+pub(super) struct Equality<'a> {
+    pub left: &'a Expr,
+    pub right: &'a Expr,
+    /// `OPERATOR(schema.=)`, if the search path does not find the operator. It is printed before `right`.
+    pub qualified: Option<String>,
+}
+
+impl<'a> Equality<'a> {
+    /// `test` must be `CASE WHEN left IS NULL OR right IS NULL THEN … ELSE left = right END`, over the fields of `pair`.
+    pub fn of(deparser: Deparser<'_>, pair: &'a Expr, test: &Expr) -> Option<Equality<'a>> {
+        let Expr::Case { whens, otherwise: Some(equal), .. } = test else { return None };
+        let [(Expr::Or(_), Expr::And(_))] = &whens[..] else { return None };
+        let ((left, right), (operator, _)) = (shared_pair(pair)?, user_operator(deparser, equal, &["="])?);
+        Some(Equality { left, right, qualified: qualified_equals(deparser, operator) })
+    }
 }
 
 /// `left < right OR left = right AND rest`, which is printed as `ROW(left, false) < ROW(right, rest)`.
@@ -32,6 +61,8 @@ pub(super) struct FirstPair<'a> {
     pub three_way: Option<String>,
     /// `<`, `>`, `~<~` or `~>~`.
     pub symbol: &'static str,
+    /// The symbol, with the schema of a user's operator that the search path does not find.
+    pub operator: String,
     pub rest: &'a Expr,
 }
 
@@ -41,11 +72,21 @@ impl<'a> Sharing<'a> {
         let Expr::Case { whens, otherwise, ty } = body else {
             return row_comparison(deparser, value, body).or_else(|| first_pair(deparser, value, body));
         };
+        if let Some(equality) = Equality::of(deparser, value, body) {
+            return Some(Sharing::NotDistinct(equality));
+        }
+        if let Some(equality) = whens.first().and_then(|(test, _)| Equality::of(deparser, value, test)) {
+            return Some(Sharing::NullIf(equality));
+        }
         let (otherwise, ty) = (otherwise.as_deref(), *ty);
         if let ([(Expr::IsNull { .. } | Expr::IsDistinct { .. } | Expr::Not(_), _)], None) = (&whens[..], otherwise) {
             return Some(if ty.is_composite() { Sharing::RowConversion(ty) } else { Sharing::ArgumentCast });
         }
-        let whens = whens.iter().map(|(test, result)| Some((compared_with_slot(test, slot)?, result)));
+        let whens = whens.iter().map(|(test, result)| {
+            let qualified =
+                user_operator(deparser, test, &["="]).and_then(|(operator, _)| qualified_equals(deparser, operator));
+            Some(When { qualified, test: compared_with_slot(test, slot)?, result })
+        });
         Some(Sharing::Case { whens: whens.collect::<Option<_>>()?, otherwise, ty })
     }
 }
@@ -60,20 +101,24 @@ fn compared_with_slot(test: &Expr, slot: usize) -> Option<&Expr> {
 /// One pair of a row comparison. Each pair but the last is bound as `a < b OR a = b AND rest`. A pair with a volatile field is
 /// the value of a `Let`.
 struct Step<'a> {
-    strict: &'static OperatorEntry,
+    /// The ordering operator, and its symbol.
+    strict: (Oid, &'static str),
     equal: &'static OperatorEntry,
     operands: (&'a Expr, &'a Expr),
     rest: &'a Expr,
 }
 
 impl<'a> Step<'a> {
-    fn of(expr: &'a Expr) -> Option<Step<'a>> {
+    fn of(deparser: Deparser<'_>, expr: &'a Expr) -> Option<Step<'a>> {
+        const STRICT: [&str; 4] = ["<", ">", "~<~", "~>~"];
         let Expr::Or(terms) = expr else { return None };
         let [decides, Expr::And(tie)] = &terms[..] else { return None };
         let [ties, rest] = &tie[..] else { return None };
-        let ((strict, _), (equal, operands)) = (operation(decides)?, operation(ties)?);
-        let is_ordering = matches!(strict.name, "<" | ">" | "~<~" | "~>~") && equal.name == "=";
-        is_ordering.then_some(Step { strict, equal, operands, rest })
+        let (equal, operands) = operation(ties).filter(|(equal, _)| equal.name == "=")?;
+        let builtin = operation(decides).map(|(strict, _)| (strict.oid, strict.name));
+        let strict =
+            builtin.filter(|(_, name)| STRICT.contains(name)).or_else(|| user_operator(deparser, decides, &STRICT))?;
+        Some(Step { strict, equal, operands, rest })
     }
 }
 
@@ -81,7 +126,7 @@ impl<'a> Step<'a> {
 fn row_comparison<'a>(deparser: Deparser<'_>, value: &'a Expr, body: &'a Expr) -> Option<Sharing<'a>> {
     let (mut shared, mut rest) = (Some(value), body);
     let (mut pairs, mut steps) = (Vec::new(), Vec::new());
-    while let Some(step) = Step::of(rest) {
+    while let Some(step) = Step::of(deparser, rest) {
         pairs.push(shared.map_or(Some(step.operands), shared_pair)?);
         (shared, rest) = match step.rest {
             Expr::Let { value, body, .. } => (Some(&**value), &**body),
@@ -94,29 +139,52 @@ fn row_comparison<'a>(deparser: Deparser<'_>, value: &'a Expr, body: &'a Expr) -
     let (left, right) = pairs.into_iter().unzip();
     let symbol = deparser.operator_symbol(last.oid)?;
     let strict = last.name.replace('=', "");
-    let is_found = |operator: &OperatorEntry, name: &str| {
-        deparser.operator_symbol(operator.oid) == deparser.symbol_beside(last.oid, name)
-    };
-    let finds_all = steps.iter().all(|step| is_found(step.strict, &strict) && is_found(step.equal, "="));
+    let is_found =
+        |operator: Oid, name: &str| deparser.operator_symbol(operator) == deparser.symbol_beside(last.oid, name);
+    let finds_all = steps.iter().all(|step| is_found(step.strict.0, &strict) && is_found(step.equal.oid, "="));
     finds_all.then_some(Sharing::RowComparison { left, symbol, right })
 }
 
 fn first_pair<'a>(deparser: Deparser<'_>, value: &'a Expr, body: &'a Expr) -> Option<Sharing<'a>> {
-    let (step, (left, right)) = (Step::of(body)?, shared_pair(value)?);
-    let is_visible = |operator: &OperatorEntry| deparser.is_operator_visible(operator.oid) == Some(true);
-    let (three_way, symbol) = match is_visible(step.strict) && is_visible(step.equal) {
-        true => (None, step.strict.name),
-        false => (Some(deparser.function_name(three_way_function(&step)?)?), step.strict.name.trim_matches('~')),
+    let (step, (left, right)) = (Step::of(deparser, body)?, shared_pair(value)?);
+    let ((strict, symbol), equal) = (step.strict, step.equal.oid);
+    let is_visible = |operator: Oid| deparser.is_operator_visible(operator) == Some(true);
+    let (three_way, symbol, operator) = match operators::by_oid(strict) {
+        Some(entry) if !is_visible(strict) || !is_visible(equal) => {
+            let (function, symbol) = (three_way_function(entry, step.equal)?, symbol.trim_matches('~'));
+            (Some(deparser.function_name(function)?), symbol, symbol.to_owned())
+        }
+        // The schema of the ordering operator also applies to `=`.
+        _ if is_visible(equal) || deparser.operator_symbol(equal) == deparser.symbol_beside(strict, "=") => {
+            (None, symbol, deparser.operator_symbol(strict)?)
+        }
+        _ => return None,
     };
-    Some(Sharing::FirstPair(FirstPair { left, right, three_way, symbol, rest: step.rest }))
+    Some(Sharing::FirstPair(FirstPair { left, right, three_way, symbol, operator, rest: step.rest }))
 }
 
 /// The B-tree support function of an extension that agrees with both operators, such as `citext_cmp` for `citext_lt`.
-fn three_way_function(step: &Step<'_>) -> Option<Oid> {
-    let (stem, _) = functions::by_id(step.strict.function)?.name.rsplit_once('_')?;
+fn three_way_function(strict: &OperatorEntry, equal: &OperatorEntry) -> Option<Oid> {
+    let (stem, _) = functions::by_id(strict.function)?.name.rsplit_once('_')?;
     let function = functions::by_name(&format!("{stem}_cmp")).iter().find(|entry| entry.extension.is_some())?;
-    let has_same_operands = (step.strict.left, step.strict.right) == (step.equal.left, step.equal.right);
-    has_same_operands.then_some(Oid(function.id.0))
+    ((strict.left, strict.right) == (equal.left, equal.right)).then_some(Oid(function.id.0))
+}
+
+/// A user's operator with one of these symbols whose function `call` calls, and its symbol.
+fn user_operator(deparser: Deparser<'_>, call: &Expr, symbols: &[&'static str]) -> Option<(Oid, &'static str)> {
+    let function = match call {
+        Expr::Routine { routine, .. } => routine.oid,
+        Expr::Call { function, .. } => Oid(function.0),
+        _ => return None,
+    };
+    let operators = deparser.catalog.operators(deparser.path.database).into_iter();
+    operators
+        .filter(|operator| operator.function == function)
+        .find_map(|operator| Some((operator.oid, *symbols.iter().find(|symbol| operator.name == **symbol)?)))
+}
+
+fn qualified_equals(deparser: Deparser<'_>, operator: Oid) -> Option<String> {
+    deparser.operator_symbol(operator).filter(|symbol| symbol != "=")
 }
 
 fn shared_pair(value: &Expr) -> Option<(&Expr, &Expr)> {
