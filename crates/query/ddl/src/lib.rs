@@ -76,6 +76,7 @@ pub use self::online_rewrite::{RewriteStep, rewritten_tables};
 pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;
 pub use self::relation::row_type::catch_up_with_fields;
+pub use self::relation::stored_calls::calls_fit;
 pub use self::subscription::{Refresh, refresh_of};
 pub use self::table::temporary::has_commit_actions;
 use self::user_type::{composite, domain, enumeration};

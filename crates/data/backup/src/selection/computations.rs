@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use catalog::{
-    BodyText, Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, RoutineDescriptor, StoredExpr,
-    Table, TextSearchKind, TypeDefinition,
+    BodyText, Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, Parameter, RelationKind, RoutineDescriptor,
+    StoredExpr, Table, TextSearchKind, TypeDefinition,
 };
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, SqlType};
@@ -128,8 +128,9 @@ impl<'a> Comparison<'a> {
             self.doubts.insert(describe(&old));
             return Ok(());
         }
-        let is_same =
-            |existing: &Descriptor| is_equivalent(&wanted, &without_oids(existing)) && !self.is_rebound(&old, existing);
+        let is_same = |existing: &Descriptor| {
+            is_equivalent(&wanted, &without_oids(existing), self.oids.source) && !self.is_rebound(&old, existing)
+        };
         if !counterparts.is_empty() && !counterparts.iter().any(is_same) {
             return Err(describe(&old));
         }
@@ -207,7 +208,7 @@ fn fields(descriptor: &Descriptor) -> Vec<&str> {
     relation.visible_columns().map(|field| field.name.as_str()).collect()
 }
 
-fn is_equivalent(wanted: &Descriptor, existing: &Descriptor) -> bool {
+fn is_equivalent(wanted: &Descriptor, existing: &Descriptor, source: &Catalog) -> bool {
     // A type that is not stored must only give the same results.
     if let (Descriptor::Type(old), Descriptor::Type(new)) = (wanted, existing) {
         match (&old.kind, &new.kind) {
@@ -225,7 +226,14 @@ fn is_equivalent(wanted: &Descriptor, existing: &Descriptor) -> bool {
                 // A search path is often added to an unchanged function, for safety.
                 let keeps_settings = old.settings.iter().all(|it| new.settings.contains(it))
                     && new.settings.iter().all(|it| it.0 == "search_path" || old.settings.contains(it));
-                keeps_settings && (body(old), old.strict, &old.parameters) == (body(new), new.strict, &new.parameters)
+                // Only a call in a string does not record whether it needs a default.
+                let keeps = |(then, now): (&Parameter, &Parameter)| {
+                    then == now
+                        || *now == Parameter { default: None, ..then.clone() } && !is_in_a_body(source, &old.name)
+                };
+                keeps_settings
+                    && (body(old), old.strict) == (body(new), new.strict)
+                    && old.parameters.iter().zip(&new.parameters).all(keeps)
             }
             (Descriptor::Operator(old), Descriptor::Operator(new)) => old.function == new.function,
             _ => true,
@@ -235,6 +243,17 @@ fn is_equivalent(wanted: &Descriptor, existing: &Descriptor) -> bool {
 fn body(routine: &RoutineDescriptor) -> Vec<&str> {
     let statements = routine.standard_body.iter().flat_map(|body| &body.statements);
     statements.map(|statement| statement.text.as_str()).chain([routine.source.trim()]).collect()
+}
+
+/// True if the name occurs in the body of any routine.
+fn is_in_a_body(catalog: &Catalog, name: &str) -> bool {
+    let mut text = BodyText::default();
+    for descriptor in catalog.descriptors() {
+        if let Descriptor::Routine(routine) = descriptor {
+            text.add(routine);
+        }
+    }
+    text.contains(name)
 }
 
 /// The objects whose names occur in the body of a routine.

@@ -48,9 +48,9 @@ fn map(oids: &mut Renumbering<'_>, object: ObjectId, old: &Descriptor, existing:
 
 /// The mapped row types that have gained fields since the backup.
 pub(super) fn widened_row_types<'c>(oids: &Renumbering<'c>) -> Vec<&'c Table> {
-    let widened = oids.objects().keys().filter_map(|oid| {
-        let (old, new) = oids.source.table(Oid(*oid)).zip(oids.target.table(oids.new_oid(Oid(*oid))))?;
-        (oids.is_existing(new.oid) && columns(new).len() > columns(old).len()).then_some(new)
+    let widened = oids.counterparts().iter().filter_map(|(old, new)| {
+        let (old, new) = oids.source.table(Oid(*old)).zip(oids.target.table(Oid(*new)))?;
+        (columns(new).len() > columns(old).len()).then_some(new)
     });
     widened.collect()
 }
@@ -76,6 +76,24 @@ pub(super) fn refuse_widened_bounds(oids: &Renumbering<'_>, widened: &[&Table]) 
             && contains_widened(range.subtype)
         {
             return Err(redefined(&describe(descriptor)));
+        }
+    }
+    Ok(())
+}
+
+/// Fails unless the calls in the restored `members` suit the parameters that their mapped functions have now.
+pub(super) fn check_calls(oids: &Renumbering<'_>, members: &[Descriptor]) -> SqlResult<()> {
+    let originals: BTreeMap<u32, u32> = oids.counterparts().iter().map(|(old, new)| (*new, *old)).collect();
+    let routines = oids.counterparts().iter().filter_map(|(old, new)| {
+        oids.source.routine(Oid(*old)).zip(oids.target.get(DescriptorKind::Routine, Oid(*new)))
+    });
+    for (old, (_, existing)) in routines {
+        let Descriptor::Routine(new) = existing.remapped(&mut |oid| translate(&originals, oid)) else { continue };
+        let mut tables = members.iter().filter_map(|member| oids.source.table(member.oid()));
+        if let Some(table) = tables.find(|table| !ddl::calls_fit(oids.source, table, old, &new.parameters)) {
+            let detail =
+                format!("A call in table \"{}\" may rely on the names or defaults of its parameters.", table.name);
+            return Err(redefined(&describe(&existing)).with_detail(detail));
         }
     }
     Ok(())
@@ -143,7 +161,7 @@ pub(super) fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid)
     same_kind.filter(|existing| wanted.is_some() && place(existing) == wanted).cloned().collect()
 }
 
-/// True if values and expressions that were made for `wanted` are valid under `existing`.
+/// True if values and expressions that were made for `wanted` are valid under `existing`. See also [`check_calls`].
 pub(super) fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
     match (wanted, existing) {
         (Descriptor::Type(old), Descriptor::Type(new)) => {
@@ -161,12 +179,9 @@ pub(super) fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
         }
         (Descriptor::TextSearch(wanted), Descriptor::TextSearch(existing)) => wanted.definition == existing.definition,
         (Descriptor::Routine(old), Descriptor::Routine(new)) => {
-            let keeps = |(old, new): (&Parameter, &Parameter)| {
-                old.is_input() == new.is_input() && (old.default.is_none() || new.default.is_some())
-            };
             (old.kind_name(), old.returns_set, routine_types(old))
                 == (new.kind_name(), new.returns_set, routine_types(new))
-                && old.parameters.iter().zip(&new.parameters).all(keeps)
+                && old.parameters.iter().map(Parameter::is_input).eq(new.parameters.iter().map(Parameter::is_input))
         }
         _ => signature(wanted) == signature(existing),
     }

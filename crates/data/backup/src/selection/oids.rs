@@ -46,6 +46,8 @@ pub(super) struct Renumbering<'c> {
     /// No value may keep its old OID.
     pub is_strict: bool,
     objects: BTreeMap<u32, u32>,
+    /// The entries of `objects` that name objects of the cluster. The new OIDs of a trial run may equal those.
+    counterparts: BTreeMap<u32, u32>,
     /// The keys of `objects` that were used as types.
     types: BTreeSet<u32>,
     first_oid: u32,
@@ -54,7 +56,7 @@ pub(super) struct Renumbering<'c> {
 
 impl<'c> Renumbering<'c> {
     pub fn new(source: &'c Catalog, target: &'c Catalog, first_oid: u32) -> Renumbering<'c> {
-        let (objects, types, restored) = Default::default();
+        let (objects, counterparts, types, restored) = Default::default();
         Renumbering {
             source,
             target,
@@ -62,6 +64,7 @@ impl<'c> Renumbering<'c> {
             is_foreign: false,
             is_strict: false,
             objects,
+            counterparts,
             types,
             first_oid,
             restored,
@@ -118,7 +121,9 @@ impl<'c> Renumbering<'c> {
 
     /// Maps an object to one that the cluster has.
     pub fn identify(&mut self, old: Oid, existing: DescriptorId) {
-        self.objects.insert(defining_object(old).0, defining_object(existing.1).0);
+        let (old, new) = (defining_object(old).0, defining_object(existing.1).0);
+        self.objects.insert(old, new);
+        self.counterparts.insert(old, new);
         self.depend_on(existing);
     }
 
@@ -147,6 +152,10 @@ impl<'c> Renumbering<'c> {
 
     pub fn objects(&self) -> &BTreeMap<u32, u32> {
         &self.objects
+    }
+
+    pub fn counterparts(&self) -> &BTreeMap<u32, u32> {
+        &self.counterparts
     }
 
     pub fn new_oid(&self, old: Oid) -> Oid {

@@ -33,6 +33,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     rename(&mut tables, scope, &|name| schemas.iter().any(|schema| is_taken(oids.target, *schema, name)));
     let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).chain(objects).collect();
     renumber(&mut oids, &members, &own, schema.database)?;
+    dependencies::check_calls(&oids, &members)?;
     schemas.iter().for_each(|schema| oids.depend_on((DescriptorKind::Schema, *schema)));
     // A value keeps its name, so in a copy beside the original it names the original.
     let mut named = oids.objects().clone();

@@ -14,5 +14,6 @@ pub mod proof;
 pub mod rewrite;
 pub mod row_type;
 pub mod sequences;
+pub mod stored_calls;
 pub mod triggers;
 pub mod whole_row;

@@ -296,7 +296,7 @@ fn expressions_of(descriptor: &mut Descriptor) -> Vec<Use<'_>> {
     uses
 }
 
-fn expressions_of_table(relation: &mut TableDescriptor) -> Vec<Use<'_>> {
+pub(super) fn expressions_of_table(relation: &mut TableDescriptor) -> Vec<Use<'_>> {
     let (mut uses, table) = (Vec::new(), relation.oid);
     for column in &mut relation.columns {
         let user = ObjectId::Default { table, column: column.id };
