@@ -25,7 +25,7 @@ mod time;
 
 pub use archive::{Access, Archive, BackupSummary, RestorePoint, SourceCluster};
 pub use detach::DETACH;
-pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds};
+pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds, watch_scheduled_archives};
 pub use options::BackupOptions;
 pub use selection::scope::Scope;
 pub use service::{Branch, Caller, Peers, RangeInfo, Service, Template, copy_database, pause_row_ttl};

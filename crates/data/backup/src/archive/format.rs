@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! cairn-backup                 the header
+//! claims/CLAIMANT-OWNER        an empty file for a former owner that still uses the archive
 //! 20261121-040000.250000007/   one backup
 //!     manifest                 written last
 //!     progress                 exists in its place until then
@@ -17,6 +18,7 @@ use prost::Message;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 
 pub(super) const HEADER: &str = "cairn-backup";
+pub(super) const CLAIMS: &str = "claims";
 pub(super) const MANIFEST: &str = "manifest";
 pub(super) const PROGRESS: &str = "progress";
 

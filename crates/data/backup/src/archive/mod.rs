@@ -2,6 +2,7 @@
 
 mod chain;
 mod cipher;
+mod claims;
 mod format;
 mod lifecycle;
 mod ownership;

@@ -8,10 +8,10 @@
 //! so the original gets them back with its next backup. That right expires, so that a forgotten original cannot displace its
 //! successor.
 //!
-//! If the original turns out to be still running, only the user knows which of the two has the real data. Until a backup with
-//! `take_over` says so, they are *rivals*, and a restore of a time after they diverged must name one, unless a cluster reads its
-//! own backup. An original that stays silent counts as replaced, so a recovery needs no option. Its result then names both
-//! clusters.
+//! If the original turns out to be still running, by a backup or by a [claim](super::claims), only the user knows which of the two
+//! has the real data. Until a backup with `take_over` says so, they are *rivals*, and a restore of a time after they diverged must
+//! name one, unless a cluster reads its own backup. An original that stays silent counts as replaced, so a recovery needs no
+//! option. Its result then names both clusters.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,7 @@ use sqlstate::{SqlError, SqlResult};
 
 use super::Archive;
 use super::chain::{Backup, Backups, RestorePoint};
+use super::claims::Claims;
 use super::format::{Manifest, Origin};
 use crate::protocol::ActiveJobs;
 use crate::time::format_timestamp;
@@ -30,13 +31,6 @@ const RECLAIM_MS: u64 = 8 * 24 * 3_600_000;
 impl Origin {
     fn may_reclaim(self, now_ms: u64) -> bool {
         now_ms < Timestamp(self.restored_at).unix_ms() + RECLAIM_MS
-    }
-}
-
-impl Manifest {
-    /// The cluster that could still get the archive back when this backup was made.
-    pub(crate) fn original(&self) -> Option<u64> {
-        self.inherited.filter(|origin| origin.may_reclaim(Timestamp(self.at).unix_ms())).map(|origin| origin.cluster)
     }
 }
 
@@ -77,11 +71,55 @@ impl Archive {
                 let point = backups.restore_point(as_of)?;
                 let cluster = backups.manifest(&point.backup)?.cluster;
                 if cluster != restoring_cluster {
-                    backups.check_rivals(cluster, point.at, restoring_cluster)?;
+                    backups.check_rivals(cluster, point.at, restoring_cluster, &self.claims().await?)?;
                 }
                 Ok(point)
             }
         }
+    }
+}
+
+/// How an archive has passed between clusters. Each map is keyed by a cluster.
+struct Successions {
+    /// The timestamp of its latest backup.
+    latest: BTreeMap<u64, u64>,
+    /// The timestamp of its latest backup as a confirmed owner.
+    confirmed: BTreeMap<u64, u64>,
+    /// The cluster from which it has inherited the archive.
+    origins: BTreeMap<u64, Origin>,
+}
+
+impl Successions {
+    /// True if `other` has a backup that no later take-over by `cluster` has overruled.
+    fn is_unsettled(&self, cluster: u64, other: u64) -> bool {
+        self.latest.get(&other) > self.confirmed.get(&cluster)
+    }
+
+    /// The nearest ancestor of `cluster` that has run on after it was copied, with that copy.
+    fn running_original(&self, cluster: u64, restoring_cluster: Option<u64>, claims: &Claims) -> Option<(u64, Origin)> {
+        let (mut copy, mut descendants) = (cluster, Vec::new());
+        while !descendants.contains(&copy) {
+            descendants.push(copy);
+            let origin = *self.origins.get(&copy)?;
+            let original = origin.cluster;
+            let has_run_on = restoring_cluster == Some(original)
+                || self.latest.get(&original) > Some(&origin.restored_at)
+                || descendants.iter().any(|owner| claims.contains(original, *owner));
+            if has_run_on && descendants.iter().all(|it| self.is_unsettled(*it, original)) {
+                return Some((copy, origin));
+            }
+            if self.confirmed.contains_key(&copy) {
+                break;
+            }
+            copy = original;
+        }
+        None
+    }
+
+    /// A copy of `cluster` that was restored before `at`.
+    fn diverged_copy(&self, cluster: u64, at: u64) -> Option<(u64, Origin)> {
+        let mut copies = self.origins.iter().map(|(copy, origin)| (*copy, *origin));
+        copies.find(|(copy, it)| it.cluster == cluster && at > it.restored_at && self.is_unsettled(cluster, *copy))
     }
 }
 
@@ -118,31 +156,45 @@ impl Backups {
         self.complete().next_back().is_some_and(|(_, owner)| owner.cluster == cluster && owner.is_confirmed)
     }
 
-    /// Fails if the cluster's state at `at` has diverged from that of a rival with backups in the archive.
-    fn check_rivals(&self, cluster: u64, at: u64, restoring_cluster: u64) -> SqlResult<()> {
-        let latest: BTreeMap<u64, u64> = self.complete().map(|(_, it)| (it.cluster, it.at)).collect();
-        let confirmed = self.complete().rfind(|(_, it)| it.cluster == cluster && it.is_confirmed);
-        let is_unsettled = |other: u64| latest.get(&other).copied() > confirmed.map(|(_, it)| it.at);
-        for (copy, origin) in self.complete().filter_map(|(_, it)| Some((it.cluster, it.inherited?))) {
-            let original = origin.cluster;
-            let has_run_on = original == restoring_cluster || latest.get(&original) > Some(&origin.restored_at);
-            if cluster == copy && has_run_on && is_unsettled(original)
-                || cluster == original && at > origin.restored_at && is_unsettled(copy)
-            {
-                let times = [origin.restored_at, latest[&copy], latest[&original]];
-                let [restored, of_copy, of_original] = times.map(|at| format_timestamp(Timestamp(at)));
-                let message = format!("the backups in \"{}\" are of clusters that have diverged", self.store.name());
-                let detail = format!(
-                    "Cluster {copy:016x} was restored from cluster {original:016x} at {restored}. Their latest backups \
-                     are as of {of_copy} and {of_original}."
-                );
-                let hint = "Choose one with --from-cluster ID, or WITH (from_cluster = 'ID'). To choose for all restores, \
-                            make one backup of the right cluster with --take-over, or WITH (take_over).";
-                let error = SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
-                return Err(error.with_detail(detail).with_hint(hint));
-            }
+    /// The cluster from which the backup's own has inherited the archive, if that still has backups there.
+    pub fn original_of(&self, backup: &Manifest) -> Option<u64> {
+        let original = backup.inherited?.cluster;
+        self.complete().any(|(_, it)| it.cluster == original).then_some(original)
+    }
+
+    fn successions(&self) -> Successions {
+        Successions {
+            latest: self.complete().map(|(_, it)| (it.cluster, it.at)).collect(),
+            confirmed: self.complete().filter(|(_, it)| it.is_confirmed).map(|(_, it)| (it.cluster, it.at)).collect(),
+            origins: self.complete().filter_map(|(_, it)| Some((it.cluster, it.inherited?))).collect(),
         }
-        Ok(())
+    }
+
+    /// Fails if the cluster's state at `at` has diverged from that of a rival with backups in the archive.
+    fn check_rivals(&self, cluster: u64, at: u64, restoring_cluster: u64, claims: &Claims) -> SqlResult<()> {
+        let history = self.successions();
+        let rivals = history.running_original(cluster, Some(restoring_cluster), claims);
+        let Some((copy, origin)) = rivals.or_else(|| history.diverged_copy(cluster, at)) else { return Ok(()) };
+        let original = origin.cluster;
+        let times = [origin.restored_at, history.latest[&copy], history.latest[&original]];
+        let [restored, of_copy, of_original] = times.map(|at| format_timestamp(Timestamp(at)));
+        let message = format!("the backups in \"{}\" are of clusters that have diverged", self.store.name());
+        let detail = format!(
+            "Cluster {copy:016x} was restored from cluster {original:016x} at {restored}, and both have been in use since. \
+             Their latest backups are as of {of_copy} and {of_original}."
+        );
+        let hint = "Choose one with --from-cluster ID, or WITH (from_cluster = 'ID'). To choose for all restores, \
+                    make one backup of the right cluster with --take-over, or WITH (take_over).";
+        Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_detail(detail).with_hint(hint))
+    }
+
+    /// A remark for the result of a backup whose restore would have to choose between its cluster and an original.
+    pub fn dispute(&self, new: &Manifest, claims: &Claims) -> Option<String> {
+        let (_, origin) = self.successions().running_original(new.cluster, None, claims)?;
+        Some(format!(
+            "cluster {:016x} has also used the destination, so a restore needs --from-cluster until a backup has --take-over",
+            origin.cluster
+        ))
     }
 
     /// A remark for the result of a backup that changes the owner.

@@ -51,6 +51,7 @@ impl Driver<'_> {
         let manifest = match completed {
             Some((_, manifest)) => manifest.clone(),
             None => {
+                self.archive.claim(&backups, active.cluster).await?;
                 check_owner(&backups, &active, options)?;
                 self.delete_abandoned(&backups, &active).await?;
                 let plan = self.plan(backups, &active, options).await?;
@@ -65,6 +66,10 @@ impl Driver<'_> {
             }
         };
         let retention = self.delete_expired(options, &active).await?;
+        let dispute = match manifest.inherited {
+            Some(_) => backups.dispute(&manifest, &self.archive.claims().await?),
+            None => None,
+        };
         let is_earlier =
             |it: &Manifest| it.cluster == manifest.cluster && it.at < manifest.at && it.job != manifest.job;
         let earlier_jobs: Vec<u64> =
@@ -74,7 +79,7 @@ impl Driver<'_> {
             hold_ms: options.hold(),
             previous_job: earlier_jobs.last().copied(),
             earlier_jobs,
-            result: describe(&manifest, [backups.change_of_owner(&manifest), retention]),
+            result: describe(&manifest, [backups.change_of_owner(&manifest), dispute, retention]),
         };
         self.call(Call::FinishBackup(finish)).await
     }
@@ -233,7 +238,7 @@ fn interleave_nodes(tasks: Vec<Task>) -> Vec<Task> {
     tasks.into_iter().map(|(_, task)| task).collect()
 }
 
-fn describe(manifest: &Manifest, remarks: [Option<String>; 2]) -> String {
+fn describe(manifest: &Manifest, remarks: [Option<String>; 3]) -> String {
     let (kind, at, bytes) = (manifest.kind(), Timestamp(manifest.at), manifest.bytes());
     let made = format!("{kind} backup {} as of {}, {bytes} bytes", backup_name(at), format_timestamp(at));
     remarks.into_iter().flatten().fold(made, |made, remark| format!("{made}; {remark}"))

@@ -6,7 +6,7 @@ use keyspace::Timestamp;
 use sqlstate::SqlResult;
 
 use super::{Driver, REPORT_INTERVAL};
-use crate::archive::{DataFile, Layer, Manifest, RestorePoint};
+use crate::archive::{Backups, DataFile, Layer, Manifest, RestorePoint};
 use crate::block::Block;
 use crate::protocol::{ActiveJobs, Call, Load, Position, Relocation, RestorePlan, Selection};
 use crate::selection::scope::Scope;
@@ -34,7 +34,7 @@ impl Driver<'_> {
         let backups = self.archive.backups().await?;
         let chain = self.archive.whole_chain(&backups, &point.backup).await?;
         let (_, last) = chain.last().expect("a chain ends with the backup itself");
-        let selection = self.select(point, scope, last).await?;
+        let selection = self.select(point, scope, last, &backups).await?;
         let plan: RestorePlan = self.call(Call::PlanRestore(selection.clone())).await?;
         let stages = stages(&chain, &plan);
         let total = stages.iter().flat_map(|stage| &stage.files).map(|file| file.bytes).sum();
@@ -49,7 +49,13 @@ impl Driver<'_> {
         self.call(Call::Publish(selection)).await
     }
 
-    async fn select(&self, point: &RestorePoint, scope: &Scope, manifest: &Manifest) -> SqlResult<Selection> {
+    async fn select(
+        &self,
+        point: &RestorePoint,
+        scope: &Scope,
+        manifest: &Manifest,
+        backups: &Backups,
+    ) -> SqlResult<Selection> {
         let files = manifest.files_of(Layer::CatalogBase).chain(manifest.files_of(Layer::CatalogHistory));
         let mut catalog = Vec::new();
         for file in files.collect::<Vec<_>>() {
@@ -63,7 +69,7 @@ impl Driver<'_> {
             scope: scope.clone(),
             cluster_version: manifest.cluster_version,
             cluster: manifest.cluster,
-            original: manifest.original(),
+            original: backups.original_of(manifest),
         })
     }
 

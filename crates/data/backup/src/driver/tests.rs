@@ -221,6 +221,27 @@ async fn an_original_that_gets_its_archive_back_covers_the_time_of_its_copy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_refused_original_is_a_rival_of_all_its_descendants_until_one_takes_over() {
+    for copies in [1, 2] {
+        let (site, elsewhere) = (Site::new().await, SourceCluster::Owner { restoring_cluster: 9 });
+        site.back_up(1, BackupOptions::default()).await;
+        for cluster in 1..=copies {
+            site.active.lock().origin = Some(Origin { cluster, restored_at: Timestamp::new(site.tick(), 0).0 });
+            site.back_up(cluster + 1, BackupOptions::default()).await;
+        }
+        site.clock_ms.fetch_add(9 * 24 * 3_600_000, Ordering::Relaxed);
+        site.run(8, BackupOptions::default(), None).await.unwrap_err();
+        site.archive.restore_point(None, elsewhere).await.unwrap();
+        site.run(1, BackupOptions::default(), None).await.unwrap_err();
+        site.back_up(copies + 1, BackupOptions::default()).await;
+        assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap_err().state(), "55000");
+        site.back_up(copies + 1, BackupOptions { take_over: true, ..BackupOptions::default() }).await;
+        site.run(1, BackupOptions::default(), None).await.unwrap_err();
+        site.archive.restore_point(None, elsewhere).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restore_must_choose_between_a_cluster_and_its_copy_until_one_takes_over() {
     for winner in [1, 2] {
         let (site, elsewhere) = (Site::new().await, SourceCluster::Owner { restoring_cluster: 9 });

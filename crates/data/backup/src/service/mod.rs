@@ -88,10 +88,11 @@ impl Service {
         }
     }
 
-    /// Fails if the archive belongs to another cluster.
+    /// Fails if the archive belongs to another cluster. A former owner leaves its claim first.
     pub fn check_owner<'a>(&'a self, archive: &'a Archive) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let backups = archive.backups().await?;
+            archive.claim(&backups, self.cluster).await?;
             backups.check_owner(&self.active_jobs().await?)
         })
     }

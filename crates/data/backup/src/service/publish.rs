@@ -214,8 +214,10 @@ fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<St
     }
     if let Some(original) = selection.original {
         let copy = selection.cluster;
-        result +=
-            &format!("; the backup is of cluster {copy:016x}, which is a restored copy of cluster {original:016x}");
+        result += &format!(
+            "; the backup is of cluster {copy:016x}, which is a restored copy of cluster {original:016x}, whose own \
+             backups need --from-cluster"
+        );
     }
     remark.into_iter().fold(result, |result, remark| format!("{result}; {remark}"))
 }

@@ -53,6 +53,11 @@ impl Server {
         self.spawn_until("vector indexes", stopping.clone(), async move { vectors.maintain().await });
         self.spawn_until("stale protections", stopping.clone(), self.clone().keep_releasing_stale_protections());
         self.spawn_until("index upgrades", stopping.clone(), async move { upgrades.maintain().await });
+        self.spawn_until(
+            "backup schedules",
+            stopping.clone(),
+            backup::watch_scheduled_archives(service.backup.clone()),
+        );
         self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });
     }
 
