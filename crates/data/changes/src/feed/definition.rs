@@ -41,7 +41,7 @@ pub struct FeedTable {
     pub columns: Vec<FeedColumn>,
     #[prost(bytes = "vec", optional, tag = "4")]
     pub filter: Option<Vec<u8>>,
-    /// The composite types in the expressions, by the OIDs of their relations. It is empty in a feed of an earlier release.
+    /// The composite types in the expressions, by the OIDs of their relations. Earlier releases leave it empty.
     #[prost(btree_map = "uint32, message", tag = "5")]
     pub row_types: BTreeMap<u32, Attributes>,
 }
@@ -51,6 +51,9 @@ pub struct FeedTable {
 pub struct Attributes {
     #[prost(uint32, repeated, tag = "1")]
     pub ids: Vec<u32>,
+    /// The type was altered before its attributes were recorded, so it may have had more than these.
+    #[prost(bool, tag = "2")]
+    pub is_partial: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -90,6 +90,17 @@ impl Feed {
         }
     }
 
+    /// Adds the row types that an earlier release has not recorded. The history before `position` may be gone.
+    async fn with_row_types(&self, service: &Service, job: &Job, position: Timestamp) -> SqlResult<Feed> {
+        // A feed that starts in the past is still bound when it is created.
+        let bound_at = Timestamp(self.start).max(Timestamp::new(job.created_ms, 0));
+        let (catalog, mut feed) = (service.catalog_at(bound_at.max(position)).await?, self.clone());
+        for table in feed.tables.iter_mut().filter(|table| table.row_types.is_empty()) {
+            table.record_row_types(&catalog, bound_at);
+        }
+        Ok(feed)
+    }
+
     /// Protects the history of the feed's tables from `at` on.
     async fn protect(&self, service: &Service, job: u64, at: Timestamp) -> SqlResult<()> {
         let catalog = service.catalog_at(at).await?;
@@ -107,13 +118,17 @@ impl JobKind for FeedJobs {
     fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let (service, lease) = (&self.0, job.lease());
-            let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
+            let feed = Arc::new(Feed::decode(details.clone()).map_err(corrupt)?);
             // A node of an older release may have written the record without the role.
             let role = Some(feed.owner);
             let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
             let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
             let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
             feed.protect(service, job.id, position).await?;
+            let complete = feed.with_row_types(service, job, position).await?;
+            if complete != *feed {
+                return complete.replace(service, job.id, &details).await;
+            }
             let now = service.now().await?;
             let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
             let interval =

@@ -94,7 +94,8 @@ impl Projection {
                 if !followed.follow_row_types(expr, catalog) {
                     let message =
                         format!("a composite type that the change feed of \"{}\" uses has changed", named.name);
-                    return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+                    let error = SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+                    return Err(error.with_hint("Create the change feed again."));
                 }
                 table.expand_virtual_columns(expr, 0)?;
                 expr.restore_part_types(&catalog.definitions(&SearchPath::empty(table.database)));
