@@ -11,7 +11,7 @@ use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
-use jobs::{Lease, ProtectedTimestamps, Protection};
+use jobs::{Jobs, Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
 use prost::Message;
 use sql::services::job::JobsConfig;
@@ -101,6 +101,10 @@ impl Cluster {
             self.env.sleep(Duration::from_secs(1)).await;
             self.oracle.advance_to(Timestamp::new(self.oracle.last().unix_ms() + 1000, 0));
         }
+    }
+
+    pub fn jobs(&self) -> Jobs {
+        Jobs::new(self.env.clone(), self.txn.clone())
     }
 
     async fn now(&self) -> Timestamp {
@@ -374,6 +378,22 @@ fn a_restored_table_follows_the_changes_of_its_types() {
     });
 }
 
+/// The trial run of a restore gives the partitions the lowest OIDs, among them that of the type.
+#[test]
+fn a_restored_partition_is_not_mistaken_for_a_type_of_the_cluster() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        let table = "CREATE TYPE pair AS (a int, b int);
+            CREATE TABLE t (p pair) PARTITION BY LIST (((p).a)); CREATE INDEX ON t ((p IS NOT NULL))";
+        cluster.run(table).await;
+        for number in 0..10 {
+            cluster.run(&format!("CREATE TABLE t{number} PARTITION OF t FOR VALUES IN ({number})")).await;
+        }
+        cluster.run("BACKUP TO 'file:a'").await;
+        cluster.run("RESTORE TABLE t AS u FROM 'file:a'").await;
+    });
+}
+
 /// Each table is restored after each change. It must be refused, or be reported as unchecked, or be consistent.
 #[test]
 fn no_change_of_the_catalog_silently_damages_a_restored_table() {
@@ -426,6 +446,54 @@ fn no_change_of_the_catalog_silently_damages_a_restored_table() {
                     panic!("{table} after {change}: {error:?}");
                 }
             }
+        }
+    });
+}
+
+#[test]
+fn a_table_is_restored_only_if_its_calls_suit_the_parameters_of_their_functions() {
+    let function =
+        |parameters: &str| format!("CREATE FUNCTION f({parameters}) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'");
+    let tables = [
+        "t0 (n int DEFAULT f(b => 1, a => 2, c => 3))",
+        "t1 (n int CHECK (f(b => n) > 0))",
+        "t2 (n int); CREATE POLICY p ON t2 USING (f(b => n, a => 2, c => 3) > 0)",
+        "t3 (n int); CREATE POLICY p ON t3 USING (f(n) > 0)",
+        "t4 (n int); CREATE INDEX ON t4 (f(n, n, n))",
+    ];
+    let cases = [
+        ("a int = 0, b int = 0, c anyelement = 0", "01234"),
+        ("b int = 0, a int = 0, c anyelement = 0", "23"),
+        ("a int = 0, x int = 0, c anyelement = 0", "013"),
+        ("a int = 0, int = 0, c anyelement = 0", "03"),
+        ("a int, b int = 0, c anyelement = 0", "0234"),
+        ("a int, b int, c anyelement", "024"),
+        ("a int = 0, b int = 0, c anyelement = true", "02"),
+    ];
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        cluster.run(&format!("{}; CREATE TABLE {}", function(cases[0].0), tables.join("; CREATE TABLE "))).await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        for (parameters, expected) in cases {
+            cluster.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; {}", function(parameters))).await;
+            let mut restored = String::new();
+            for number in 0..tables.len() {
+                match support::run(&mut cluster.session, &format!("RESTORE TABLE t{number} FROM 'file:a'")).await {
+                    Ok(_) => restored += &number.to_string(),
+                    Err(error) => assert_eq!(error.state(), "42804"),
+                }
+            }
+            assert_eq!(restored, expected, "{parameters}");
+        }
+        let pair = |names: &str| format!("CREATE FUNCTION pair({names}) LANGUAGE sql AS 'SELECT 1, 2'");
+        cluster.run(&format!("{}; CREATE TABLE u (n int DEFAULT (pair()).a)", pair("OUT a int, OUT b int"))).await;
+        cluster
+            .run("CREATE TABLE v (n int); CREATE POLICY p ON v USING (EXISTS (SELECT FROM pair() WHERE a = n))")
+            .await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        for (table, names) in [("u", "OUT b int, OUT a int"), ("v", "OUT a int, OUT n int")] {
+            cluster.run(&format!("DROP TABLE {table}; DROP FUNCTION pair CASCADE; {}", pair(names))).await;
+            assert!(cluster.fails(&format!("RESTORE TABLE {table} FROM 'file:a'")).await.starts_with("42804"));
         }
     });
 }
@@ -733,6 +801,24 @@ fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
         let listed = first.run("LIST BACKUPS IN 'file:a'").await;
         let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();
         assert_eq!(clusters, ["0000000000000001", "0000000000000002", "0000000000000001"]);
+    });
+}
+
+#[test]
+fn the_schedule_of_an_original_disputes_the_backup_of_its_copy_before_its_next_run() {
+    support::block_on(async {
+        let files = ExternalDir::in_memory();
+        let (mut original, mut copy) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
+        let mut third = Cluster::start(3, &files).await;
+        original.run("BACKUP TO 'file:a' WITH (every = '1 day')").await;
+        copy.sleep(10).await;
+        copy.run("RESTORE FROM 'file:a'").await;
+        copy.run("BACKUP TO 'file:a'").await;
+        copy.sleep(300).await;
+        assert!(third.fails("RESTORE FROM 'file:a'").await.ends_with("are of clusters that have diverged"));
+        assert!(copy.run("BACKUP TO 'file:a'").await.contains("0000000000000001 has also used the destination"));
+        copy.run("BACKUP TO 'file:a' WITH (take_over)").await;
+        third.run("RESTORE FROM 'file:a'").await;
     });
 }
 
