@@ -11,7 +11,7 @@ use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
-use jobs::{Jobs, Lease, ProtectedTimestamps, Protection};
+use jobs::{Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
 use prost::Message;
 use sql::services::job::JobsConfig;
@@ -101,10 +101,6 @@ impl Cluster {
             self.env.sleep(Duration::from_secs(1)).await;
             self.oracle.advance_to(Timestamp::new(self.oracle.last().unix_ms() + 1000, 0));
         }
-    }
-
-    pub fn jobs(&self) -> Jobs {
-        Jobs::new(self.env.clone(), self.txn.clone())
     }
 
     async fn now(&self) -> Timestamp {
