@@ -247,8 +247,7 @@ impl Binder<'_> {
             let message = format!("argument name \"{twice}\" used more than once");
             return Err(self.error_at(twice.at, sqlstate::SYNTAX_ERROR, message));
         }
-        // Only a user-defined function can be declared for a domain.
-        let sees_domains = overloads.iter().any(|function| matches!(function, Function::User(_)));
+        let sees_domains = has_user_function(overloads);
         let type_of = |arg: &Expr| if sees_domains { self.declared_type(arg).oid } else { arg.ty().oid };
         let types: Vec<Oid> = args.iter().map(type_of).collect();
         let names: Vec<&str> = call.arg_names.iter().map(ast::Name::as_str).collect();
@@ -421,7 +420,9 @@ impl Binder<'_> {
         args: &[Expr],
         at: ast::At,
     ) -> SqlResult<FunctionMatch> {
-        let types: Vec<Oid> = args.iter().map(|arg| arg.ty().oid).collect();
+        let sees_domains = has_user_function(overloads);
+        let type_of = |arg: &Expr| if sees_domains { self.declared_type_if_current(arg).oid } else { arg.ty().oid };
+        let types: Vec<Oid> = args.iter().map(type_of).collect();
         self.choose_overload(name.into(), overloads, CallShape { types: &types, ..CallShape::default() }, at)
     }
 
@@ -446,4 +447,9 @@ impl Binder<'_> {
         let placeholder = Placeholder::Set(level.pending.add_set(call.into_set_call(), level.clause, at));
         Ok(placeholder.expr(ty))
     }
+}
+
+/// Only a user-defined function can be declared for a domain.
+fn has_user_function(overloads: &[Function]) -> bool {
+    overloads.iter().any(|function| matches!(function, Function::User(_)))
 }

@@ -33,7 +33,7 @@ enum CteState {
     Binding(Part),
     /// Its recursive term is being bound, where its name means the rows of the previous iteration. SEARCH and CYCLE have
     /// added the last `added` fields.
-    RecursiveTerm { fields: Vec<Field>, added: usize, references: Vec<ast::At> },
+    RecursiveTerm { base: Box<Plan>, fields: Vec<Field>, added: usize, references: Vec<ast::At> },
     /// It waits for another CTE of its clause, to which it refers.
     Waiting,
     /// `order` is the number of CTEs of the statement that were bound before it.
@@ -226,10 +226,11 @@ impl Binder<'_> {
         Err(self.error_at(name.at, code, message))
     }
 
-    /// The ids and plans of the CTEs in scope that have been bound.
+    /// The ids and plans of the CTEs in scope that have been bound. Within its recursive term, a CTE has the plan of the other term.
     pub(super) fn bound_ctes(&self) -> impl Iterator<Item = (usize, &Plan)> {
         self.scopes.ctes.iter().filter_map(|cte| match &cte.state {
             CteState::Bound { plan, .. } => Some((cte.id, &**plan)),
+            CteState::RecursiveTerm { base, .. } if !self.is_of_earlier_release() => Some((cte.id, &**base)),
             _ => None,
         })
     }
@@ -331,7 +332,8 @@ impl Binder<'_> {
             fields.extend(traversal.fields.iter().cloned());
         }
         let added = fields.len() - base.result_fields().len();
-        self.set_state(position, CteState::RecursiveTerm { fields, added, references: Vec::new() });
+        let term = CteState::RecursiveTerm { base: Box::new(base.clone()), fields, added, references: Vec::new() };
+        self.set_state(position, term);
         let step = self.open_query(&right)?;
         let (fields, references) = match self.set_state(position, CteState::Binding(Part::Subquery)) {
             CteState::RecursiveTerm { fields, references, .. } if !references.is_empty() => (fields, references),

@@ -12,6 +12,7 @@ use syntax::ast;
 use types::casts::CastContext;
 use types::{Datum, Definitions, Oid, SqlType, Volatility};
 
+use super::domain::has_domain;
 use super::from::system_field;
 use super::inline::Arguments;
 use super::polymorphic::remove_searched_domain;
@@ -227,6 +228,7 @@ impl Binder<'_> {
             Definition::DomainCheck(ty) => {
                 let value =
                     Column::of_field(self.ids.allocate(), &new_field("value", self.definitions().erase_domain(ty)));
+                let value = Column { domain: Some(ty).filter(|ty| has_domain(*ty)), ..value };
                 Scope::of(Relation { anonymous: true, ..Relation::derived("", vec![value]) })
             }
             Definition::TriggerWhen(table) => {

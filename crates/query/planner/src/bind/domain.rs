@@ -68,6 +68,11 @@ impl Binder<'_> {
         self.declaration(expr).filter(|it| has_domain(*it)).unwrap_or_else(|| expr.ty())
     }
 
+    /// Like [`Binder::declared_type`], where earlier releases ignored domains. The queries that they stored keep their meaning.
+    pub(super) fn declared_type_if_current(&self, expr: &Expr) -> SqlType {
+        if self.is_of_earlier_release() { expr.ty() } else { self.declared_type(expr) }
+    }
+
     pub(super) fn declaration(&self, expr: &Expr) -> Option<SqlType> {
         of_expr(self.catalog(), expr, &mut |input| self.input_declaration(input))
     }
@@ -400,7 +405,7 @@ impl<'a> Tracer<'a> {
                 shared([left, right].into_iter().map(|it| self.result(it, column)))
             }
             Node::Append(append) => shared(append.inputs.iter().map(|input| self.result(input, column))),
-            Node::CteScan { id } => {
+            Node::CteScan { id } | Node::WorkingTable { id } => {
                 let (_, cte) = *self.ctes.iter().find(|(known, _)| known == id)?;
                 self.result(cte, column)
             }

@@ -137,7 +137,8 @@ impl Binder<'_> {
         let mut relations = self.environment.relations.iter().enumerate();
         let (id, relation) = relations.find(|(_, relation)| relation.name == name.text)?;
         let columns = relation.table.visible_columns();
-        let fields = columns.map(|column| Field { name: column.name.clone(), ty: column.ty, origin: None });
+        let origin = |attnum: i16| Some((relation.table.oid, attnum));
+        let fields = columns.map(|it| Field { name: it.name.clone(), ty: it.ty, origin: origin(it.attnum) });
         Some(self.ids.define(Node::WorkingTable { id }, fields.collect()))
     }
 

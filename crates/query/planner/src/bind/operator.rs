@@ -11,10 +11,13 @@ use super::domain::has_domain;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 
+/// The types of the left operand, if there is one, and of the right one.
+type OperandTypes = (Option<SqlType>, SqlType);
+
 impl Binder<'_> {
     pub(super) fn prefix(&mut self, name: QualifiedName<'_>, arg: Expr, at: ast::At) -> SqlResult<Expr> {
-        let found = self.use_operator(name, None, arg.ty(), at)?;
-        let arg = self.implicit(arg, found.right.into(), at)?;
+        let found = self.declared_operator(name, (None, arg.ty()), (None, self.declared_type_if_current(&arg)), at)?;
+        let arg = self.argument(arg, found.right.into(), at)?;
         self.apply_operator(found, vec![arg], at)
     }
 
@@ -46,8 +49,8 @@ impl Binder<'_> {
                 *ty = self.erase_domain(known);
             }
         }
-        let (erased, declared) = ([left.ty(), right.ty()], [self.declared_type(&left), self.declared_type(&right)]);
-        let found = self.binary_operator(name, erased, declared, at)?;
+        let declared = (Some(self.declared_type(&left)), self.declared_type(&right));
+        let found = self.declared_operator(name, (Some(left.ty()), right.ty()), declared, at)?;
         self.align_records(&mut left, &mut right, found.operator.function, at)?;
         let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
         self.share_domain(found.operator.function, &mut [&mut left, &mut right], &[left_type.oid, found.right], at)?;
@@ -60,22 +63,22 @@ impl Binder<'_> {
     }
 
     /// Chooses the operator for operands that have the types `erased` in the plan, and were `declared` with domains or without.
-    pub(super) fn binary_operator(
+    fn declared_operator(
         &mut self,
         name: QualifiedName<'_>,
-        erased: [SqlType; 2],
-        declared: [SqlType; 2],
+        erased: OperandTypes,
+        declared: OperandTypes,
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
         // Only a user-defined operator can be declared for a domain.
         let is_user_defined = |found: OperatorMatch| operators::by_oid(found.operator.oid).is_none();
-        let sees_domains = declared != erased
-            && self.find_operator(name, Some(declared[0]), declared[1], at).is_ok_and(is_user_defined);
-        let [left, right] = if sees_domains { declared } else { erased };
-        self.use_operator(name, Some(left), right, at)
+        let sees_domains =
+            declared != erased && self.find_operator(name, declared.0, declared.1, at).is_ok_and(is_user_defined);
+        let (left, right) = if sees_domains { declared } else { erased };
+        self.use_operator(name, left, right, at)
     }
 
-    /// Like [`Binder::binary_operator`] for the operand of ANY or ALL, and the `element` of its array or subquery.
+    /// Chooses the operator for the operand of ANY or ALL, and the `element` of its array or subquery.
     pub(super) fn quantified_operator(
         &mut self,
         name: QualifiedName<'_>,
@@ -83,13 +86,9 @@ impl Binder<'_> {
         (element, declaration): (SqlType, Option<SqlType>),
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
-        let erased = [left.ty(), element];
-        // Earlier releases ignored domains here.
-        let declared = match self.is_of_earlier_release() {
-            true => erased,
-            false => [self.declared_type(left), declaration.filter(|it| has_domain(*it)).unwrap_or(element)],
-        };
-        self.binary_operator(name, erased, declared, at)
+        let declaration = declaration.filter(|it| has_domain(*it) && !self.is_of_earlier_release());
+        let declared = (Some(self.declared_type_if_current(left)), declaration.unwrap_or(element));
+        self.declared_operator(name, (Some(left.ty()), element), declared, at)
     }
 
     pub(super) fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
