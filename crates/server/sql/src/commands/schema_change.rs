@@ -359,7 +359,7 @@ impl DdlHost for Host<'_> {
         let scope = self.work.analysis.map_or_else(Scope::default, |analysis| {
             Scope::profiled(&analysis.lock().insert((plan.clone(), Profile::default())).1)
         });
-        let scope = scope.using_settings(SettingUse::of(&plan), Demand::default());
+        let scope = self.cx.add_transition_tables(scope).using_settings(SettingUse::of(&plan), Demand::default());
         Box::pin(async move {
             let mut root = executor::open(&plan, &scope)?;
             let mut rows = 0;

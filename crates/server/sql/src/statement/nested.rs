@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use executor::Context;
 use executor::write::TransitionTable;
+use executor::{Context, Scope};
 use functions::Volatility;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
@@ -48,6 +48,12 @@ impl StatementContext {
     pub fn with_transition_tables(mut self, tables: &[TransitionTable]) -> StatementContext {
         self.transition_tables = (!tables.is_empty()).then(|| tables.iter().map(|table| table.rows.clone()).collect());
         self
+    }
+
+    /// Lets the plans that run in `scope` read the transition tables.
+    pub fn add_transition_tables(&self, scope: Scope) -> Scope {
+        let tables = self.transition_tables.as_deref().unwrap_or_default().iter().enumerate();
+        tables.fold(scope, |scope, (id, rows)| scope.with_rows(id, rows.clone()))
     }
 
     /// Starts any statement. One that writes has run to its end when this returns.

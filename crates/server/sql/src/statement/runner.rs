@@ -147,8 +147,7 @@ pub async fn open(
         Consumer::Profiling(profile) => Scope::profiled(profile),
         _ => Scope::default(),
     };
-    let tables = cx.transition_tables.as_deref().unwrap_or_default().iter().enumerate();
-    let scope = tables.fold(scope, |scope, (id, rows)| scope.with_rows(id, rows.clone()));
+    let scope = cx.add_transition_tables(scope);
     let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
     let plan = PlanRef::within(planned.clone(), |planned| &planned.plan);
     let scope = scope.with_on_newer(on_newer).running_statements(planned.calls_volatile_routine);
