@@ -318,6 +318,7 @@ impl Binder<'_> {
             // An array of a domain has no modifier, although the domain's base type may.
             let is_of_domain = field.ty.typmod >= 0
                 && self.output_domain(&base, id).and_then(SqlType::element).is_some_and(SqlType::is_domain);
+            *self.findings.has_changed_modifier.get_mut() |= is_of_domain;
             let drops_modifier = is_of_domain || self.findings.has_differing_terms && !holds_records(field.ty);
             *field =
                 new_field(&field.name, settled_type(if drops_modifier { field.ty.with_typmod(-1) } else { field.ty }));
@@ -332,9 +333,11 @@ impl Binder<'_> {
             fields.extend(traversal.fields.iter().cloned());
         }
         let added = fields.len() - base.result_fields().len();
+        let base = if self.findings.has_differing_domains { self.without_domains(base) } else { base };
         let term = CteState::RecursiveTerm { base: Box::new(base.clone()), fields, added, references: Vec::new() };
         self.set_state(position, term);
         let step = self.open_query(&right)?;
+        let leaves_domain = self.leaves_domain(&base, &step);
         let (fields, references) = match self.set_state(position, CteState::Binding(Part::Subquery)) {
             CteState::RecursiveTerm { fields, references, .. } if !references.is_empty() => (fields, references),
             _ => {
@@ -342,6 +345,11 @@ impl Binder<'_> {
                 return self.sorted_and_limited(plan, union.query);
             }
         };
+        // PostgreSQL refuses this too, but earlier releases accept it. Its unchecked values must not pass for those of the domain.
+        if leaves_domain {
+            self.findings.has_differing_domains = true;
+            return self.recursion_from(base, position, cte, union);
+        }
         // PostgreSQL refuses terms that differ in a modifier. If an earlier release may have accepted them, the recursive term is
         // bound again for columns without modifiers.
         let differs = |(field, given): (&Field, &Field)| loses_modifier(field.ty, given.ty);

@@ -14,10 +14,12 @@ use functions::resolve::{Resolver, is_polymorphic};
 use functions::{Aggregate, Expr};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::At;
+use types::casts::CastContext;
 use types::procs::FunctionEntry;
-use types::{Definitions, FunctionId, Oid, SqlType};
+use types::{CastMethod, Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
+use super::coerce::cast;
 use super::placeholder::Placeholder;
 use super::scope::{Level, Scope};
 use crate::plan::{ApplyKind, Callee, Node, Plan, SetCall, SetExpr, WindowCall, WindowFunction, deeper};
@@ -103,6 +105,25 @@ impl Binder<'_> {
         let slots = |slot| self.bound_slot_declaration(slot, bindings);
         let of_column = |column| Tracer::new(self.catalog(), self.bound_ctes().collect(), &slots).result(inner, column);
         (0..inner.result_fields().len()).map(of_column).collect()
+    }
+
+    /// Whether `step` lacks a declaration that a result column of `base` has.
+    pub(super) fn leaves_domain(&self, base: &Plan, step: &Plan) -> bool {
+        let declared = self.result_declarations(base, &[]);
+        let is_lost = |(wanted, given): (&Option<SqlType>, Option<SqlType>)| {
+            wanted.is_some() && shared([*wanted, given]).is_none()
+        };
+        declared.iter().any(Option::is_some) && declared.iter().zip(self.result_declarations(step, &[])).any(is_lost)
+    }
+
+    /// Converts the result columns of a query to their base types.
+    pub(super) fn without_domains(&self, query: Plan) -> Plan {
+        let erased = |(column, declaration): (Expr, Option<SqlType>)| match (declaration, column.ty()) {
+            (Some(_), ty) => cast(column, CastMethod::Relabel, ty, CastContext::Explicit),
+            (None, _) => column,
+        };
+        let columns = query.row_exprs().into_iter().zip(self.result_declarations(&query, &[])).map(erased).collect();
+        self.ids.project(query, columns)
     }
 
     /// The declaration of a slot within a subquery that has these bindings.

@@ -72,5 +72,7 @@ pub(super) struct Findings {
     pub has_changed_modifier: Cell<bool>,
     /// The terms of a recursive query have differed in a modifier. The columns of recursive queries then have none.
     pub has_differing_terms: bool,
+    /// The same for a domain.
+    pub has_differing_domains: bool,
     pub names_ctid: bool,
 }
