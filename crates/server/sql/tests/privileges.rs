@@ -173,6 +173,9 @@ fn an_imported_snapshot_of_the_past_needs_the_privileges_of_then() {
             .await;
         assert_eq!(outcome(&mut importer, "SELECT id FROM t").await, "1 2");
         assert_eq!(outcome(&mut importer, "SELECT id FROM u").await, "42501");
+        execute(&mut importer, "ROLLBACK AND CHAIN").await;
+        assert_eq!(outcome(&mut importer, "SELECT count(*) FROM u").await, "0");
+        assert_eq!(outcome(&mut importer, "SHOW transaction_read_only").await, "off");
     });
 }
 

@@ -29,6 +29,7 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     let found = cx.guard(cx.server().find_snapshot(SnapshotId::parse(id).ok_or_else(invalid)?)).await?;
     let shared = found.ok_or_else(invalid)?;
     check_import(&shared, modes, cx.state().database.oid)?;
+    cx.session().block(|block| block.declared_modes = shared.is_historic.then_some(modes));
     // The past needs the privileges of its time, whichever way a transaction gets there.
     history::read_at(cx, shared.is_historic.then_some(shared.timestamp.at))?;
     let open = snapshot::open_transaction(cx).await?;

@@ -89,7 +89,7 @@ fn begin(cx: &StatementContext, modes: &[TransactionMode]) -> SqlResult<()> {
 /// Returns the tag. COMMIT of a failed block rolls it back, and reports that.
 async fn end(cx: &StatementContext, commits: bool, chain: bool) -> SqlResult<&'static str> {
     let session = cx.session();
-    let explicit = session.block(|block| block.explicit.then_some((block.modes, block.failed))).flatten();
+    let explicit = session.block(|block| block.explicit.then_some((block.chained_modes(), block.failed))).flatten();
     if explicit.is_none() {
         if chain {
             return Err(transaction::outside_block(if commits { "COMMIT AND CHAIN" } else { "ROLLBACK AND CHAIN" }));

@@ -32,6 +32,8 @@ pub struct Block {
     pub explicit: bool,
     pub failed: bool,
     pub modes: Modes,
+    /// The modes without what an imported snapshot has added to them.
+    pub declared_modes: Option<Modes>,
     /// The transaction has fetched a timestamp.
     pub has_begun: bool,
     /// Its only statements are LOCK TABLE, which fixes neither its modes nor its snapshot.
@@ -147,6 +149,7 @@ impl Block {
             explicit,
             failed: false,
             modes,
+            declared_modes: None,
             has_begun: false,
             has_only_locked: false,
             is_unused: false,
@@ -236,11 +239,19 @@ impl Block {
             self.check_mode(*mode)?;
         }
         self.modes.apply(modes);
+        if let Some(declared) = &mut self.declared_modes {
+            declared.apply(modes);
+        }
         if let Some(open) = self.open.as_ref().filter(|_| self.has_only_locked) {
             open.txn.set_modes(self.modes.level(), self.never_writes());
             open.used.set_isolation(self.modes.level());
         }
         Ok(())
+    }
+
+    /// The modes of the transaction that AND CHAIN begins. It does not inherit an imported snapshot.
+    pub fn chained_modes(&self) -> Modes {
+        self.declared_modes.unwrap_or(self.modes)
     }
 
     /// True after any statement that has used the transaction, except LOCK TABLE.

@@ -144,7 +144,7 @@ impl StatementContext {
             return Err(invalid(&format!("cannot {verb} while a subtransaction is active")));
         }
         loops::hold(self).await?;
-        let modes = self.session.block(|block| block.modes).filter(|_| chain);
+        let modes = self.session.block(|block| block.chained_modes()).filter(|_| chain);
         self.state().note_effect(Effect::Irreversible);
         let ending = self.session_cache::<EndingTransaction>();
         ending.set(true);
