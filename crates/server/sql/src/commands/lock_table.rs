@@ -87,6 +87,13 @@ fn tables_named(
                 permitted.extend(family.map(|table| table.oid));
             }
             // The binder also lists tables that need no privilege, such as those of a CTE that nothing reads.
+            // They are locked only if the role could lock them by name.
+            let principal = cx.principal(catalog);
+            for (table, _) in bound.tables.own() {
+                if principal.has(&Securable::Relation(table.oid), privileges_for(mode)) {
+                    permitted.extend(catalog.partition_tree(table).into_iter().map(|table| table.oid));
+                }
+            }
             let tables = bound.tables.own().iter().flat_map(|(table, _)| catalog.partition_tree(table));
             Ok(tables.filter(|table| table.is_table() && permitted.contains(&table.oid)).cloned().collect())
         }
