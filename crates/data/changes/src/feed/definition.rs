@@ -118,18 +118,24 @@ impl Feed {
     /// Fails if the table is gone, or the creator of the feed may not send its rows.
     pub(super) fn permitted<'c>(&self, followed: &FeedTable, catalog: &'c Catalog) -> SqlResult<&'c Table> {
         let table = followed.readable(catalog, Oid(self.owner))?;
-        if !catalog.principal(table.database, Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
+        self.require_file_access(catalog).map(|()| table)
+    }
+
+    /// The membership does not depend on a database.
+    fn require_file_access(&self, catalog: &Catalog) -> SqlResult<()> {
+        if !catalog.principal(Oid(0), Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
             let message = "the creator of the change feed lacks the privileges of the pg_write_server_files role";
             return Err(SqlError::permission_denied(message));
         }
-        Ok(table)
+        Ok(())
     }
 
     /// Fails if the creator has lost a privilege, which a feed that is behind would notice only when it reaches that time.
-    /// The last changes of a table that has been dropped are still sent.
+    /// A table that has been dropped has no grants to check, so its last changes are still sent.
     pub(super) fn check_current_privileges(&self, now: &Catalog) -> SqlResult<()> {
         let mut remaining = self.tables.iter().filter(|followed| now.table(Oid(followed.oid)).is_some());
-        remaining.try_for_each(|followed| self.permitted(followed, now).map(drop))
+        remaining.try_for_each(|followed| followed.readable(now, Oid(self.owner)).map(drop))?;
+        self.require_file_access(now)
     }
 }
 
