@@ -25,6 +25,7 @@ pub struct Environment<'a> {
     pub(super) is_cursor: bool,
     pub(super) row_security: bool,
     pub(super) expands_target_views: bool,
+    pub(super) inlines_functions: bool,
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     /// The source is a view that an earlier release has stored without bindings.
@@ -62,6 +63,7 @@ impl<'a> Environment<'a> {
             is_cursor: false,
             row_security: true,
             expands_target_views: true,
+            inlines_functions: true,
             cancellation: &|| Ok(()),
             bindings: None,
             is_unbound_view: false,
@@ -133,6 +135,11 @@ impl<'a> Environment<'a> {
     /// routines before its triggers.
     pub fn without_expanding_target_views(self) -> Environment<'a> {
         Environment { expands_target_views: false, ..self }
+    }
+
+    /// Keeps the calls of SQL functions, so that the result has nothing of their bodies.
+    pub fn without_inlining(self) -> Environment<'a> {
+        Environment { inlines_functions: false, ..self }
     }
 
     /// Makes a query return the keys that WHERE CURRENT OF needs. [`super::Bound::cursor_keys`] lists them.

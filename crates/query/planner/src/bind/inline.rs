@@ -109,7 +109,7 @@ impl Variables for Arguments<'_> {
 impl<'a> Binder<'a> {
     pub(super) fn may_inline(&self, routine: &RoutineDescriptor) -> bool {
         let is_plain = routine.language == Language::Sql && !routine.security_definer && routine.settings.is_empty();
-        is_plain && !self.is_definition && self.expansion.inline_depth < DEPTH_MAX
+        is_plain && self.environment.inlines_functions && !self.is_definition && self.expansion.inline_depth < DEPTH_MAX
     }
 
     pub(super) fn body_environment<'b>(&self, body: &Body<'b>, arguments: &'b Arguments<'b>) -> Environment<'b>

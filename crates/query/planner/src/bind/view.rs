@@ -144,6 +144,7 @@ impl<'a> Binder<'a> {
         let inner = Environment::new(self.catalog(), self.environment.path, "")
             .with_cancellation(self.environment.cancellation)
             .with_row_security(self.environment.row_security);
+        let inner = Environment { inlines_functions: self.environment.inlines_functions, ..inner };
         let outside = (
             std::mem::replace(&mut self.environment, inner),
             std::mem::replace(&mut self.expansion.stored, stored.is_bound.then(|| stored.clone())),

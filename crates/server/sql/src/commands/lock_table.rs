@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, Privileges, RelationKind, Securable, Table};
+use catalog::{Catalog, Privileges, RelationKind, Securable, Table, TableDescriptor};
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Statement, TableLockMode};
@@ -76,11 +76,15 @@ fn tables_named(
             path.role = None;
             let cancellation = || cx.state().cancel.check();
             let environment = bind::Environment::new(catalog, &path, "").with_cancellation(&cancellation);
-            let bound = bind::bind(&statement, environment)?;
+            // Nor do the tables that a function reads.
+            let bound = bind::bind(&statement, environment.without_inlining())?;
             // The tables of a view are locked on behalf of the role that reads them.
             let mut permitted = BTreeSet::new();
             for read in &bound.privileges {
                 let Securable::Relation(oid) = read.object else { continue };
+                if catalog.table(oid).is_some_and(|relation| is_never_locked(relation)) {
+                    continue;
+                }
                 let role = read.role.unwrap_or_else(|| cx.state().role().oid);
                 catalog.principal(path.database, role).require(&read.object, privileges_for(mode))?;
                 let family = catalog.table(oid).into_iter().flat_map(|table| catalog.with_descendants(table));
@@ -91,7 +95,7 @@ fn tables_named(
             let principal = cx.principal(catalog);
             for (table, _) in bound.tables.own() {
                 if principal.has(&Securable::Relation(table.oid), privileges_for(mode)) {
-                    permitted.extend(catalog.partition_tree(table).into_iter().map(|table| table.oid));
+                    permitted.extend(catalog.with_descendants(table).into_iter().map(|table| table.oid));
                 }
             }
             let tables = bound.tables.own().iter().flat_map(|(table, _)| catalog.partition_tree(table));
@@ -100,6 +104,10 @@ fn tables_named(
         RelationKind::Virtual => Ok(Vec::new()),
         _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table or view", relation.name))),
     }
+}
+
+fn is_never_locked(relation: &TableDescriptor) -> bool {
+    matches!(relation.kind, RelationKind::Sequence(_) | RelationKind::MaterializedView { .. })
 }
 
 /// Any one of these privileges permits the mode.
