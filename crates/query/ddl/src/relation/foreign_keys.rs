@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use catalog::cluster_version::V5;
 use catalog::{
-    Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence,
-    Privileges, Securable, Table, TableDescriptor,
+    Catalog, ColumnDescriptor, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId,
+    Persistence, Privileges, Securable, Table, TableDescriptor,
 };
+use executor::write::needs_user_cast;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Deferral, Name, ObjectName, References, ReferentialAction};
+use types::Oid;
 use types::casts::CastContext;
-use types::{Oid, SqlType};
 
 use crate::relation::{checks, generated};
 use crate::{Editor, names};
@@ -278,17 +279,15 @@ pub fn choose_name(editor: &Editor<'_>, table: &TableDescriptor, columns: &[Colu
     names::choose_constraint(&editor.catalog, table, Some(&names::join_columns(columns)), "fkey")
 }
 
-/// PostgreSQL's rule: the referenced column's index compares the two types, or the referencing type is implicitly cast.
-fn can_reference(editor: &Editor<'_>, own: SqlType, referenced: SqlType) -> bool {
-    const FAMILIES: [&[SqlType]; 5] = [
-        &[SqlType::INT2, SqlType::INT4, SqlType::INT8],
-        &[SqlType::FLOAT4, SqlType::FLOAT8],
-        &[SqlType::DATE, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ],
-        &[SqlType::INET, SqlType::CIDR],
-        &[SqlType::NAME, SqlType::VARCHAR],
-    ];
-    FAMILIES.iter().any(|family| family.contains(&own.base()) && family.contains(&referenced.base()))
-        || editor.can_convert(own.oid, referenced.oid, CastContext::Implicit)
+/// The referencing and referenced columns that only a user-defined cast can make comparable.
+pub fn pairs_needing_casts<'t>(
+    table: &'t TableDescriptor,
+    key: &ForeignKeyDescriptor,
+    target: &'t TableDescriptor,
+) -> Vec<(&'t ColumnDescriptor, &'t ColumnDescriptor)> {
+    let pairs = key.columns.iter().zip(&key.target_columns);
+    let pairs = pairs.filter_map(|(own, theirs)| table.column(*own).zip(target.column(*theirs)));
+    pairs.filter(|(own, theirs)| needs_user_cast(own.ty, theirs.ty)).collect()
 }
 
 /// Fails with 42804 unless each column can reference its counterpart.
@@ -298,10 +297,16 @@ pub fn check_comparable(
     key: &ForeignKeyDescriptor,
     target: &TableDescriptor,
 ) -> SqlResult<()> {
-    let pairs = key.columns.iter().zip(&key.target_columns);
-    let mut pairs = pairs.filter_map(|(own, theirs)| table.column(*own).zip(target.column(*theirs)));
-    let Some((own, theirs)) = pairs.find(|(own, theirs)| !can_reference(editor, own.ty, theirs.ty)) else {
+    let pairs = pairs_needing_casts(table, key, target);
+    if pairs.is_empty() {
         return Ok(());
+    }
+    let mut pairs = pairs.into_iter();
+    let Some((own, theirs)) =
+        pairs.find(|(own, theirs)| !editor.can_convert(own.ty.oid, theirs.ty.oid, CastContext::Implicit))
+    else {
+        // A cast runs as the owner of the referencing table, so the owner of the referenced one may not choose it.
+        return editor.require_owner(table.owner, || format!("table {}", table.name));
     };
     let [own_type, their_type] = [own, theirs].map(|column| editor.type_name(column.declared_type().oid));
     Err(SqlError::new(

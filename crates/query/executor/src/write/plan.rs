@@ -239,6 +239,14 @@ pub struct ForeignKey {
     pub(super) declared: Option<Arc<ForeignKey>>,
     /// The OID of the [`original_key`], which the copies in all partitions of the child table share.
     pub(super) original: Oid,
+    /// For each column, if its two types need one.
+    pub(super) user_casts: Vec<Option<UserCast>>,
+}
+
+/// Converts the only column of a row between a referencing type and a referenced one. An error is raised when a value needs it.
+pub(super) struct UserCast {
+    pub to_parent: SqlResult<Expr>,
+    pub to_child: SqlResult<Expr>,
 }
 
 /// The referencing columns.

@@ -176,7 +176,10 @@ pub(super) async fn check_foreign_keys(editor: &mut Editor<'_>, must_keep_rows: 
     for ((table, key), must_validate) in std::mem::take(&mut editor.unchecked_keys) {
         let child = editor.table(table);
         let Some(key) = child.foreign_keys.iter().find(|it| it.oid == key) else { continue };
-        foreign_keys::check_comparable(editor, &child, key, &editor.table(key.target))?;
+        let target = editor.table(key.target);
+        foreign_keys::check_comparable(editor, &child, key, &target)?;
+        // The same values may have another cast now.
+        let must_validate = must_validate || !foreign_keys::pairs_needing_casts(&child, key, &target).is_empty();
         if must_validate && key.validated && child.stores_rows() && !child.is_derived_key(key) {
             if must_keep_rows {
                 rewrite::keep_rows(editor, &child);

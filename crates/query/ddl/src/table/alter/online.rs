@@ -137,8 +137,10 @@ impl Alteration {
         }
         for column in &self.retyped {
             for (child, key) in foreign_keys::on_column(&editor.catalog, table.oid, *column) {
-                foreign_keys::check_comparable(editor, child, key, &editor.table(key.target))?;
-                if key.validated && !self.keeps_equality(table, *column) {
+                let target = editor.table(key.target);
+                foreign_keys::check_comparable(editor, child, key, &target)?;
+                let has_cast = !foreign_keys::pairs_needing_casts(child, key, &target).is_empty();
+                if key.validated && (has_cast || !self.keeps_equality(table, *column)) {
                     return Err(unproven(&key.name));
                 }
             }

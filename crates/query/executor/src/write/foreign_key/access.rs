@@ -113,7 +113,7 @@ impl<'k> ChildAccess<'k> {
     /// The condition that column number `at` of a reference equals that of one of the parents.
     fn is_among(&self, ctx: &Context, at: usize, parent_keys: &[&Row]) -> Option<Expr> {
         let (child, parent) = (self.key.child.types[at], self.key.parent.types[at]);
-        if merges_values(ctx, child, parent) || !parent.collation.is_deterministic() {
+        if merges_values(ctx, self.key, at) || !parent.collation.is_deterministic() {
             return None;
         }
         let ty = child.base();
@@ -137,10 +137,10 @@ fn searchable_prefix(ctx: &Context, key: &ForeignKey, index: &IndexFormat) -> Ve
     let finds_equal = |column: ColumnId| key.parent.is_bytewise || limits.fidelity(column) >= KeyFidelity::Equality;
     let position = |(part, column): &(KeyColumn, usize)| {
         let at = key.child.columns.iter().position(|own| own == column)?;
-        let (child, parent) = (key.child.types[at], key.parent.types[at]);
+        let parent = key.parent.types[at];
         // Under a nondeterministic collation, different strings reference the same parent.
         let collates_alike = parent.collation.is_deterministic() || parent.collation == part.ty.collation;
-        (collates_alike && !merges_values(ctx, child, parent) && finds_equal(key.descriptor.columns[at])).then_some(at)
+        (collates_alike && !merges_values(ctx, key, at) && finds_equal(key.descriptor.columns[at])).then_some(at)
     };
     let prefix: Vec<usize> = index.key.iter().map_while(position).collect();
     if !prefix.is_empty() && !limits.is_unreliable && has_all_children(key, index) { prefix } else { Vec::new() }
@@ -160,8 +160,10 @@ fn has_all_children(key: &ForeignKey, index: &IndexFormat) -> bool {
 }
 
 /// True if a parent value does not convert back to every child value that equals it, so that one index lookup could miss rows.
-fn merges_values(ctx: &Context, child: SqlType, parent: SqlType) -> bool {
+fn merges_values(ctx: &Context, key: &ForeignKey, at: usize) -> bool {
+    let (child, parent) = (key.child.types[at], key.parent.types[at]);
     match parent.base() {
+        _ if key.user_casts[at].is_some() => true,
         SqlType::BPCHAR | SqlType::NAME | SqlType::INTERVAL => child.oid != parent.oid,
         // A local time or a day that a change of the clocks skips equals a later one.
         SqlType::TIMESTAMPTZ => child.oid != parent.oid && !ctx.shared.host.settings().time_zone.is_utc(),

@@ -218,7 +218,7 @@ impl<'a> Cascade<'a> {
             return Ok(None);
         }
         let reference = match (&self.changes.new, self.changes.action()) {
-            (Some(new), ReferentialAction::Cascade) => self.changes.key.assign_to_child(ctx, &new[parent])?,
+            (Some(new), ReferentialAction::Cascade) => self.changes.key.assign_to_child(ctx, &new[parent]).await?,
             _ => Row::new(),
         };
         Ok(Some(assign(old, columns.iter().copied(), ctx.compute(&self.values, &reference).await?)))

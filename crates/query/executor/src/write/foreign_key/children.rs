@@ -13,7 +13,6 @@ use types::rows::{WHOLE_ROW, take_tuple};
 use types::{Datum, Row, SqlType};
 
 use super::access::ChildAccess;
-use super::parents::ParentRead;
 use crate::hash_key::{KeyMap, KeySet, has_null};
 use crate::row_format::{decode_row, malformed};
 use crate::spans::SpanScans;
@@ -121,8 +120,12 @@ impl<'k> Children<'k> {
             };
             let rows = latest::decode(ctx, &columns.format, &row_keys, values, &is_wanted).await?;
             // A row may have changed while its lock was awaited, so its reference is compared again.
-            let child = |row: Row| Some(Child { parent: self.parent_of(ctx, &row)?, row });
-            let children: Vec<Child> = rows.into_iter().flatten().filter_map(child).collect();
+            let mut children = Vec::with_capacity(rows.len());
+            for row in rows.into_iter().flatten() {
+                if let Some(parent) = self.parent_of(ctx, &row).await? {
+                    children.push(Child { row, parent });
+                }
+            }
             self.is_outdated |= children.len() < row_keys.len();
             if !children.is_empty() {
                 return Ok(Some(children));
@@ -140,13 +143,17 @@ impl<'k> Children<'k> {
         self.search(ctx).await
     }
 
-    fn parent_of(&mut self, ctx: &Context, row: &Row) -> Option<usize> {
-        self.referenced_by(ctx, &self.key.child.values(row))
+    async fn parent_of(&mut self, ctx: &Context, row: &Row) -> SqlResult<Option<usize>> {
+        let reference = self.key.child.values(row);
+        self.referenced_by(ctx, &reference).await
     }
 
-    fn referenced_by(&mut self, ctx: &Context, reference: &[Datum]) -> Option<usize> {
-        let parent_key = self.key.parent_key(ctx, Some(reference).filter(|values| !has_null(values))?)?;
-        self.parents.get(&self.key.parent.comparable(&parent_key)[..]).copied()
+    async fn referenced_by(&mut self, ctx: &Context, reference: &[Datum]) -> SqlResult<Option<usize>> {
+        if has_null(reference) {
+            return Ok(None);
+        }
+        let parent_key = self.key.parent_key(ctx, reference).await?;
+        Ok(parent_key.and_then(|key| self.parents.get(&self.key.parent.comparable(&key)[..]).copied()))
     }
 
     fn add_candidate(&mut self, ctx: &Context, row_key: &[u8]) -> SqlResult<()> {
@@ -202,8 +209,12 @@ impl<'k> Children<'k> {
             let values = read_rows(ctx, &row_keys, None, self.searched_at).await?;
             let rows = latest::decode(ctx, format, &row_keys, values, &|at| wanted.contains(&at)).await?;
             for (row_key, row) in row_keys.iter().zip(rows) {
-                // A row that vanished while its large values were read may have been a child.
-                if row.is_none_or(|row| self.parent_of(ctx, &row).is_some()) {
+                let is_candidate = match row {
+                    Some(row) => self.parent_of(ctx, &row).await?.is_some(),
+                    // A row that vanished while its large values were read may have been a child.
+                    None => true,
+                };
+                if is_candidate {
                     self.add_candidate(ctx, row_key)?;
                 }
             }
@@ -214,7 +225,7 @@ impl<'k> Children<'k> {
                 true => take_tuple(value, columns.layout.width).map_err(|_| malformed(key))?,
                 false => decode_row(&columns.layout, key, value)?,
             };
-            if self.referenced_by(ctx, &reference).is_some() {
+            if self.referenced_by(ctx, &reference).await?.is_some() {
                 self.add_candidate(ctx, &row_key(entry)?)?;
             }
         }
@@ -262,7 +273,7 @@ impl ForeignKey {
         }
         drop(children);
         // The children of a key that has a parent again are not locked.
-        let absent = self.without_parent(ctx, parent_keys, ParentRead::Locked, |key| Some(key.clone())).await?;
+        let absent = self.absent_parents(ctx, parent_keys).await?;
         match Children::first_parent(ctx, self, &absent).await? {
             Some(parent) => Err(self.still_referenced(ctx, &absent[parent])),
             None => Ok(()),

@@ -13,10 +13,19 @@ use types::casts::CastContext;
 use types::{BuiltIn, CastMethod, Datum, Oid, Row, SqlType};
 
 use super::parents::ParentRead;
+use super::user_cast::{convert, needs_user_cast};
+use crate::write::change::differ;
 use crate::write::deferred::Constraint;
 use crate::write::latest::QueuedForCheck;
-use crate::write::plan::{ChildColumns, ForeignKey, Parents, missing, position_of};
+use crate::write::plan::{ChildColumns, ForeignKey, Parents, UserCast, missing, position_of};
 use crate::{BATCH_ROWS, Context};
+
+/// The table whose types the values of a key have.
+#[derive(Clone, Copy)]
+enum Side {
+    Child,
+    Parent,
+}
 
 impl ChildColumns {
     fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<ChildColumns> {
@@ -40,9 +49,15 @@ impl ForeignKey {
     pub fn new(ctx: &Context, child: &Table, descriptor: &ForeignKeyDescriptor) -> SqlResult<ForeignKey> {
         let parent = ctx.shared.catalog.table(descriptor.target).ok_or_else(|| missing("table"))?;
         let declared = child.is_derived_key(descriptor).then(|| child.declared_key(descriptor));
+        let referencing = ChildColumns::new(ctx, child, &descriptor.columns)?;
+        let parent = Parents::new(&ctx.shared.catalog, parent, &descriptor.target_columns)?;
+        let user_cast = |(&from, &to): (&SqlType, &SqlType)| {
+            needs_user_cast(from, to).then(|| UserCast::new(&ctx.shared.catalog, child.database, from, to))
+        };
         Ok(ForeignKey {
-            child: ChildColumns::new(ctx, child, &descriptor.columns)?,
-            parent: Parents::new(&ctx.shared.catalog, parent, &descriptor.target_columns)?,
+            user_casts: referencing.types.iter().zip(&parent.types).map(user_cast).collect(),
+            child: referencing,
+            parent,
             declared: declared.map(|key| ForeignKey::new(ctx, child, key).map(Arc::new)).transpose()?,
             original: original_key(&ctx.shared.catalog, child, descriptor).1.oid,
             descriptor: descriptor.clone(),
@@ -67,7 +82,12 @@ impl ForeignKey {
         Ok((nulls == 0).then_some(values))
     }
 
-    /// The types under which equal references have the same parent. Strings are compared as the parent compares them.
+    pub(super) fn has_user_cast(&self) -> bool {
+        self.user_casts.iter().any(Option::is_some)
+    }
+
+    /// The types under which equal references have the same parent, unless the key has a user-defined cast. Strings are compared as
+    /// the parent compares them.
     pub(super) fn reference_types(&self) -> Vec<SqlType> {
         let compared = |(child, parent): (&SqlType, &SqlType)| {
             if child.base() == SqlType::CITEXT { *parent } else { child.with_collation(parent.collation) }
@@ -77,6 +97,9 @@ impl ForeignKey {
 
     /// True if two child rows make the same reference.
     pub(super) fn have_same_reference(&self, left: &Row, right: &Row) -> bool {
+        if self.has_user_cast() {
+            return !differ(left, right, &self.child.columns);
+        }
         let types = self.reference_types();
         // The parent's key format may tell equal rows and ranges apart.
         let key =
@@ -85,15 +108,29 @@ impl ForeignKey {
     }
 
     /// The parent key that equals a reference; `None` if the parent's types have no such value.
-    pub(super) fn parent_key(&self, ctx: &Context, reference: &[Datum]) -> Option<Row> {
-        let types = self.child.types.iter().zip(&self.parent.types);
-        reference.iter().zip(types).map(|(value, (from, to))| equal_value(ctx, value, *from, *to)).collect()
+    pub(super) async fn parent_key(&self, ctx: &Context, reference: &[Datum]) -> SqlResult<Option<Row>> {
+        let mut key = Row::with_capacity(reference.len());
+        for (at, value) in reference.iter().enumerate() {
+            let converted = match &self.user_casts[at] {
+                Some(user) => Some(Box::pin(convert(ctx, self.child.table(), &user.to_parent, value)).await?),
+                None => equal_value(ctx, value, self.child.types[at], self.parent.types[at]),
+            };
+            let Some(converted) = converted.filter(|it| !it.is_null()) else { return Ok(None) };
+            key.push(converted);
+        }
+        Ok(Some(key))
     }
 
     /// A parent key as the referencing columns store it. Fails like an assignment if they cannot hold it.
-    pub(super) fn assign_to_child(&self, ctx: &Context, parent_key: &[Datum]) -> SqlResult<Row> {
-        let types = self.parent.types.iter().zip(&self.child.types);
-        parent_key.iter().zip(types).map(|(value, (from, to))| cast(ctx, value, *from, *to)).collect::<SqlResult<Row>>()
+    pub(super) async fn assign_to_child(&self, ctx: &Context, parent_key: &[Datum]) -> SqlResult<Row> {
+        let mut reference = Row::with_capacity(parent_key.len());
+        for (at, value) in parent_key.iter().enumerate() {
+            reference.push(match &self.user_casts[at] {
+                Some(user) => Box::pin(convert(ctx, self.child.table(), &user.to_child, value)).await?,
+                None => cast(ctx, value, self.parent.types[at], self.child.types[at])?,
+            });
+        }
+        Ok(reference)
     }
 
     /// 23503 unless each of these child rows has its parent at the statement's snapshot.
@@ -106,8 +143,14 @@ impl ForeignKey {
 
     /// The child rows that have a parent at the statement's snapshot.
     pub async fn rows_with_parent(&self, ctx: &Context, rows: Vec<Row>) -> SqlResult<Vec<Row>> {
-        let parent_key = |row: &Row| self.parent_key(ctx, &self.reference_of(ctx, row).ok()??);
-        let exist = self.parents_exist(ctx, rows.iter().map(parent_key).collect(), ParentRead::Snapshot).await?;
+        let mut keys = Vec::with_capacity(rows.len());
+        for row in &rows {
+            keys.push(match self.reference_of(ctx, row) {
+                Ok(Some(reference)) => self.parent_key(ctx, &reference).await?,
+                _ => None,
+            });
+        }
+        let exist = self.parents_exist(ctx, keys, ParentRead::Snapshot).await?;
         Ok(rows.into_iter().zip(exist).filter_map(|(row, exists)| exists.then_some(row)).collect())
     }
 
@@ -145,28 +188,33 @@ impl ForeignKey {
 
     /// The references that have no parent row, in their order.
     pub(super) async fn dangling(&self, ctx: &Context, references: &[Row], read: ParentRead) -> SqlResult<Vec<Row>> {
-        self.without_parent(ctx, references, read, |reference| self.parent_key(ctx, reference)).await
+        self.without_parent(ctx, references, Side::Child, read).await
+    }
+
+    /// The parent keys that no row has, in their order. The others are locked.
+    pub(super) async fn absent_parents(&self, ctx: &Context, keys: &[Row]) -> SqlResult<Vec<Row>> {
+        self.without_parent(ctx, keys, Side::Parent, ParentRead::Locked).await
     }
 
     /// 23503 unless each of these parent keys, which child rows reference, exists.
     pub(super) async fn require_parents(&self, ctx: &Context, keys: &[Row]) -> SqlResult<()> {
-        match self.without_parent(ctx, keys, ParentRead::Locked, |key| Some(key.clone())).await?.first() {
+        match self.absent_parents(ctx, keys).await?.first() {
             Some(key) => Err(self.still_referenced(ctx, key)),
             None => Ok(()),
         }
     }
 
-    pub(super) async fn without_parent(
-        &self,
-        ctx: &Context,
-        all: &[Row],
-        read: ParentRead,
-        parent_key: impl Fn(&Row) -> Option<Row>,
-    ) -> SqlResult<Vec<Row>> {
+    async fn without_parent(&self, ctx: &Context, all: &[Row], side: Side, read: ParentRead) -> SqlResult<Vec<Row>> {
         let mut absent = Vec::new();
         for batch in all.chunks(BATCH_ROWS) {
             ctx.yield_if_due().await?;
-            let keys: Vec<Option<Row>> = batch.iter().map(&parent_key).collect();
+            let mut keys = Vec::with_capacity(batch.len());
+            for values in batch {
+                keys.push(match side {
+                    Side::Child => self.parent_key(ctx, values).await?,
+                    Side::Parent => Some(values.clone()),
+                });
+            }
             let exist = self.parents_exist(ctx, keys, read).await?;
             absent.extend(batch.iter().zip(exist).filter(|(_, exists)| !exists).map(|(values, _)| values.clone()));
         }

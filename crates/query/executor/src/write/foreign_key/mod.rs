@@ -9,6 +9,8 @@ mod parents;
 mod period;
 mod queue;
 pub(super) mod unplanned;
+mod user_cast;
 
 pub(crate) use key::cast;
 pub(super) use queue::ReferentialQueue;
+pub use user_cast::needs_user_cast;

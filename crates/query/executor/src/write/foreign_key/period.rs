@@ -133,7 +133,7 @@ impl ForeignKey {
             for Child { row, parent: group } in batch {
                 if let Some(key) = groups.overlapping(group, &row[period]) {
                     lost.push(key);
-                    wanted.push(self.parent_key(ctx, &self.child.values(&row)));
+                    wanted.push(self.parent_key(ctx, &self.child.values(&row)).await?);
                 }
             }
             let covered =

@@ -222,7 +222,8 @@ impl PendingReferences {
     }
 
     fn add(&mut self, reference: Row) -> SqlResult<()> {
-        if self.distinct.insert(&reference)? { self.rows.push(reference) } else { Ok(()) }
+        let is_new = self.key.has_user_cast() || self.distinct.insert(&reference)?;
+        if is_new { self.rows.push(reference) } else { Ok(()) }
     }
 
     /// Forgets the references whose parents exist. The statement may still insert the other parents.
@@ -239,7 +240,7 @@ impl PendingReferences {
         let dangling = key.dangling(ctx, self.rows.rows(), ParentRead::Locked).await?;
         let mut parent_keys = Vec::new();
         for reference in &dangling {
-            match key.parent_key(ctx, reference) {
+            match key.parent_key(ctx, reference).await? {
                 Some(parent_key) if may_be_outdated => parent_keys.push(parent_key),
                 _ => return Err(key.missing_parent(ctx, reference)),
             }
