@@ -11,6 +11,7 @@
 //! * Every loop checks for cancellation and yields to other tasks.
 //! * Reads see the statement's snapshot, never the statement's own writes.
 
+mod altered_rows;
 mod approximation;
 mod batch;
 mod cancel;

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SearchPath};
+use catalog::Catalog;
 use functions::in_place::Variable;
 use planner::bind::FormerRow;
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
-use types::{Collation, CompositeLayout, Datum, PartTypes, SqlType};
+use types::{Collation, Datum, SqlType};
 
 use super::convert::Evaluator;
 use super::program::{Layout, TypeInSql};
 use super::value::Value;
 use super::{Program, Runtime};
+use crate::altered_rows::adjust_rows;
 
 pub(super) struct Frame {
     values: Vec<Variable>,
@@ -198,23 +199,4 @@ impl Frame {
 fn has_all_domains(record: SqlType, catalog: &Catalog) -> bool {
     let exists = |scalar: SqlType| !scalar.is_domain() || catalog.domain_chain(scalar.oid).next().is_some();
     record.record_columns().unwrap_or_default().iter().all(|(_, ty)| exists(ty.element().unwrap_or(*ty)))
-}
-
-/// Converts the composite values in `value` as if they had been stored under `then`, and were read under `now`.
-fn adjust_rows(value: &mut Datum, ty: SqlType, then: &Catalog, now: &Catalog) {
-    if let Some(columns) = ty.record_columns() {
-        let Datum::Record(row) = value else { return };
-        for (field, (_, ty)) in Arc::make_mut(row).fields.iter_mut().zip(columns.iter()) {
-            adjust_rows(field, *ty, then, now);
-        }
-        return;
-    }
-    let path = SearchPath::default();
-    let layout = |catalog: &Catalog| CompositeLayout::of(ty, &catalog.definitions(&path));
-    if let Some((old, new)) = layout(then).zip(layout(now)).filter(|(old, new)| old != new)
-        && let Some(types) = PartTypes::of(ty, &now.definitions(&path))
-    {
-        *value = new.restore(&old.to_stored(value));
-        types.restore(value);
-    }
 }

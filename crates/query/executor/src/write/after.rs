@@ -367,7 +367,8 @@ impl RowEvent {
             let trigger = &plan.table.triggers[number];
             let constraint = Constraint::of_trigger(&plan.table, trigger);
             if let Some(deferred) = constraint.deferred_in(ctx) {
-                let work = Work::Trigger { table: plan.table.clone(), event, old: old.clone(), new: new.clone() };
+                let (table, catalog) = (plan.table.clone(), ctx.shared.catalog.clone());
+                let work = Work::Trigger { table, catalog, event, old: old.clone(), new: new.clone() };
                 deferred.add(ctx, constraint, work)?;
                 continue;
             }

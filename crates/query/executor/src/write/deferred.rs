@@ -6,9 +6,10 @@
 
 mod queue;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{ColumnDescriptor, Table};
+use catalog::{Catalog, ColumnDescriptor, Table};
 use imbl::Vector;
 use keyspace::Key;
 use sqlstate::{SqlError, SqlResult};
@@ -21,6 +22,7 @@ use super::exclusion::{self, ExclusionRead};
 use super::plan::WritePlan;
 use super::trigger::Firing;
 use crate::Context;
+use crate::altered_rows::adjust_rows;
 
 impl Constraint {
     /// The transaction's list, if the constraint is deferred at present.
@@ -85,26 +87,35 @@ impl Due {
 /// Runs triggers in their order. The checks between two triggers are combined by constraint, to save round trips.
 ///
 /// A trigger may change the schema, or wait for another session's change. Later events then belong to the new definitions.
+/// As in PostgreSQL, however, a table keeps the triggers that it had at its first event.
 async fn run(ctx: &mut Context, mut events: Vector<Arc<Event>>) -> SqlResult<()> {
     let mut checks = CombinedChecks::default();
     let unchecked = ctx.shared.deferred.as_ref().map(|deferred| deferred.hold_unchecked());
     let is_alone = unchecked.as_ref().is_some_and(UncheckedRows::are_the_only_ones);
     let after_exclusions = events.iter().rev().take_while(|event| !matches!(event.work, Work::Exclusion(_))).count();
+    let mut at_first_event = BTreeMap::new();
     while let Some(event) = events.pop_front() {
+        let changed = event.constraint.changed;
+        // PostgreSQL has no event for an exclusion check that has passed at once.
+        if !matches!(event.work, Work::Exclusion(_)) {
+            at_first_event.entry(changed).or_insert_with(|| ctx.shared.catalog.table(changed).cloned());
+        }
         match &event.work {
             Work::Children(keys) | Work::Exclusion(keys) => {
                 checks.of(event.constraint).row_keys.extend_from_slice(keys)
             }
             Work::Parents(keys) => checks.of(event.constraint).parent_keys.extend_from_slice(keys),
-            Work::Trigger { table, event: trigger_event, old, new } => {
+            Work::Trigger { table, catalog, event: trigger_event, old, new } => {
                 checks.run(ctx, is_alone && events.len() < after_exclusions).await?;
                 let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
                 check_same_columns(table, &plan.table)?;
-                let mut triggers = plan.table.triggers.iter();
-                if let Some(number) = triggers.position(|it| it.constraint == Some(event.constraint.oid)) {
+                let triggers = at_first_event[&changed].as_ref().map_or(&[][..], |table| &table.triggers);
+                if let Some(trigger) = triggers.iter().find(|it| it.constraint == Some(event.constraint.oid)) {
+                    let [old, new] =
+                        [old, new].map(|row| row.as_ref().map(|row| with_current_types(ctx, &plan, row, catalog)));
                     let firing = Firing { plan: &plan, event: *trigger_event, old: old.as_ref(), new: new.as_ref() };
                     let waiting = ctx.shared.deferred.as_deref().map(|deferred| deferred.hold_waiting(&events));
-                    firing.call(ctx, number, &[]).await?;
+                    firing.call_trigger(ctx, trigger, &[]).await?;
                     drop(waiting);
                     ctx.follow_session_catalog();
                 }
@@ -122,6 +133,17 @@ fn check_same_columns(then: &Table, now: &Table) -> SqlResult<()> {
     }
     let message = format!("table \"{}\" was altered while it had pending trigger events", now.name);
     Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
+}
+
+/// ALTER TYPE does not wait for pending events, so their rows may have been made under an earlier definition.
+fn with_current_types(ctx: &Context, plan: &WritePlan, row: &Row, then: &Arc<Catalog>) -> Row {
+    let mut row = row.clone();
+    if !Arc::ptr_eq(then, &ctx.shared.catalog) {
+        for (position, ty) in &plan.alterable {
+            adjust_rows(&mut row[*position], *ty, then, &ctx.shared.catalog);
+        }
+    }
+    row
 }
 
 /// `None` if the transaction has dropped the table since.

@@ -72,7 +72,7 @@ pub(in crate::write) struct Constraint {
     /// The table that has the constraint.
     pub(super) table: Oid,
     /// The table whose rows were changed: `table`, or the one that its foreign key references.
-    changed: Oid,
+    pub(super) changed: Oid,
     is_deferrable: bool,
     is_initially_deferred: bool,
 }
@@ -90,8 +90,8 @@ pub(in crate::write) enum Work {
     Parents(Vec<Row>),
     /// The primary keys of rows that were written, for a unique or exclusion constraint.
     Exclusion(Vec<Key>),
-    /// The rows have the columns of `table`.
-    Trigger { table: Table, event: TriggerEvent, old: Option<Row>, new: Option<Row> },
+    /// The rows have the columns of `table`, and the types of `catalog`.
+    Trigger { table: Table, catalog: Arc<Catalog>, event: TriggerEvent, old: Option<Row>, new: Option<Row> },
 }
 
 impl Constraint {

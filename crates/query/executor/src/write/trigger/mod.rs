@@ -96,7 +96,16 @@ impl<'a> Firing<'a> {
 
     /// Calls a trigger's function. A row that it returns has the visible columns only.
     pub async fn call(&self, ctx: &Context, number: usize, tables: &[TransitionTable]) -> SqlResult<Option<Row>> {
-        let trigger = &self.plan.table.triggers[number];
+        self.call_trigger(ctx, &self.plan.table.triggers[number], tables).await
+    }
+
+    /// Like [`Firing::call`], for a trigger that may have been dropped since.
+    pub async fn call_trigger(
+        &self,
+        ctx: &Context,
+        trigger: &TriggerDescriptor,
+        tables: &[TransitionTable],
+    ) -> SqlResult<Option<Row>> {
         let call = TriggerCall {
             trigger: trigger.oid,
             name: &trigger.name,
