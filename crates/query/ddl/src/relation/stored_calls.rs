@@ -19,7 +19,10 @@ pub fn calls_fit(catalog: &Catalog, table: &TableDescriptor, old: &RoutineDescri
     if replacement.parameters == old.parameters {
         return true;
     }
-    let mut is_misread = |node: &Expr| matches!(node, Expr::Routine { routine, .. } if routine.oid == old.oid && !call_fits(routine, old, &replacement));
+    let mut is_misread = |node: &Expr| match node {
+        Expr::Routine { routine, .. } => routine.oid == old.oid && !call_fits(routine, old, &replacement),
+        _ => false,
+    };
     let mut copy = table.clone();
     let mut expressions = expressions_of_table(&mut copy).into_iter().filter_map(|(_, _, it)| it.to_expr().ok());
     if expressions.any(|expr| expr.any(&mut is_misread)) {
