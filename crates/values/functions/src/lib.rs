@@ -36,6 +36,6 @@ pub use native::{Call, ScalarFn};
 pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays};
 pub use tree::{
     Aggregate, Domain, DomainCheck, Expr, FieldUse, PostponedChecks, Quantifier, Routine, SliceBounds, SortKey,
-    UserAggregate, codec,
+    UserAggregate, codec, populates_row,
 };
 pub use types::procs::{ArgMode, FunctionEntry, FunctionKind, Volatility, all, by_id, by_name};

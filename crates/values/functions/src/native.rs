@@ -33,6 +33,19 @@ impl<'a> Call<'a> {
         Call { ctx, types: ArgTypes::Types(types), result }
     }
 
+    /// A call that also knows the domains of its arguments.
+    pub fn with_arguments(ctx: &'a EvalContext<'a>, args: &'a [Expr], result: SqlType) -> Call<'a> {
+        Call { ctx, types: ArgTypes::Exprs(args), result }
+    }
+
+    /// Checks the result of a function that [populates a row](crate::populates_row) against the domain of its first argument.
+    pub(crate) fn check_populated(&self, row: Datum) -> SqlResult<Datum> {
+        match self.types {
+            ArgTypes::Exprs([base, ..]) if base.ty().is_composite() => self.ctx.check_domain(row, base.argument_type()),
+            _ => Ok(row),
+        }
+    }
+
     /// Runs the code of a function under the limits of `interrupt`. Every call of a built-in scalar function passes here.
     #[inline]
     pub(crate) fn invoke(&self, function: ScalarFn, args: &[&Datum]) -> SqlResult<Datum> {

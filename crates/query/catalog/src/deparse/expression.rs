@@ -303,9 +303,10 @@ impl<'a> ExprWriter<'a> {
 
     fn first_pair(&mut self, pair: FirstPair<'a>) {
         let (left, right, rest) = (self.captured(pair.left), self.captured(pair.right), self.captured(pair.rest));
-        let (left, right) = match pair.three_way {
-            Some(name) => (format!("{name}({left}, {right})"), "0".to_owned()),
-            None => (left, right),
+        let (left, right) = match (pair.three_way, pair.qualified) {
+            (Some(name), _) => (format!("{name}({left}, {right})"), "0".to_owned()),
+            (None, Some(equals)) => (left, format!("{equals} ({right})")),
+            (None, None) => (left, right),
         };
         let (symbol, operator) = (pair.symbol, pair.operator);
         // The operators for patterns compare only strings, and 'false' sorts before 'true'.
@@ -331,6 +332,12 @@ impl<'a> ExprWriter<'a> {
     fn call(&mut self, function: FunctionId, args: &'a [Expr]) {
         let operator = operator_of(function, args).and_then(|operator| self.deparser.operator_symbol(operator.oid));
         match (operator, args) {
+            // Without the cast, the function would check its result against the column's domain.
+            (_, [row, others @ ..]) if functions::populates_row(function) && self.is_domain_column(row) => {
+                self.push(format!("{}(", self.deparser.function_name(Oid(function.0)).unwrap_or_default()));
+                self.cast(row, row.ty());
+                self.list(", ", others, ")");
+            }
             (Some(symbol), [left, right]) => self.parenthesized(|writer| {
                 writer.operand(left, true, Parent::Operator { symbol: &symbol, is_left: true });
                 // Without a cast, two constructors would be compared field by field.

@@ -61,8 +61,10 @@ pub(super) struct FirstPair<'a> {
     pub three_way: Option<String>,
     /// `<`, `>`, `~<~` or `~>~`.
     pub symbol: &'static str,
-    /// The symbol, with the schema of a user's operator that the search path does not find.
+    /// The symbol, with the schema of an operator that the search path does not find.
     pub operator: String,
+    /// `OPERATOR(schema.=)`, if neither the search path nor that schema has the pair's `=`. It is printed before `right`.
+    pub qualified: Option<String>,
     pub rest: &'a Expr,
 }
 
@@ -149,18 +151,17 @@ fn first_pair<'a>(deparser: Deparser<'_>, value: &'a Expr, body: &'a Expr) -> Op
     let (step, (left, right)) = (Step::of(deparser, body)?, shared_pair(value)?);
     let ((strict, symbol), equal) = (step.strict, step.equal.oid);
     let is_visible = |operator: Oid| deparser.is_operator_visible(operator) == Some(true);
-    let (three_way, symbol, operator) = match operators::by_oid(strict) {
-        Some(entry) if !is_visible(strict) || !is_visible(equal) => {
-            let (function, symbol) = (three_way_function(entry, step.equal)?, symbol.trim_matches('~'));
-            (Some(deparser.function_name(function)?), symbol, symbol.to_owned())
-        }
-        // The schema of the ordering operator also applies to `=`.
-        _ if is_visible(equal) || deparser.operator_symbol(equal) == deparser.symbol_beside(strict, "=") => {
-            (None, symbol, deparser.operator_symbol(strict)?)
-        }
-        _ => return None,
-    };
-    Some(Sharing::FirstPair(FirstPair { left, right, three_way, symbol, operator, rest: step.rest }))
+    let pair =
+        FirstPair { left, right, three_way: None, symbol, operator: String::new(), qualified: None, rest: step.rest };
+    let hidden = operators::by_oid(strict).filter(|_| !is_visible(strict) || !is_visible(equal));
+    if let Some(function) = hidden.and_then(|entry| three_way_function(entry, step.equal)) {
+        let (three_way, symbol) = (Some(deparser.function_name(function)?), symbol.trim_matches('~'));
+        return Some(Sharing::FirstPair(FirstPair { three_way, symbol, operator: symbol.to_owned(), ..pair }));
+    }
+    // The schema of the ordering operator also applies to `=`.
+    let qualified =
+        qualified_equals(deparser, equal).filter(|own| Some(own) != deparser.symbol_beside(strict, "=").as_ref());
+    Some(Sharing::FirstPair(FirstPair { operator: deparser.operator_symbol(strict)?, qualified, ..pair }))
 }
 
 /// The B-tree support function of an extension that agrees with both operators, such as `citext_cmp` for `citext_lt`.

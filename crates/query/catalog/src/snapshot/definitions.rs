@@ -150,6 +150,7 @@ impl CatalogDefinitions<'_> {
             base: self.erase_domain(ty.oid.into()),
             not_null: chain.iter().any(|domain| domain.not_null),
             checks,
+            is_known: false,
         }
     }
 

@@ -89,7 +89,8 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                 if let Some(call) = ctx.shared.host.call_blocking(ctx, *function, &values) {
                     return call.await;
                 }
-                let args = args.iter().enumerate().map(|(index, arg)| Expr::Column { index, ty: arg.ty() }).collect();
+                let column = |(index, arg): (usize, &Expr)| arg.with_its_domain(Expr::Column { index, ty: arg.ty() });
+                let args = args.iter().enumerate().map(column).collect();
                 apply(ctx, &Expr::Call { function: *function, args, ty: *ty }, &values).await
             }
             Expr::And(args) => connective(ctx, args, row, false).await,

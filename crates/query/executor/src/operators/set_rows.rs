@@ -73,7 +73,6 @@ impl Running {
 }
 
 async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_returning::Rows> {
-    let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
     let result = call.result();
     let host = &ctx.shared.host;
     if let Callee::Builtin(function) = &call.function
@@ -93,7 +92,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
         }
         Callee::Builtin(function) if set_returning::is_native(*function) => {
             let args: Vec<&Datum> = args.iter().collect();
-            let call = || set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args);
+            let call = || set_returning::call(*function, &Call::with_arguments(&ctx.eval(), &call.args, result), &args);
             return if PostponedChecks::arise_in(*function, result) { ctx.with_checks(call).await } else { call() };
         }
         Callee::Builtin(function) => match host.call_blocking(ctx, *function, &args) {
@@ -116,7 +115,8 @@ fn rows_of_array(set: Datum) -> Vec<Row> {
 /// A scalar function yields one row, which has several columns if it returns a record.
 async fn one_row(ctx: &Context, function: FunctionId, call: &SetCall, args: Row) -> SqlResult<Row> {
     let ty = if let [ty] = call.columns[..] { ty } else { SqlType::RECORD };
-    let args = args.into_iter().zip(&call.args).map(|(value, arg)| Expr::Const { value, ty: arg.ty() }).collect();
+    let constant = |(value, arg): (Datum, &Expr)| arg.with_its_domain(Expr::Const { value, ty: arg.ty() });
+    let args = args.into_iter().zip(&call.args).map(constant).collect();
     let expr = Expr::Call { function, args, ty };
     let width = call.columns.len();
     Ok(match ctx.value(&expr, &[]).await? {

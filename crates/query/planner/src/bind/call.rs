@@ -7,7 +7,6 @@ use functions::resolve::{ArgSource, CallShape, FunctionMatch, Resolver, is_polym
 use functions::{Expr, ExprDefinitions, Function, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
-use types::casts::CastContext;
 use types::{BuiltIn, Collation, Datum, Definitions, Oid, SqlType, Volatility};
 
 use super::Binder;
@@ -227,7 +226,7 @@ impl Binder<'_> {
         let to = self.find_called_type(name, at)?;
         let arg = args.pop_if(|arg| Resolver::new(&self.casts()).is_function_style_cast(arg.ty().oid, to))?;
         self.record(at, ObjectId::of_type(to), || Referent::Type(to));
-        Some(self.coerce(arg, to.into(), CastContext::Explicit, at))
+        Some(self.explicit(arg, to.into(), at))
     }
 
     /// Chooses the overload for a written call with these bound arguments.
@@ -330,6 +329,7 @@ impl Binder<'_> {
             });
         }
         self.impose_explicit_collation(&mut args);
+        self.declare_populated_row(found.function.id(), &mut args);
         if converts_to_json(&found.function) {
             args = self.with_json_casts(args, at)?;
         }

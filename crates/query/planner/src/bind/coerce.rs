@@ -11,6 +11,7 @@ use types::casts::CastContext;
 use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType, UserTypeKind};
 
 use super::collation::{is_explicit, under_collation, without_collate};
+use super::domain::has_domain;
 use super::pending::Pending;
 use super::row::{field_of, holds_records, is_record};
 use super::sets::needs_sets;
@@ -51,18 +52,30 @@ impl Binder<'_> {
     /// Converts an argument of a call. A value that has the parameter's domain already is not checked again: it may be a NULL
     /// of an outer join, or older than a constraint. Any other takes the collation of the domain, unless it has a COLLATE.
     pub(super) fn argument(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
-        let has_domain = to.element().unwrap_or(to).is_domain() && self.declared_type(&expr).oid == to.oid;
+        let is_known = self.belongs_to(&expr, to);
         let mut converted = self.implicit(expr, to, at)?;
         let Expr::CheckDomain { arg, domain, .. } = &mut converted else { return Ok(converted) };
-        if has_domain {
-            let domain = Arc::make_mut(domain);
-            (domain.not_null, domain.checks) = (false, Vec::new());
+        if is_known {
+            *domain = domain.known();
         } else if let Some(collation) = self.domain_collation(to.element().unwrap_or(to).oid)
             && !is_explicit(arg)
         {
             **arg = under_collation(std::mem::replace(&mut **arg, literal::null()), collation);
         }
         Ok(converted)
+    }
+
+    /// Binds a written cast. Like an argument, a value that has the domain `to` already is not checked again.
+    pub(super) fn explicit(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
+        if self.belongs_to(&expr, to) && !self.is_of_earlier_release() {
+            return Ok(expr);
+        }
+        self.coerce(expr, to, CastContext::Explicit, at)
+    }
+
+    /// Whether `to` is a domain or an array of one, and the declared type of `expr`.
+    fn belongs_to(&self, expr: &Expr, to: SqlType) -> bool {
+        has_domain(to) && self.declared_type(expr).oid == to.oid
     }
 
     /// `None` if the type is no domain, or if neither it nor a domain below it names a collation.
@@ -73,8 +86,7 @@ impl Binder<'_> {
     /// Marks a value that is known to belong to `declared`, if that is a domain or an array of one. Nothing is checked.
     pub(super) fn known_as(&self, value: Expr, declared: SqlType) -> Expr {
         let Some(domain) = self.definitions().bound_domain(declared) else { return value };
-        let domain = Arc::new(Domain { not_null: false, checks: Vec::new(), ..Arc::unwrap_or_clone(domain) });
-        Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() }
+        Expr::CheckDomain { arg: Box::new(value), domain: domain.known(), each_element: !declared.is_domain() }
     }
 
     pub(super) fn try_coerce(
@@ -148,7 +160,9 @@ impl Binder<'_> {
             let message = format!("arrays of domain {} are not supported, because it is an array", domain.name);
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let collation = self.domain_collation(domain.oid);
+        // As in PostgreSQL, the cast goes below COLLATE.
+        let keeps_own = matches!(expr, Expr::Collate { .. }) && !self.is_of_earlier_release();
+        let collation = self.domain_collation(domain.oid).filter(|_| !keeps_own);
         let collated = |value: Expr| match collation.filter(|_| context == CastContext::Explicit) {
             Some(collation) => under_collation(value, collation),
             None => value,
@@ -159,14 +173,42 @@ impl Binder<'_> {
             _ => None,
         };
         let untyped = untyped.filter(|parameter| self.params[*parameter].is_none_or(|ty| ty == SqlType::UNKNOWN));
-        // The input function of a domain reads the elements of a literal, and never truncates them.
-        let reads_elements = !to.is_domain() && base.typmod >= 0 && literal::is_untyped(expr.ty());
-        let converted =
-            self.try_coerce(expr, base, if reads_elements { CastContext::Assignment } else { context }, at)?;
+        let converted = if base.typmod >= 0 && self.has_domain_elements(to) {
+            self.coerce_to_domain_elements(expr, base, context, at)?
+        } else {
+            self.try_coerce(expr, base, context, at)?
+        };
         if let Some(parameter) = untyped {
             self.params[parameter] = Some(to.base());
         }
         Ok(converted.map(collated).map(checked))
+    }
+
+    /// Whether the type is an array of a domain, or a domain over such an array.
+    pub(super) fn has_domain_elements(&self, ty: SqlType) -> bool {
+        self.catalog().base_type(ty).element().is_some_and(SqlType::is_domain)
+    }
+
+    /// Converts to `array`, which represents an array of a domain with a modifier. The domain's input function reads the elements
+    /// of a text. It never truncates them, and gives a bare number the unit of an interval.
+    fn coerce_to_domain_elements(
+        &mut self,
+        expr: Expr,
+        array: SqlType,
+        context: CastContext,
+        at: ast::At,
+    ) -> SqlResult<Converted> {
+        let from = expr.ty();
+        match expr {
+            Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN } if literal::is_read_by_modifier(array) => {
+                self.literal_read_as(text, array, array, CastContext::Assignment, at).map(Ok)
+            }
+            expr if literal::is_untyped(from) => self.try_coerce(expr, array, CastContext::Assignment, at),
+            expr => Ok(self.try_coerce(expr, array, context, at)?.map(|converted| match converted {
+                Expr::Cast { arg, method: CastMethod::InOut, .. } if from.oid != array.oid => input_of(*arg, array),
+                other => other,
+            })),
+        }
     }
 
     /// If `to` is the row type of an ancestor of the table of `from`, the position of each of its fields in `from`.
@@ -328,6 +370,7 @@ impl Binder<'_> {
 
     /// Converts all expressions to their common type.
     pub(super) fn unify(&mut self, exprs: Vec<(Expr, ast::At)>, construct: &str) -> SqlResult<(Vec<Expr>, SqlType)> {
+        let exprs = self.share_array_domain(exprs)?;
         let types: Vec<SqlType> = exprs.iter().map(|(expr, _)| expr.ty()).collect();
         let ty = self.common_type(&types, construct, |position| exprs[position].1)?;
         let ty = self.combined_type(ty, exprs.iter().map(|(expr, _)| self.declaration(expr)));
@@ -350,6 +393,12 @@ impl Binder<'_> {
 /// Applies the modifier of `to` to an expression that already has that type.
 pub(super) fn with_modifier(expr: Expr, to: SqlType, context: CastContext) -> Expr {
     if to.typmod >= 0 && to.typmod != expr.ty().typmod { cast(expr, CastMethod::Relabel, to, context) } else { expr }
+}
+
+/// Passes the text form of a value to the input function of `ty`, together with the modifier.
+pub(super) fn input_of(value: Expr, ty: SqlType) -> Expr {
+    let text = cast(value, CastMethod::InOut, SqlType::CSTRING, CastContext::Implicit);
+    cast(text, CastMethod::InOut, ty, CastContext::Implicit)
 }
 
 /// A cast keeps the collation of its argument, unless the target has one.

@@ -9,12 +9,17 @@ use types::casts::CastContext;
 use types::{Datum, SqlType};
 
 use super::ctid::unchecked;
+use super::domain::has_domain;
+use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 use super::row::{anonymous_row, field_of};
 use super::{Binder, lift};
 use crate::plan::expression::{is_row_free, is_volatile};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
+
+/// The operators that compare rows lexicographically.
+const ORDERINGS: [&str; 8] = ["<", "<=", ">", ">=", "~<~", "~<=~", "~>~", "~>=~"];
 
 #[derive(Clone)]
 pub(super) enum Operand {
@@ -68,6 +73,14 @@ impl Binder<'_> {
                 self.check_subquery_width(fields.len(), columns.len(), at)?;
                 Operand::Row(columns, binary.right.at)
             }
+            (Operand::Row(fields, _), ExprKind::Row(written))
+                if ORDERINGS.contains(&binary.operator.symbol.as_str())
+                    && let [first, rest] = &written[..]
+                    && let (equals @ Some(_), first) = self.after_equality(first) =>
+            {
+                let right = vec![self.expr(first)?, self.expr(rest)?];
+                return self.compare_rows((&binary.operator).into(), equals, fields.clone(), right, at);
+            }
             _ => self.operand(&binary.right)?,
         };
         self.compare_and_lift(&binary.operator, (left, &binary.left), (right, &binary.right), at)
@@ -101,7 +114,7 @@ impl Binder<'_> {
         match (left, right) {
             (Operand::Row(left, left_at), Operand::Row(right, right_at)) => {
                 self.trace_comparison([left_at, right_at]);
-                self.compare_rows(name.into(), left, right, at)
+                self.compare_rows(name.into(), None, left, right, at)
             }
             (left, right) => {
                 let (left, right) = (left.into_value(self), right.into_value(self));
@@ -117,10 +130,11 @@ impl Binder<'_> {
         Ok(left.into_iter().zip(right).collect())
     }
 
-    /// `(a, b) op (c, d)`: pairwise for = and <>, lexicographic for the others.
+    /// `(a, b) op (c, d)`: pairwise for = and <>, lexicographic for the others. `equals` is the schema of the `=` that these imply.
     pub(super) fn compare_rows(
         &mut self,
         name: QualifiedName<'_>,
+        equals: Option<&str>,
         left: Vec<Expr>,
         right: Vec<Expr>,
         at: ast::At,
@@ -149,10 +163,13 @@ impl Binder<'_> {
                 let tests = tests.chain([Ok(last)]).collect::<SqlResult<_>>()?;
                 Ok(if symbol == "=" { Expr::And(tests) } else { Expr::Or(tests) })
             }
-            "<" | "<=" | ">" | ">=" | "~<~" | "~<=~" | "~>~" | "~>=~" => {
+            _ if ORDERINGS.contains(&symbol) => {
                 let strict = symbol.replace('=', "");
                 let strict = QualifiedName { schema: name.schema, name: &strict };
-                pairs.into_iter().rev().try_fold(last, |rest, (a, b)| self.ordered_by_field(strict, a, b, rest, at))
+                pairs
+                    .into_iter()
+                    .rev()
+                    .try_fold(last, |rest, (a, b)| self.ordered_by_field(strict, equals, a, b, rest, at))
             }
             _ => {
                 let message = format!("could not determine interpretation of row comparison operator {symbol}");
@@ -162,10 +179,11 @@ impl Binder<'_> {
     }
 
     /// `a < b OR a = b AND rest`, with the operator `strict`. Its schema applies to each of the two operators that it has
-    /// for these fields.
+    /// for these fields, unless `equals` names another for `=`.
     fn ordered_by_field(
         &mut self,
         strict: QualifiedName<'_>,
+        equals: Option<&str>,
         a: Expr,
         b: Expr,
         rest: Expr,
@@ -176,7 +194,7 @@ impl Binder<'_> {
             strict.schema.filter(|_| self.find_operator(qualified, Some(a.ty()), b.ty(), at).is_ok())
         });
         let strict = QualifiedName { schema, name: strict.name };
-        let (left, right, equals) = self.equality(equals_schema, a, b, "a row comparison", at)?;
+        let (left, right, equals) = self.equality(equals.or(equals_schema), a, b, "a row comparison", at)?;
         self.both_evaluated_once(unchecked(left), unchecked(right), |binder, a, b| {
             let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
             let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
@@ -258,8 +276,8 @@ impl Binder<'_> {
         self.distinct_by(None, left, right, negated, at)
     }
 
-    /// Splits `OPERATOR(schema.=) operand`, by which a printed definition names the operator of NULLIF, IS DISTINCT FROM or a
-    /// simple CASE. PostgreSQL has no syntax for that.
+    /// Splits `OPERATOR(schema.=) operand`, by which a printed definition names the operator of NULLIF, IS DISTINCT FROM, a
+    /// simple CASE or an ordered row comparison. PostgreSQL has no syntax for that.
     pub(super) fn after_equality<'w>(&self, written: &'w ast::Expr) -> (Option<&'w str>, &'w ast::Expr) {
         if let ExprKind::Prefix(ast::OperatorName { schema: Some(schema), symbol }, operand) = &written.kind
             && symbol == "="
@@ -298,13 +316,20 @@ impl Binder<'_> {
         let (schema, right) = self.after_equality(right);
         let (left, right) = (self.expr(left)?, self.expr(right)?);
         let (left, right, found) = self.equality_operands(schema, left, right, "NULLIF", at)?;
-        let ty = if self.declared_type(&left).is_domain() { self.passed_on(left.ty(), false) } else { left.ty() };
+        // The result has the type of the operator's left operand.
+        let domain = found.left.map(SqlType::from).filter(|ty| has_domain(*ty));
+        let loses_domain = domain.is_none() && self.declared_type(&left).is_domain();
+        let ty = if loses_domain { self.passed_on(left.ty(), false) } else { left.ty() };
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals: equals.id, ty });
         }
         self.both_evaluated_once(left, right, |binder, left, right| {
-            let whens = vec![(binder.is_same(found, left.clone(), right, at)?, Expr::Const { value: Datum::Null, ty })];
-            Ok(Expr::Case { whens, otherwise: Some(Box::new(left)), ty })
+            let is_same = binder.is_same(found, left.clone(), right, at)?;
+            let [null, left] = [Expr::Const { value: Datum::Null, ty }, left].map(|result| match domain {
+                Some(domain) if result.argument_type().oid != domain.oid => binder.known_as(result, domain),
+                _ => result,
+            });
+            Ok(Expr::Case { whens: vec![(is_same, null)], otherwise: Some(Box::new(left)), ty })
         })
     }
 
@@ -405,6 +430,13 @@ impl Binder<'_> {
             return None;
         }
         let declared = self.declared_type(left);
+        // Beside an array of a domain, `=` reads a literal under the domain's modifier.
+        if self.has_domain_elements(self.declared_type_if_current(left))
+            && left.ty().typmod >= 0
+            && items.iter().any(|(item, _)| is_untyped(item.ty()))
+        {
+            return None;
+        }
         let share_domain =
             declared.is_domain() && items.iter().all(|(item, _)| self.declared_type(item).oid == declared.oid);
         if share_domain && is_user_defined(if negated { "<>" } else { "=" }, declared) {

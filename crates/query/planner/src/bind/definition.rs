@@ -15,7 +15,7 @@ use types::{Datum, Definitions, Oid, SqlType, Volatility};
 use super::domain::has_domain;
 use super::from::system_field;
 use super::inline::Arguments;
-use super::polymorphic::remove_searched_domain;
+use super::polymorphic::remove_unchecked_domain;
 use super::row_trace::row_conversions;
 use super::scope::{Clause, Column, Relation, Scope};
 use super::stage::{new_field, substitute};
@@ -121,7 +121,7 @@ pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: E
         })
     })?;
     expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
-    expr.walk_mut(&mut remove_searched_domain);
+    expr.walk_mut(&mut remove_unchecked_domain);
     if !kind.follows_defaults() {
         expr.freeze_defaults();
     }

@@ -15,7 +15,6 @@ use functions::{Aggregate, Expr};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::At;
 use types::casts::CastContext;
-use types::procs::FunctionEntry;
 use types::{CastMethod, Definitions, FunctionId, Oid, SqlType};
 
 use super::Binder;
@@ -245,6 +244,9 @@ fn of_expr(catalog: &Catalog, expr: &Expr, inputs: Inputs<'_>) -> Option<SqlType
         Expr::Case { whens, otherwise: Some(otherwise), .. } => {
             shared(whens.iter().map(|(_, result)| result).chain([&**otherwise]).map(of))?
         }
+        Expr::Case { whens, otherwise: None, .. } => {
+            shared(whens.iter().map(|(_, result)| of(result))).filter(|declared| declared.element().is_some())?
+        }
         _ => return None,
     };
     Some(declared).filter(|declared| is_declaration(*declared))
@@ -272,11 +274,6 @@ fn of_set(catalog: &Catalog, call: &SetCall, inputs: Inputs<'_>) -> Option<SqlTy
     }
 }
 
-/// Whether a built-in function returns values of its arguments. The polymorphic ones do, except those that populate a row.
-pub(super) fn passes_arguments(entry: &FunctionEntry) -> bool {
-    is_polymorphic(entry.result) && !entry.name.contains("populate_")
-}
-
 /// For a polymorphic type that keeps a domain, whether it is an array of it. Those of ranges and enums take the base type.
 pub(super) fn holds_elements(polymorphic: Oid) -> Option<bool> {
     match SqlType::from(polymorphic) {
@@ -294,7 +291,10 @@ fn of_builtin(
     ty: SqlType,
     inputs: Inputs<'_>,
 ) -> Option<SqlType> {
-    let entry = functions::by_id(function).filter(|entry| passes_arguments(entry))?;
+    let entry = functions::by_id(function).filter(|entry| is_polymorphic(entry.result))?;
+    if functions::populates_row(function) {
+        return Some(args.first()?.argument_type()).filter(|declared| declared.is_domain());
+    }
     let element = |(arg, parameter): (&Expr, &Oid)| {
         let declared = deeper(|| of_expr(catalog, arg, inputs))?;
         if holds_elements(*parameter)? { declared.element() } else { Some(declared) }
@@ -351,7 +351,7 @@ fn is_domain_over(catalog: &Catalog, declared: SqlType, ty: SqlType) -> bool {
 }
 
 /// Values that are combined keep a declaration only if all of them have it.
-fn shared(declarations: impl IntoIterator<Item = Option<SqlType>>) -> Option<SqlType> {
+pub(super) fn shared(declarations: impl IntoIterator<Item = Option<SqlType>>) -> Option<SqlType> {
     let mut declarations = declarations.into_iter();
     let first = declarations.next()??;
     let is_same = |other: SqlType| (other.oid, other.typmod) == (first.oid, first.typmod);

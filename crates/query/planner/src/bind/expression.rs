@@ -137,16 +137,16 @@ impl Binder<'_> {
             *self.findings.has_changed_modifier.get_mut() |= from.typmod >= 0 && to.typmod < 0;
             return Ok(cast(bound, CastMethod::Relabel, to, CastContext::Explicit));
         }
-        self.coerce(bound, to, CastContext::Explicit, at)
+        self.explicit(bound, to, at)
     }
 
     /// Whether `value` has the type `to`, but with a modifier or a domain that a cast to `to` removes.
     fn is_narrower(&self, value: &Expr, to: SqlType) -> bool {
         let from = value.ty();
+        let loses_modifier = from.typmod >= 0 && to.typmod < 0 && !from.element().unwrap_or(from).is_row();
         from.oid == to.oid
             && !self.is_of_earlier_release()
-            && !from.element().unwrap_or(from).is_row()
-            && (from.typmod >= 0 && to.typmod < 0 || self.declared_type(value).oid != from.oid)
+            && (loses_modifier || self.declared_type(value).oid != from.oid)
     }
 
     /// `B'101'` or `X'1F'`. `digits` starts with the letter.

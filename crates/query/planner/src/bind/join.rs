@@ -1,9 +1,13 @@
 //! Joins in FROM: ON, USING and NATURAL, and the nullable sides of outer joins.
 
 use functions::Expr;
+use types::CastMethod;
+use types::casts::CastContext;
 
 use super::Binder;
+use super::coerce::cast;
 use super::collation::under_collation;
+use super::domain::has_domain;
 use super::from::Item;
 use super::join_subquery::Condition;
 use super::scope::{Clause, Column, Relation, Scope};
@@ -162,9 +166,10 @@ impl Binder<'_> {
                 self.reads_column(column);
                 self.depend_on_column(column);
             }
-            let column = self.merged_column(&a, &b, kind, *at)?;
-            visible.push(Column { merged_at: column.computed.is_some().then_some(join.at), ..column });
             let stand_ins = [&a, &b].map(|column| self.declared_columns(&column.expr(), &scope)).concat();
+            let declared = if self.findings.ignores_joined_domains { Vec::new() } else { stand_ins.clone() };
+            let column = self.with_stand_ins(declared, |binder| binder.merged_column(&a, &b, kind, *at))?;
+            visible.push(Column { merged_at: column.computed.is_some().then_some(join.at), ..column });
             conditions.push(self.with_stand_ins(stand_ins, |binder| binder.binary("=", a.expr(), b.expr(), join.at))?);
         }
         if matches!(join.constraint, JoinConstraint::Natural) {
@@ -185,14 +190,22 @@ impl Binder<'_> {
     /// grouping by them also groups by it.
     fn merged_column(&mut self, left: &Column, right: &Column, kind: JoinKind, at: ast::At) -> SqlResult<Column> {
         let (mut values, ty) = self.unify(vec![(left.expr(), at), (right.expr(), at)], "JOIN/USING")?;
-        let is_converted = |column: &Column| (column.ty.oid, column.ty.typmod) != (ty.oid, ty.typmod);
+        let declared = |column: &Column| self.declared_type(&column.expr());
+        let loses_domain = |column: &Column| has_domain(declared(column)) && declared(left).oid != declared(right).oid;
+        let is_converted =
+            |column: &Column| (column.ty.oid, column.ty.typmod) != (ty.oid, ty.typmod) || loses_domain(column);
         let takes_right =
             kind == JoinKind::Right || kind == JoinKind::Inner && is_converted(left) && !is_converted(right);
         let source = if takes_right { right } else { left };
         // Only a full join combines the two values, and thereby their collations.
         let ty = if kind == JoinKind::Full { ty } else { ty.with_collation(source.ty.collation) };
+        let needs_cast = loses_domain(source);
+        self.findings.lost_joined_domains += usize::from(loses_domain(left) || loses_domain(right));
         let value = match kind {
             JoinKind::Full => Expr::Coalesce { args: values, ty },
+            _ if source.ty.oid == ty.oid && needs_cast => {
+                cast(source.expr(), CastMethod::Relabel, ty, CastContext::Explicit)
+            }
             _ if source.ty.oid == ty.oid => {
                 return Ok(Column { ty, ..source.clone() });
             }

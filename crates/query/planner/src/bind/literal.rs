@@ -81,8 +81,19 @@ impl Binder<'_> {
         context: CastContext,
         at: ast::At,
     ) -> SqlResult<Expr> {
+        self.literal_read_as(text, parsed_as(to), to, context, at)
+    }
+
+    /// Like [`Binder::typed_literal`], where the input function gets the modifier of `ty`.
+    pub(super) fn literal_read_as(
+        &mut self,
+        text: Arc<str>,
+        ty: SqlType,
+        to: SqlType,
+        context: CastContext,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
         let own_position = self.position_of_text(&text);
-        let ty = parsed_as(to);
         let stored_at = |at: ast::At| match self.referent(at) {
             Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => Some(stored),
             _ => None,
@@ -119,12 +130,8 @@ impl Binder<'_> {
             value = self.environment.index_context.and_then(|context| self.value_in_plan(&text, ty, &context));
         }
         let Some(value) = value else {
-            return Ok(cast(
-                Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN },
-                CastMethod::InOut,
-                to,
-                context,
-            ));
+            let from = if ty == parsed_as(to) { SqlType::UNKNOWN } else { SqlType::CSTRING };
+            return Ok(cast(Expr::Const { value: Datum::Text(text), ty: from }, CastMethod::InOut, to, context));
         };
         let mut constant = Expr::Const { value, ty };
         if ty.has_parts() {
@@ -222,6 +229,11 @@ fn parsed_as(to: SqlType) -> SqlType {
     if to.oid == SqlType::INTERVAL.oid { to } else { to.base() }
 }
 
+/// Whether the modifier of a type decides what the text of its values or of their elements means.
+pub(super) fn is_read_by_modifier(ty: SqlType) -> bool {
+    ty.typmod >= 0 && ty.element().unwrap_or(ty).oid == SqlType::INTERVAL.oid
+}
+
 impl Binder<'_> {
     /// Reads the literals that may have to match a constant in an index or in a child table's check, as in
     /// `valid_to = 'infinity'`.
@@ -251,11 +263,13 @@ impl Binder<'_> {
     pub(super) fn read_deferred(&self, expr: &mut Expr, context: &EvalContext<'_>) {
         expr.walk_mut(&mut |part| {
             if let Expr::Cast { arg, ty: to, explicit, .. } = part
-                && let Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN } = &**arg
-                && let Some(value) = self.value_in_plan(text, parsed_as(*to), context)
+                && let Expr::Const { value: Datum::Text(text), ty: from @ (SqlType::UNKNOWN | SqlType::CSTRING) } =
+                    &**arg
+                && let ty = if *from == SqlType::CSTRING && !*explicit { *to } else { parsed_as(*to) }
+                && let Some(value) = self.value_in_plan(text, ty, context)
             {
                 let written = if *explicit { CastContext::Explicit } else { CastContext::Implicit };
-                *part = with_modifier(Expr::Const { value, ty: parsed_as(*to) }, *to, written);
+                *part = with_modifier(Expr::Const { value, ty }, *to, written);
             }
         });
     }

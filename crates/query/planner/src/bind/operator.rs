@@ -91,9 +91,10 @@ impl Binder<'_> {
         self.declared_operator(name, (Some(left.ty()), element), declared, at)
     }
 
-    pub(super) fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
+    pub(super) fn apply_operator(&mut self, found: OperatorMatch, mut args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
         match self.function_by_id(found.operator.function)? {
             Function::BuiltIn(entry) if !entry.returns_set => {
+                self.declare_populated_row(entry.id, &mut args);
                 self.with_text_cast(Expr::Call { function: entry.id, args, ty: found.result.into() }, at)
             }
             function => self.call_function(function, args, at),

@@ -1,8 +1,9 @@
-//! Untyped arguments of built-in polymorphic functions, beside arguments that have a domain.
+//! The domains of the operands of built-in polymorphic functions, and of constructs that combine arrays.
 //!
-//! PostgreSQL converts such a literal or parameter to the domain, so `array_append(a, '1')` has the type of `a`. The binder
-//! resolves built-in functions by base types, and adds that conversion here. It leaves out the check where the value cannot
-//! violate the domain in the result, because earlier releases accept calls such as `array_remove(a, '')` for any domain.
+//! PostgreSQL converts an untyped literal or parameter to the domain of the other operands, so `array_append(a, '1')` has the
+//! type of `a`. The binder resolves built-in functions by base types, and adds that conversion here. It leaves out the check where
+//! the value cannot violate the domain in the result, because earlier releases accept calls such as `array_remove(a, '')` for any
+//! domain.
 
 use catalog::{Referent, StoredQuery};
 use functions::Expr;
@@ -16,8 +17,8 @@ use types::{CastMethod, Datum, EvalContext, FunctionId, Oid, SqlType};
 use super::Binder;
 use super::coerce::cast;
 use super::collation::without_collate;
-use super::domain::{holds_elements, instantiated, passes_arguments};
-use super::literal::is_untyped;
+use super::domain::{holds_elements, instantiated, shared};
+use super::literal::{self, is_read_by_modifier, is_untyped};
 
 impl Binder<'_> {
     /// Gives the untyped ones among `args` the domain of the others. `types` are their types in the plan.
@@ -32,10 +33,7 @@ impl Binder<'_> {
         else {
             return Ok(());
         };
-        if !args.iter().any(|arg| is_untyped(arg.ty()))
-            || self.is_of_earlier_release()
-            || self.environment.is_unbound_view
-        {
+        if !args.iter().any(|arg| is_untyped(arg.ty())) || !self.gives_literals_domains() {
             return Ok(());
         }
         let actual: Vec<Oid> = args.iter().map(|arg| self.declared_type(arg).oid).collect();
@@ -50,6 +48,34 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// Gives the untyped ones among the values of CASE, COALESCE or the like the array of a domain that all others have.
+    pub(super) fn share_array_domain(&mut self, values: Vec<(Expr, At)>) -> SqlResult<Vec<(Expr, At)>> {
+        let typed = values.iter().filter(|(value, _)| !is_untyped(value.ty()));
+        if typed.clone().count() == values.len() || typed.clone().any(|(value, _)| value.ty().element().is_none()) {
+            return Ok(values);
+        }
+        let Some(array) = self.shared_array_domain(typed.map(|(value, _)| self.declaration(value))) else {
+            return Ok(values);
+        };
+        let convert = |(value, at): (Expr, At)| {
+            Ok((if is_untyped(value.ty()) { self.in_domain(value, array, at)? } else { value }, at))
+        };
+        values.into_iter().map(convert).collect()
+    }
+
+    /// The array of a domain that an untyped value takes if it is combined with values of these declarations. A domain itself is
+    /// lost instead.
+    pub(super) fn shared_array_domain(
+        &self,
+        declarations: impl IntoIterator<Item = Option<SqlType>>,
+    ) -> Option<SqlType> {
+        shared(declarations).filter(|it| it.element().is_some_and(SqlType::is_domain) && self.gives_literals_domains())
+    }
+
+    fn gives_literals_domains(&self) -> bool {
+        !self.is_of_earlier_release() && !self.environment.is_unbound_view
+    }
+
     /// Converts the untyped argument at `position`, which has the type `domain` in PostgreSQL.
     fn beside_domain(
         &mut self,
@@ -59,7 +85,7 @@ impl Binder<'_> {
         position: usize,
         at: At,
     ) -> SqlResult<Expr> {
-        let base = self.erase_domain(domain);
+        let (base, passes_arguments) = (self.erase_domain(domain), is_polymorphic(entry.result));
         let (is_null, text) = match without_collate(&arg) {
             Expr::Const { value: Datum::Text(text), .. } => (false, Some(text)),
             other => (matches!(other, Expr::Const { .. }), None),
@@ -67,38 +93,65 @@ impl Binder<'_> {
         let written = text.and_then(|text| self.position_of_text(text));
         // A function that returns a single value, such as `lag`, can return NULL in any domain.
         let is_absent = is_null && holds_elements(entry.result) == Some(false);
-        let is_returned = passes_arguments(entry) && !is_searched(entry, position) && !is_absent;
-        let is_converted = is_returned || text.is_some_and(|text| is_rounded(text, base));
+        let is_returned = passes_arguments && !is_searched(entry, position) && !is_absent;
+        let may_differ = text.map_or(!is_null && is_read_by_modifier(base), |text| is_rounded(text, base));
         if let Some(written) = written.filter(|_| base.typmod >= 0) {
             // The plan depends on the literal's value.
             *self.literals.constant_copies.entry(written).or_default() += 1;
         }
-        if !is_converted && !passes_arguments(entry) {
+        if is_returned || may_differ {
+            return self.in_domain(arg, domain, at);
+        }
+        if !passes_arguments {
             return Ok(arg);
         }
-        if let Some(written) = written {
-            // With its base type, the printed literal would lose the domain.
-            let printed = if is_converted { domain } else { SqlType::UNKNOWN };
-            self.record(StoredQuery::cast_position(written), None, || Referent::Type(printed.oid));
+        self.print_as(&arg, SqlType::UNKNOWN);
+        let value = self.implicit(arg, base.base(), at)?;
+        Ok(self.known_as(value, domain))
+    }
+
+    /// Converts an untyped literal or parameter to a domain, or to an array of one.
+    pub(super) fn in_domain(&mut self, value: Expr, domain: SqlType, at: At) -> SqlResult<Expr> {
+        let base = self.erase_domain(domain);
+        self.print_as(&value, domain);
+        // A parameter keeps the base type, for which programs encode it, unless its text would then have another meaning.
+        let is_text = matches!(without_collate(&value), Expr::Const { value: Datum::Text(_), .. });
+        let value = if is_text || is_read_by_modifier(base) { value } else { self.implicit(value, base.base(), at)? };
+        self.argument(value, domain, at)
+    }
+
+    /// Records the type with which a stored query prints a literal. With its base type, it would lose the domain.
+    fn print_as(&mut self, value: &Expr, ty: SqlType) {
+        if let Expr::Const { value: Datum::Text(text), .. } = without_collate(value)
+            && let Some(written) = self.position_of_text(text)
+        {
+            self.record(StoredQuery::cast_position(written), None, || Referent::Type(ty.oid));
         }
-        // A parameter keeps the base type, for which programs encode it.
-        let value = if is_converted && text.is_some() { arg } else { self.implicit(arg, base.base(), at)? };
-        if is_converted { self.implicit(value, domain, at) } else { Ok(self.known_as(value, domain)) }
+    }
+
+    /// Shows a function that [populates a row](functions::populates_row) the domain of that row.
+    pub(super) fn declare_populated_row(&self, function: FunctionId, args: &mut [Expr]) {
+        let Some(row) = args.first_mut().filter(|row| row.ty().is_composite() && functions::populates_row(function))
+        else {
+            return;
+        };
+        let (declared, ty) = (self.declared_type_if_current(row), row.ty());
+        if declared.is_domain() && !row.argument_type().is_domain() {
+            *row = self.known_as(std::mem::replace(row, literal::null()), declared);
+        } else if matches!(row, Expr::Param { .. }) {
+            // Inlining may replace the parameter by a value with a domain.
+            *row = cast(row.clone(), CastMethod::Relabel, ty, CastContext::Explicit);
+        }
     }
 }
 
-/// Removes the domain from a literal that a call only searches for. A stored expression would check it once it is loaded.
-pub(super) fn remove_searched_domain(expr: &mut Expr) {
-    let Expr::Call { function, args, .. } = expr else { return };
-    let Some(entry) = functions::by_id(*function) else { return };
-    for (_, searched) in args.iter_mut().enumerate().filter(|(position, _)| is_searched(entry, *position)) {
-        if let Expr::CheckDomain { arg, domain, .. } = searched
-            && !domain.not_null
-            && domain.checks.is_empty()
-            && matches!(without_collate(arg), Expr::Const { .. })
-        {
-            *searched = Expr::clone(arg);
-        }
+/// Removes the domain from a constant that is exempt from its checks. A stored expression would run them once it is loaded.
+pub(super) fn remove_unchecked_domain(expr: &mut Expr) {
+    if let Expr::CheckDomain { arg, domain, .. } = expr
+        && domain.is_known
+        && matches!(without_collate(arg), Expr::Const { .. })
+    {
+        *expr = Expr::clone(arg);
     }
 }
 
@@ -109,10 +162,7 @@ fn is_searched(entry: &FunctionEntry, position: usize) -> bool {
 
 /// Whether the modifier of `ty` turns the literal into an unequal value.
 fn is_rounded(text: &str, ty: SqlType) -> bool {
-    let read = |ty: SqlType| {
-        let literal = Expr::Const { value: Datum::text(text), ty: SqlType::UNKNOWN };
-        cast(literal, CastMethod::InOut, ty, CastContext::Implicit).eval(&[], &EvalContext::detached()).ok()
-    };
+    let read = |ty: SqlType| Datum::parse(text, ty, &EvalContext::detached()).ok();
     ty.typmod >= 0
         && read(ty.base()).zip(read(ty)).is_some_and(|(exact, fitted)| !types::same_group(&exact, &fitted, ty))
 }

@@ -6,6 +6,7 @@ use types::SqlType;
 use super::Binder;
 use super::collation::under_collation;
 use super::columns::ColumnIds;
+use super::domain::has_domain;
 use super::from::columns_of;
 use super::literal::{is_untyped, settled_type};
 use super::row::is_star;
@@ -132,7 +133,7 @@ impl Binder<'_> {
         &mut self,
         kind: SetKind,
         all: bool,
-        (left, right): (Plan, Plan),
+        (mut left, mut right): (Plan, Plan),
         written: &ast::Query,
         at: ast::At,
     ) -> SqlResult<Plan> {
@@ -145,6 +146,10 @@ impl Binder<'_> {
         if left.result_fields().len() != right.result_fields().len() {
             let message = format!("each {word} query must have the same number of columns");
             return Err(self.error_at(place(0), sqlstate::SYNTAX_ERROR, message));
+        }
+        for column in 0..left.result_fields().len() {
+            self.type_like_array(&mut left, &right, column, at)?;
+            self.type_like_array(&mut right, &left, column, at)?;
         }
         let mut types = Vec::with_capacity(left.result_fields().len());
         for (column, (a, b)) in left.result_fields().iter().zip(right.result_fields()).enumerate() {
@@ -193,8 +198,18 @@ impl Binder<'_> {
         Ok(converted)
     }
 
-    /// Gives the literals and parameters behind a column of unknown type the type `ty`.
-    fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
+    /// Gives a column of unknown type the array of a domain that it has in the `other` operand of a set operation.
+    fn type_like_array(&mut self, plan: &mut Plan, other: &Plan, column: usize, at: ast::At) -> SqlResult<()> {
+        if is_untyped(plan.result_fields()[column].ty)
+            && let Some(array) = self.shared_array_domain([self.output_domain(other, other.result_node().ids[column])])
+        {
+            self.type_literals(plan, column, array, at)?;
+        }
+        Ok(())
+    }
+
+    /// Gives the literals and parameters behind a column of unknown type the type `ty`, which may have a domain.
+    pub(super) fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
         if !is_untyped(plan.result_fields()[column].ty) {
             return Ok(());
         }
@@ -208,8 +223,9 @@ impl Binder<'_> {
             *passed = input.result_fields()[position].ty;
             result.fields[column].ty = *passed;
         } else {
-            exprs[column] = self.implicit(exprs[column].clone(), ty, at)?;
-            result.fields[column].ty = ty.with_collation(exprs[column].ty().collation);
+            let value = exprs[column].clone();
+            exprs[column] = if has_domain(ty) { self.in_domain(value, ty, at)? } else { self.implicit(value, ty, at)? };
+            result.fields[column].ty = self.erase_domain(ty).with_collation(exprs[column].ty().collation);
         }
         Ok(())
     }

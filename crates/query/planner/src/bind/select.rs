@@ -93,11 +93,26 @@ impl Binder<'_> {
         if let Some(written) = &select.system_time {
             self.check_system_time(written)?;
         }
-        let locked = Locked::new(around.locking, row_use == RowUse::Lock);
-        self.scopes.levels.push(Level { locked, ..Level::default() });
-        let plan = self.select_in_level(select, around, row_use);
-        self.scopes.levels.pop();
-        plan
+        let bind = |binder: &mut Self| {
+            let (depth, locked) = (binder.scopes.levels.len(), Locked::new(around.locking, row_use == RowUse::Lock));
+            binder.scopes.levels.push(Level { locked, ..Level::default() });
+            let plan = binder.select_in_level(select, around, row_use);
+            binder.scopes.levels.truncate(depth);
+            plan
+        };
+        let lost_before = self.findings.lost_joined_domains;
+        bind(self).or_else(|error| {
+            // In earlier releases a column of USING was that of its left side, even if only that had a domain. GROUP BY and
+            // DISTINCT then take one for the other. PostgreSQL refuses such a query.
+            let is_unmatched = matches!(error.state(), sqlstate::GROUPING_ERROR | sqlstate::INVALID_COLUMN_REFERENCE);
+            if !is_unmatched || self.findings.lost_joined_domains == lost_before {
+                return Err(error);
+            }
+            self.findings.ignores_joined_domains = true;
+            let plan = bind(self);
+            self.findings.ignores_joined_domains = false;
+            plan.or(Err(error))
+        })
     }
 
     /// A statement reads at a single timestamp.

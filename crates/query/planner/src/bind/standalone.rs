@@ -7,7 +7,7 @@ use syntax::ast;
 use types::casts::CastContext;
 use types::{CastMethod, Definitions, SqlType};
 
-use super::coerce::cast;
+use super::coerce::{cast, input_of};
 use super::scope::{Clause, Scope};
 use super::{Binder, Environment};
 
@@ -72,7 +72,12 @@ impl Binder<'_> {
     fn convert_for_variable(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
         let converted = self.try_coerce(expr, to, CastContext::Assignment, at)?;
         converted.or_else(|expr| {
-            let read = cast(expr, CastMethod::InOut, self.erase_domain(to), CastContext::Assignment);
+            let base = self.erase_domain(to);
+            let read = if self.has_domain_elements(to) {
+                input_of(expr, base)
+            } else {
+                cast(expr, CastMethod::InOut, base, CastContext::Assignment)
+            };
             self.coerce(read, to, CastContext::Assignment, at)
         })
     }

@@ -284,7 +284,8 @@ impl Binder<'_> {
             left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
         let stand_ins =
             fields.clone().into_iter().zip(of_fields).chain(inner.row_exprs().into_iter().zip(declarations));
-        let test = self.with_stand_ins(stand_ins, |binder| binder.compare_rows(name, fields, inner.row_exprs(), at))?;
+        let test =
+            self.with_stand_ins(stand_ins, |binder| binder.compare_rows(name, None, fields, inner.row_exprs(), at))?;
         let (always, _, equals) = self.equality(None, literal::boolean(true), literal::boolean(true), "ANY", at)?;
         let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
         // The subquery now includes the left operand, so its position identifies it, not its text.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keyspace::Timestamp;
 use types::{Datum, EvalContext, Oid, SqlType, UserTypeKind};
 
-use super::{Bound, Environment, TextConverter, bind, bind_stored_query, bind_view};
+use super::{Bound, Environment, TextConverter, bind, bind_stored_query, bind_view, declared_output_type};
 use catalog::{
     Deparser, DomainDefinition, Referent, RelationKind, StoredQuery, TableDescriptor, TypeDefinition, TypeDescriptor,
     testing,
@@ -198,5 +198,37 @@ fn a_view_of_version_7_may_collect_values_of_a_domain_over_an_array() {
         let bind_now = |query: StoredQuery| bind_stored_query(&Arc::new(query), Environment::new(&now, &path, ""));
         assert!(bind_now(new).is_err_and(|error| error.state() == sqlstate::FEATURE_NOT_SUPPORTED), "{source}");
         assert_eq!(bind_now(old).unwrap().plan.result_fields()[0].ty.oid, SqlType::INT4_ARRAY.oid, "{source}");
+    }
+}
+
+#[test]
+fn a_view_of_version_7_does_not_follow_the_newer_rules_for_domains() {
+    let domain = types::user_type(UserTypeKind::Domain, Oid(16_420));
+    let (array, list) = (domain.array().unwrap(), SqlType::INT4_ARRAY);
+    let mut table = testing::table(Oid(16_400), PUBLIC, "t", &[("n", SqlType::INT4), ("a", list)]);
+    (table.columns[0].domain, table.columns[1].domain) = (Some(domain.oid), Some(array.oid));
+    let mut catalog = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
+    let definition =
+        DomainDefinition { base: SqlType::INT4, not_null: true, default: None, checks: Vec::new(), collation: None };
+    let descriptor = TypeDescriptor::new(domain.oid, DATABASE, PUBLIC, "d", TypeDefinition::Domain(definition));
+    catalog.put(Timestamp(1), descriptor.into());
+    let path = catalog.search_path(DATABASE, "root", &["public"]);
+
+    for (source, then, now) in [
+        ("select n from t left join (select 1 as n) u using (n)", domain, SqlType::INT4),
+        ("select n from t join (select 1 as n) u using (n) group by t.n", domain, domain),
+        ("select n::int from t", domain, SqlType::INT4),
+        ("select array_append(a, '1') from t", list, array),
+        ("select coalesce(a, '{1}') from t", list, array),
+        ("select a from t union select '{1}'", list, array),
+    ] {
+        let (_, new) = bind_view(Environment::new(&catalog, &path, source)).unwrap();
+        let mut old = new.clone();
+        old.choices = None;
+        let types = [old, new].map(|query| {
+            let bound = bind_stored_query(&Arc::new(query), Environment::new(&catalog, &path, "")).unwrap();
+            declared_output_type(&catalog, &bound.plan, 0).oid
+        });
+        assert_eq!(types, [then.oid, now.oid], "{source}");
     }
 }

@@ -16,7 +16,8 @@ impl Plan {
                 || node.set_calls().any(|call| match call.function {
                     Callee::Routine(_) => true,
                     Callee::Builtin(function) => {
-                        PostponedChecks::arise_in(function, call.result()) && is_checked(call.result())
+                        PostponedChecks::arise_in(function, call.result())
+                            && is_checked(PostponedChecks::checked_type(&call.args, call.result()))
                     }
                 })
                 || node.aggregates().any(|call| call.user.is_some())

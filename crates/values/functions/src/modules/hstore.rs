@@ -164,5 +164,5 @@ fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
         None => call.ctx.check_domain(fields.get(index).cloned().unwrap_or_default(), *ty),
     };
     let fields = columns.iter().enumerate().map(field).collect::<SqlResult<_>>()?;
-    Ok(Datum::record(call.ctx.row_type(call.arg_type(0))?, fields))
+    call.check_populated(Datum::record(call.ctx.row_type(call.arg_type(0))?, fields))
 }

@@ -33,6 +33,10 @@ pub(crate) fn cast(
                 None => convert(value, from, to, ctx)?,
             },
             CastMethod::InOut if from == SqlType::UNKNOWN => through_text(&value, from, to, &ctx.for_literals())?,
+            // The binder calls an input function in this way if it must see the modifier.
+            CastMethod::InOut if from == SqlType::CSTRING && !explicit => {
+                Datum::parse(&value.text_form(from, ctx)?, to, ctx)?
+            }
             CastMethod::InOut => through_text(&value, from, to, ctx)?,
             CastMethod::Array => elements(&value, from, to, explicit, ctx)?,
         };

@@ -40,7 +40,7 @@ fn one(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult
     if document.is_null() {
         return Ok(base.clone());
     }
-    row(&parse(&document.text_form(SqlType::JSON, call.ctx)?)?, base, ty, call.ctx)
+    call.check_populated(row(&parse(&document.text_form(SqlType::JSON, call.ctx)?)?, base, ty, call.ctx)?)
 }
 
 fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Rows> {
@@ -52,7 +52,7 @@ fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResul
         _ => return Err(invalid(format!("cannot call {name} on a scalar"))),
     };
     let convert = |element: &Node<'_>| match element.kind {
-        NodeKind::Object(_) => row(element, base, row_type(call, name)?, call.ctx),
+        NodeKind::Object(_) => call.check_populated(row(element, base, row_type(call, name)?, call.ctx)?),
         _ => Err(invalid(format!("argument of {name} must be an array of objects"))),
     };
     elements.iter().map(convert).collect::<SqlResult<_>>().map(column)

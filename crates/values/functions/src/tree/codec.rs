@@ -373,7 +373,7 @@ impl Reader<'_, '_> {
 
     fn domain(&mut self) -> Result<Arc<Domain>, Malformed> {
         let (oid, name, base) = (Oid(self.number()?), self.text()?, self.ty()?);
-        Ok(Arc::new(Domain { oid, name, base, not_null: false, checks: Vec::new() }))
+        Ok(Arc::new(Domain { oid, name, base, not_null: false, checks: Vec::new(), is_known: false }))
     }
 
     fn boxed(&mut self) -> Result<Box<Expr>, Malformed> {
@@ -418,7 +418,8 @@ mod tests {
             aggregate_owner: None,
             omitted: 0,
         };
-        let domain = Domain { oid: Oid(7), name: "d".into(), base: ty, not_null: false, checks: Vec::new() };
+        let domain =
+            Domain { oid: Oid(7), name: "d".into(), base: ty, not_null: false, checks: Vec::new(), is_known: false };
         let bounds = vec![(None, Some(*column(1))), (Some(*column(2)), None)];
         let record = SqlType::record_of([("a".into(), SqlType::record_of([("b".into(), ty)]))]);
         Expr::And(vec![

@@ -1,6 +1,7 @@
 //! The constraints of a domain.
 
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
 use types::{CastMethod, Datum, DomainConstraints, EvalContext, FunctionId, Oid, SqlType, procs};
@@ -18,6 +19,8 @@ pub struct Domain {
     pub not_null: bool,
     /// In the order in which they are checked.
     pub checks: Vec<DomainCheck>,
+    /// It is [`Domain::known`]. This is never stored.
+    pub is_known: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -49,6 +52,12 @@ impl DomainConstraints for Domain {
 }
 
 impl Domain {
+    /// The domain without its constraints. It gives a type to a value that is known to belong to the domain.
+    pub fn known(&self) -> Arc<Domain> {
+        let Domain { oid, base, .. } = *self;
+        Arc::new(Domain { oid, name: self.name.clone(), base, not_null: false, checks: Vec::new(), is_known: true })
+    }
+
     /// The values that an [`Expr::CheckDomain`] applies the constraints to.
     pub fn checked_values(value: &Datum, each_element: bool) -> &[Datum] {
         match value {
@@ -122,12 +131,16 @@ impl PostponedChecks {
 
     /// The same for a call of a built-in function. It does so if it makes a row of the caller's type from a document.
     pub fn arise_in(function: FunctionId, result: SqlType) -> bool {
-        let is_document = |ty: &Oid| matches!(SqlType::from(*ty), SqlType::JSON | SqlType::JSONB | SqlType::HSTORE);
         procs::by_id(function).is_some_and(|entry| {
             let is_open = entry.result == SqlType::ANYELEMENT.oid
                 || entry.result == SqlType::RECORD.oid && may_contain_domain(result);
             is_open && entry.args.iter().any(is_document)
         })
+    }
+
+    /// The type whose checks such a call runs.
+    pub fn checked_type(args: &[Expr], result: SqlType) -> SqlType {
+        args.first().filter(|row| row.ty().oid == result.oid).map_or(result, Expr::argument_type)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -150,6 +163,18 @@ impl PostponedChecks {
         let _collecting = Collecting { checks: self, outer };
         input()
     }
+}
+
+/// Whether a built-in function fills the row in its first argument from a document, as `json_populate_record` does. It checks
+/// the new row against the domain of that argument's [`Expr::argument_type`].
+pub fn populates_row(function: FunctionId) -> bool {
+    procs::by_id(function).is_some_and(
+        |entry| matches!(&entry.args[..], [row, document, ..] if *row == SqlType::ANYELEMENT.oid && is_document(document)),
+    )
+}
+
+fn is_document(ty: &Oid) -> bool {
+    matches!(SqlType::from(*ty), SqlType::JSON | SqlType::JSONB | SqlType::HSTORE)
 }
 
 /// The columns of an anonymous record are not domains themselves.

@@ -17,25 +17,31 @@ impl Expr {
     }
 }
 
-/// Whether the argument `checked` of a polymorphic built-in function is the constant `plain` with a domain. The function does not
-/// see the domain, and a stored expression may lack it.
-fn adds_domain(call: &Expr, checked: &Expr, plain: &Expr) -> bool {
-    let (Expr::Call { function, .. }, Expr::CheckDomain { arg, .. }, Expr::Const { value, ty }) =
-        (call, checked, plain)
-    else {
-        return false;
+/// Whether the operand `declared` of `parent` is `other` with a domain that the binder has derived. Only a routine sees that
+/// domain, and a stored expression may lack it.
+fn adds_domain(parent: &Expr, declared: &Expr, other: &Expr) -> bool {
+    let Expr::CheckDomain { arg, domain, each_element } = declared else { return false };
+    let takes_literal = match parent {
+        Expr::Routine { .. } => return false,
+        Expr::Call { function, .. } => {
+            procs::by_id(*function).is_some_and(|entry| SqlType::from(entry.result).category() == TypeCategory::Pseudo)
+        }
+        Expr::Case { .. } | Expr::Coalesce { .. } | Expr::Extreme { .. } | Expr::Array { .. } => *each_element,
+        _ => false,
     };
-    matches!(&**arg, Expr::Const { value: own, ty: own_type } if own_type.oid == ty.oid && own.is_identical(value))
-        && procs::by_id(*function).is_some_and(|entry| SqlType::from(entry.result).category() == TypeCategory::Pseudo)
+    match (&**arg, other) {
+        (Expr::Const { value: a, ty: x }, Expr::Const { value: b, ty: y }) if takes_literal => {
+            x.oid == y.oid && a.is_identical(b)
+        }
+        _ => domain.is_known && arg.same_as(other),
+    }
 }
 
 /// The children without an `ELSE NULL`, and `(a AND b) AND c` as one list.
 fn operands(expr: &Expr) -> Vec<&Expr> {
     let mut children = expr.children();
     match (expr, children.first().copied()) {
-        (Expr::Case { otherwise: Some(otherwise), .. }, _)
-            if matches!(**otherwise, Expr::Const { value: Datum::Null, .. }) =>
-        {
+        (Expr::Case { otherwise: Some(otherwise), .. }, _) if is_null(otherwise) => {
             children.pop();
         }
         (Expr::And(_), Some(first @ Expr::And(_))) | (Expr::Or(_), Some(first @ Expr::Or(_))) => {
@@ -44,6 +50,14 @@ fn operands(expr: &Expr) -> Vec<&Expr> {
         _ => {}
     }
     children
+}
+
+/// An array of a domain may always be NULL.
+fn is_null(expr: &Expr) -> bool {
+    match expr {
+        Expr::CheckDomain { arg, each_element: true, .. } => is_null(arg),
+        other => matches!(other, Expr::Const { value: Datum::Null, .. }),
+    }
 }
 
 /// Whether `short` is an `IN` or an `IS NOT DISTINCT FROM`, and `long` is the expression that it stands for.

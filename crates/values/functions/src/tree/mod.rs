@@ -16,7 +16,7 @@ mod walk;
 use std::sync::Arc;
 
 pub use aggregate::{Aggregate, SortKey, UserAggregate};
-pub use domain::{Domain, DomainCheck, PostponedChecks};
+pub use domain::{Domain, DomainCheck, PostponedChecks, populates_row};
 pub use field_use::FieldUse;
 
 use types::{CastMethod, Datum, FunctionId, Oid, SqlType, Volatility};

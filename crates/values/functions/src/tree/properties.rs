@@ -52,6 +52,12 @@ impl Expr {
         declared.map_or(self.ty(), |declared| declared.with_collation(self.ty().collation))
     }
 
+    /// Gives `value`, which stands for this argument once it is evaluated, the same [`Expr::argument_type`].
+    pub fn with_its_domain(&self, value: Expr) -> Expr {
+        let Expr::CheckDomain { domain, each_element, .. } = self else { return value };
+        Expr::CheckDomain { arg: Box::new(value), domain: domain.known(), each_element: *each_element }
+    }
+
     /// The highest volatility of any node, by PostgreSQL's rules. Index and generation expressions must be immutable.
     pub fn volatility(&self) -> Volatility {
         let mut highest = Volatility::Immutable;
@@ -66,6 +72,9 @@ impl Expr {
             Expr::Routine { .. } => true,
             Expr::CheckDomain { domain, .. } => {
                 domain.checks.iter().any(|check| check.condition.calls_routine_given(is_checked))
+            }
+            Expr::Call { function, args, ty } => {
+                PostponedChecks::arise_in(*function, *ty) && is_checked(PostponedChecks::checked_type(args, *ty))
             }
             _ => PostponedChecks::arise_at(node) && is_checked(node.ty()),
         })

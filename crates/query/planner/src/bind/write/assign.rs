@@ -9,6 +9,7 @@ use types::{Datum, Definitions, SqlType};
 
 use super::target::{Target, TargetColumn};
 use crate::bind::Binder;
+use crate::bind::literal::is_read_by_modifier;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
 use crate::plan::write::Assignment;
@@ -191,7 +192,14 @@ impl Binder<'_> {
         let value = if is_partial {
             let old = destination.old_value.map(|index| Expr::Column { index, ty: descriptor.ty });
             let container = earlier.or(old).unwrap_or_else(|| null_of(descriptor.ty));
-            self.assign_part(container, &descriptor.name, destination.indirection, value, destination.at)?
+            self.assign_part(
+                container,
+                descriptor.declared_type(),
+                &descriptor.name,
+                destination.indirection,
+                value,
+                destination.at,
+            )?
         } else {
             let mut value = self.assign(value, descriptor, at)?;
             if let Some(written) = written {
@@ -227,20 +235,27 @@ impl Binder<'_> {
         assignments.0.into_iter().map(finish).collect()
     }
 
-    /// The type of the column, element or field that is assigned to.
+    /// The declared type of the column, element or field that is assigned to.
     pub(super) fn destination_type(&mut self, destination: Destination<'_, '_>) -> SqlResult<SqlType> {
         let Destination { column: TargetColumn { descriptor, .. }, indirection, at, .. } = destination;
         if indirection.is_empty() {
-            return Ok(descriptor.ty);
+            return Ok(descriptor.declared_type());
         }
         let (mut assigned, _) = self.in_level(Scope::default(), Clause::Values, |binder| {
-            binder.assign_part(null_of(descriptor.ty), &descriptor.name, indirection, null_of(SqlType::UNKNOWN), at)
+            binder.assign_part(
+                null_of(descriptor.ty),
+                descriptor.declared_type(),
+                &descriptor.name,
+                indirection,
+                null_of(SqlType::UNKNOWN),
+                at,
+            )
         })?;
         loop {
             assigned = match assigned {
                 Expr::SetElement { value, .. } | Expr::SetSlice { value, .. } | Expr::SetField { value, .. } => *value,
-                Expr::CheckDomain { arg, .. } => *arg,
-                value => return Ok(value.ty()),
+                Expr::CheckDomain { arg, .. } if !matches!(*arg, Expr::Const { .. }) => *arg,
+                value => return Ok(value.argument_type()),
             };
         }
     }
@@ -266,10 +281,11 @@ impl Binder<'_> {
         })
     }
 
-    /// `container`, which is called `name`, after assigning `value` to the part that `path` leads to.
+    /// `container`, which is called `name` and has the type `declared`, after assigning `value` to the part that `path` leads to.
     fn assign_part(
         &mut self,
         container: Expr,
+        declared: SqlType,
         name: &str,
         path: &[Indirection],
         value: Expr,
@@ -288,9 +304,13 @@ impl Binder<'_> {
         let value = match &path[subscripts.len()..] {
             [] => {
                 let subject = || format!("subscripted assignment to \"{name}\" requires type");
-                self.convert_for_assignment(value, part.ty().with_typmod(typmod), subject, at)?
+                let ty = part.ty().with_typmod(typmod);
+                let reads_elements =
+                    matches!(part, Expr::Slice { .. }) && is_read_by_modifier(ty) && self.has_domain_elements(declared);
+                let ty = if reads_elements { self.catalog().base_type(declared) } else { ty };
+                self.convert_for_assignment(value, ty, subject, at)?
             }
-            rest => self.assign_part(part.clone(), name, rest, value, at)?,
+            rest => self.assign_part(part.clone(), part.ty(), name, rest, value, at)?,
         };
         match part {
             Expr::Subscript { array, indexes, .. } => {
@@ -326,7 +346,7 @@ impl Binder<'_> {
             value
         } else {
             let old = Expr::Field { arg: Box::new(row.clone()), index, ty: self.definitions().erase_domain(declared) };
-            self.assign_part(old, field.as_str(), rest, value, at)?
+            self.assign_part(old, declared, field.as_str(), rest, value, at)?
         };
         let value = self.convert_for_assignment(value, declared, || format!("subfield \"{field}\" is of type"), at)?;
         Ok(Expr::SetField { row: Box::new(row), index, width: attributes.len(), value: Box::new(value) })

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use catalog::{IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, Privileges, Table};
+use catalog::{IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, Privileges, StoredExpr, Table};
 use functions::Expr;
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
@@ -16,7 +16,7 @@ use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
 use crate::optimise::{implies, simplify_expr, with_values};
-use crate::plan::expression::conjuncts;
+use crate::plan::expression::{conjuncts, remove_own_domain_casts};
 use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
 use crate::plan::{Field, Node};
 
@@ -166,6 +166,7 @@ impl Binder<'_> {
         let context = self.environment.index_context.unwrap_or(EvalContext::detached());
         for expr in keys.iter_mut().chain(&mut known) {
             expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
+            remove_column_casts(expr, table);
             self.read_deferred(expr, &context);
         }
         let classes = items.iter().map(|item| self.operator_class(item)).collect::<SqlResult<Vec<_>>>()?;
@@ -233,7 +234,7 @@ fn has_keys(
     classes: &[Option<&OperatorClass>],
 ) -> SqlResult<bool> {
     let as_expr = |part: &IndexColumn| match part.as_written(index.expression(part)) {
-        (_, Some(stored)) => stored.over_row(table),
+        (_, Some(stored)) => as_in_query(&stored, table),
         (part, None) => {
             let found = table.row_columns().enumerate().find(|(_, column)| column.id == part.column);
             let (index, column) = found.expect("an index is on columns of its table");
@@ -266,7 +267,18 @@ fn canonical(expr: &Expr) -> Expr {
 
 fn has_implied_predicate(table: &Table, index: &IndexDescriptor, known: &[Expr]) -> SqlResult<bool> {
     let Some(predicate) = &index.predicate else { return Ok(true) };
-    Ok(implies(known, &predicate.over_row(table)?))
+    Ok(implies(known, &as_in_query(predicate, table)?))
+}
+
+/// A key or the predicate of an index over a row of its table.
+fn as_in_query(stored: &StoredExpr, table: &Table) -> SqlResult<Expr> {
+    let mut expr = stored.over_row(table)?;
+    remove_column_casts(&mut expr, table);
+    Ok(expr)
+}
+
+fn remove_column_casts(expr: &mut Expr, table: &Table) {
+    remove_own_domain_casts(expr, &|index| Some(table.row_columns().nth(index)?.declared_type()));
 }
 
 /// `arbiters` is empty for all indexes.

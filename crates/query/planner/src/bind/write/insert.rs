@@ -10,7 +10,7 @@ use super::assign::{Assignments, Destination};
 use super::target::{Target, field_of};
 use super::view::UpdatableView;
 use crate::bind::Binder;
-use crate::bind::literal::is_untyped;
+use crate::bind::literal::{is_read_by_modifier, is_untyped};
 use crate::bind::query::concatenated;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
@@ -165,16 +165,22 @@ impl Binder<'_> {
     }
 
     fn insert_query(&mut self, columns: &InsertColumns<'_, '_>, source: &ast::Query) -> SqlResult<Plan> {
-        let plan = self.open_query(source)?;
+        let mut plan = self.open_query(source)?;
         let width = plan.result_fields().len();
         self.check_count(columns, width, source.at)?;
         let destinations = (0..width).map(|number| columns.destination(number)).collect::<SqlResult<Vec<_>>>()?;
         // An untyped parameter or literal in the select list takes the type of its column.
-        let resolved = |(field, destination): (&Field, &Destination<'_, '_>)| match field.ty {
-            ty if is_untyped(ty) => self.destination_type(*destination).map(SqlType::base),
-            ty => Ok(ty),
-        };
-        let types = plan.result_fields().iter().zip(&destinations).map(resolved).collect::<SqlResult<Vec<_>>>()?;
+        let mut types: Vec<SqlType> = plan.result_fields().iter().map(|field| field.ty).collect();
+        for (number, (ty, destination)) in types.iter_mut().zip(destinations).enumerate() {
+            if is_untyped(*ty) {
+                let declared = self.destination_type(destination)?;
+                let erased = self.erase_domain(declared);
+                if is_read_by_modifier(erased) {
+                    self.type_literals(&mut plan, number, declared, source.at)?;
+                }
+                *ty = erased.base();
+            }
+        }
         let plan = self.convert(plan, &types, source.at)?;
         let (mut row, level) = self
             .in_level(Scope::default(), Clause::Values, |it| it.assigned_row(columns, plan.row_exprs(), source.at))?;

@@ -7,7 +7,7 @@ use types::{Collation, Datum, FunctionId, KeyFidelity, SqlType, operators};
 
 use super::datetimes::without_range_test;
 use super::simplify::simplify_expr;
-use crate::plan::expression::{boolean, constant, is_row_free, is_volatile};
+use crate::plan::expression::{boolean, constant, is_row_free, is_volatile, remove_own_domain_casts};
 use crate::plan::failure::{keeps_value, sort_alike};
 use crate::plan::{Conversion, KeyBound, KeyMatch};
 
@@ -125,6 +125,8 @@ impl<'t> Keys<'t> {
     pub fn bind(&self, stored: &StoredExpr) -> Option<Expr> {
         let mut expr =
             stored.over(|column| Some(self.ids[self.columns.iter().position(|own| *own == column)?])).ok()?;
+        let column = |id: usize| self.table.column(self.columns[self.ids.iter().position(|own| *own == id)?]);
+        remove_own_domain_casts(&mut expr, &|id| Some(column(id)?.declared_type()));
         simplify_expr(&mut expr);
         Some(expr)
     }
