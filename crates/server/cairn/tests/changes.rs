@@ -161,6 +161,15 @@ fn a_swap_of_unique_values_is_published_as_an_update() {
 
 #[test]
 fn a_feed_that_is_behind_sends_nothing_after_a_revocation() {
+    fails_while_behind("REVOKE SELECT ON t FROM ann");
+}
+
+#[test]
+fn a_feed_of_a_dropped_table_still_needs_the_right_to_write_files() {
+    fails_while_behind("DROP TABLE t; REVOKE pg_write_server_files FROM ann");
+}
+
+fn fails_while_behind(revocation: &str) {
     let operator = Operator::new();
     let url = &operator.node.url;
     psql(
@@ -173,7 +182,7 @@ fn a_feed_that_is_behind_sends_nothing_after_a_revocation() {
     operator.prints(&format!("psql -XU ann -c \"{create}\""), "job_id");
     // The destination refuses the initial scan once the revocation has committed.
     let (connection, _) = listener.accept().unwrap();
-    psql(url, "REVOKE SELECT ON t FROM ann");
+    psql(url, revocation);
     drop(connection);
     wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "failed\n");
 }

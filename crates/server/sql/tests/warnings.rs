@@ -1,5 +1,11 @@
 //! Statements that say so when their effect differs from PostgreSQL's.
 
+use std::sync::Arc;
+
+use env::BoxFuture;
+use keyspace::Key;
+use sql::SqlResult;
+use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::Session;
 
 use crate::support;
@@ -20,4 +26,50 @@ fn a_copy_of_a_database_names_a_column_of_type_oid() {
         let expected = r#"values of type oid are copied unchanged in column "one" of "u" and 1 more"#;
         assert_eq!(notices(&mut session, "CREATE DATABASE b TEMPLATE cairn").await, [expected]);
     });
+}
+
+/// A cluster that reports this many ranges.
+struct Crowded(u64);
+
+impl ClusterView for Crowded {
+    fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
+        let row = |range| RangeRow {
+            range,
+            start: Key::MIN,
+            end: Key::MAX,
+            leader: None,
+            replicas: Vec::new(),
+            voters: Vec::new(),
+            missing: Vec::new(),
+            lacking_voters: None,
+            size_bytes: 0,
+            keys: 0,
+            violation: None,
+        };
+        Box::pin(std::future::ready(Ok((0..self.0).map(row).collect())))
+    }
+
+    fn version(&self) -> Option<u32> {
+        Some(u32::MAX)
+    }
+}
+
+#[test]
+fn only_a_superuser_splits_beyond_the_limit_on_ranges() {
+    for (ranges, role, is_split) in [(16_000, "ann", true), (16_400, "ann", false), (16_400, "root", true)] {
+        support::block_on(async {
+            let server = support::server(Vec::new()).await;
+            server.register_cluster(Arc::new(Crowded(ranges)));
+            let mut session = support::connect(&server).await;
+            notices(&mut session, "CREATE ROLE ann; CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO ann")
+                .await;
+            let warnings = notices(&mut session, &format!("SET ROLE {role}; ALTER TABLE t SPLIT AT VALUES (5)")).await;
+            let is_refused = warnings.iter().any(|warning| warning.contains("only a superuser may add more"));
+            assert_eq!(is_refused, !is_split, "{role} with {ranges} ranges: {warnings:?}");
+        });
+    }
 }

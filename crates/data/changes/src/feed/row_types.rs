@@ -74,3 +74,36 @@ fn row_types_in(catalog: &Catalog, ty: SqlType) -> Vec<&Table> {
     let nested = catalog.types_stored_in(relation).into_iter().filter_map(|(_, oid)| catalog.table(oid));
     nested.chain([relation]).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use catalog::{Descriptor, testing};
+    use types::Oid;
+
+    use super::*;
+
+    /// The position that a feed of an earlier release reads for a field of the type `(a, b, c)`, which lost `b` at timestamp 5.
+    fn position_after_upgrade(index: usize, bound_at: u64) -> Option<usize> {
+        let mut relation =
+            testing::table(Oid(16_400), Oid(2200), "triple", &["a", "b", "c"].map(|it| (it, SqlType::INT4)));
+        relation.columns[1].dropped = true;
+        let row = Expr::Column { index: 0, ty: relation.row_type().expect("a table has a row type").into() };
+        let mut catalog = Catalog::default();
+        catalog.put(Timestamp(5), Descriptor::Relation(Arc::new(relation)));
+
+        let mut field = Expr::Field { arg: Box::new(row), index, ty: SqlType::INT4 };
+        let mut followed = FeedTable { filter: Some(field.encode()), ..FeedTable::default() };
+        followed.record_row_types(&catalog, Timestamp(bound_at));
+        let fits = followed.follow_row_types(&mut field, &catalog);
+        let Expr::Field { index, .. } = field else { unreachable!("only the position changes") };
+        fits.then_some(index)
+    }
+
+    #[test]
+    fn an_upgraded_feed_reads_only_the_fields_whose_positions_are_certain() {
+        assert_eq!([0, 1, 2].map(|index| position_after_upgrade(index, 4)), [Some(0), None, None]);
+        assert_eq!([0, 1].map(|index| position_after_upgrade(index, 6)), [Some(0), Some(1)]);
+    }
+}
