@@ -299,7 +299,7 @@ pub fn copy_batch(rows: &[Row], position: &mut usize) -> Option<Batch> {
 }
 
 /// Whether both values are the same array or document in memory. Measuring one takes time in proportion to its size.
-fn is_shared(a: &Datum, b: &Datum) -> bool {
+pub fn is_shared(a: &Datum, b: &Datum) -> bool {
     match (a, b) {
         (Datum::Array(a), Datum::Array(b)) => Arc::ptr_eq(a, b),
         (Datum::Jsonb(a), Datum::Jsonb(b)) => Arc::ptr_eq(a, b),

@@ -13,7 +13,7 @@ use types::{Datum, Row};
 use super::frame::Frames;
 use super::partition::Partition;
 use super::sliding::Sliding;
-use crate::batch::BATCH_BYTES;
+use crate::batch::{BATCH_BYTES, is_shared};
 use crate::expressions::Evaluator;
 use crate::operators::aggregate::Transition;
 use crate::spill::{Meter, Spool, SpooledRow};
@@ -68,7 +68,7 @@ impl Progress {
     }
 
     pub fn clear(&mut self) {
-        self.values.computed = 0;
+        (self.values.computed, self.values.last) = (0, Datum::Null);
         self.args.clear();
         (self.state, self.buckets) = (None, None);
     }
@@ -80,6 +80,8 @@ pub struct Values {
     pending: VecDeque<Datum>,
     /// The rows of the partition that have got a value.
     computed: usize,
+    /// The value of the last of those rows. All rows with one frame share an array, so it is measured only once.
+    last: Datum,
     /// The size of the values from the last [`Functions::compute`].
     bytes: usize,
     /// That call has stopped at a full batch, so further values may need no more input.
@@ -89,7 +91,10 @@ pub struct Values {
 impl Values {
     fn push(&mut self, value: Datum) {
         self.computed += 1;
-        self.bytes += value.heap_bytes();
+        if !is_shared(&value, &self.last) {
+            self.bytes += value.heap_bytes();
+            self.last = value.clone();
+        }
         self.pending.push_back(value);
         self.is_full = self.pending.len() >= BATCH_ROWS || self.bytes >= BATCH_BYTES;
     }
