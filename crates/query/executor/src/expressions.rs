@@ -3,7 +3,9 @@
 //! Expressions are classified once, when an operator is opened. Pure ones are evaluated synchronously, a batch at a
 //! time. The others go through the asynchronous [`Context::value`], row by row, which keeps their side effects in order.
 
+mod folding;
 mod sorted_lists;
+mod specialised;
 
 use std::ops::Range;
 
@@ -13,7 +15,7 @@ use planner::plan::{Node, deeper};
 use sqlstate::SqlResult;
 use types::{Datum, Row};
 
-use self::sorted_lists::with_sorted_lists;
+pub use self::specialised::Specialised;
 use crate::batch::{Batch, COMPUTED_BYTES};
 use crate::context::Context;
 use crate::eval::{immediate_value, may_wait};
@@ -198,14 +200,13 @@ impl AsExpr for SortKey {
 
 /// A list of expressions that is evaluated for many rows, always with the same parameters.
 pub struct Projection {
-    exprs: PlanRef<[Expr]>,
+    exprs: Specialised<Expr>,
     evaluator: Evaluator,
-    is_specialised: bool,
 }
 
 impl Projection {
     pub fn new(exprs: PlanRef<[Expr]>) -> Projection {
-        Projection { evaluator: Evaluator::for_exprs(exprs.iter()), exprs, is_specialised: false }
+        Projection { evaluator: Evaluator::for_exprs(exprs.iter()), exprs: Specialised::new(exprs).watching_settings() }
     }
 
     pub fn exprs(&self) -> &[Expr] {
@@ -215,7 +216,6 @@ impl Projection {
     /// Fills the empty `output` with the result for each input row, up to the first row that fails. If the results are
     /// large, it leaves the last rows out.
     pub async fn apply(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
-        self.specialise(ctx);
         if self.evaluator == Evaluator::Asynchronous && input.len() > 1 {
             ctx.shared.host.expect_evaluations(&mut self.exprs.iter(), input.len(), &ctx.eval());
         }
@@ -223,17 +223,9 @@ impl Projection {
     }
 
     /// Continues with the rows that [`Projection::apply`] has left.
-    pub async fn resume(&self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
-        self.evaluator.extend_until(ctx, &self.exprs, input, output, Some(COMPUTED_BYTES)).await
-    }
-
-    /// Parameters are known only once the operator runs.
-    fn specialise(&mut self, ctx: &Context) {
-        if !std::mem::replace(&mut self.is_specialised, true)
-            && let Some(exprs) = with_sorted_lists(&self.exprs, ctx)
-        {
-            self.exprs = PlanRef::new(exprs).map(Vec::as_slice);
-        }
+    pub async fn resume(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
+        self.exprs.prepare(ctx, input.len());
+        self.evaluator.extend_until(ctx, &self.exprs[..], input, output, Some(COMPUTED_BYTES)).await
     }
 }
 
@@ -257,13 +249,13 @@ impl Predicate {
     }
 
     pub async fn holds(&mut self, ctx: &Context, row: &[Datum]) -> SqlResult<bool> {
-        self.0.specialise(ctx);
+        self.0.exprs.prepare(ctx, 1);
         self.0.evaluator.holds(ctx, &self.0.exprs[0], row).await
     }
 
     /// Keeps the rows that satisfy the condition. After an error, those of them before the failing row are left.
     pub async fn retain(&mut self, ctx: &Context, batch: &mut Batch) -> SqlResult<()> {
-        self.0.specialise(ctx);
+        self.0.exprs.prepare(ctx, batch.len());
         let mut results = Vec::with_capacity(batch.len());
         let outcome = self.test(ctx, batch, &mut results).await;
         batch.retain(&results);
@@ -294,10 +286,10 @@ impl Predicate {
     pub async fn select<R: AsRef<[Datum]> + Send>(
         &mut self,
         ctx: &Context,
-        rows: &mut (impl Iterator<Item = R> + Send),
+        rows: &mut (impl ExactSizeIterator<Item = R> + Send),
         selected: &mut (impl Extend<R> + Send),
     ) -> SqlResult<()> {
-        self.0.specialise(ctx);
+        self.0.exprs.prepare(ctx, rows.len());
         let condition = &self.0.exprs[0];
         for (index, row) in rows.enumerate() {
             if (index + 1).is_multiple_of(ROWS_PER_CHECK) {

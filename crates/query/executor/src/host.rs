@@ -19,7 +19,7 @@ pub struct StoredRows {
 }
 
 /// The session's settings at one moment.
-pub trait SettingsMark: Send {
+pub trait SettingsMark: Send + Sync {
     /// Whether the session has the same values now.
     fn is_current(&mut self) -> bool;
 

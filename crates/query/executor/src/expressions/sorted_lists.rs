@@ -1,4 +1,4 @@
-//! Long IN lists and `= ANY` arrays are evaluated and sorted once, when an operator starts, and then searched for each row.
+//! Long IN lists and `= ANY` arrays are evaluated and sorted once, and then searched for each row.
 
 use std::sync::Arc;
 
@@ -9,16 +9,9 @@ use types::{ArrayValue, Datum, FunctionId, SqlType, compare, operators};
 use crate::context::Context;
 use crate::eval::immediate_value;
 use planner::plan::JoinKey;
-use planner::plan::expression::{boolean, is_row_free};
+use planner::plan::expression::{boolean, is_row_free, reads_settings};
 
-/// A copy of `exprs` that uses binary search for long lists; `None` if they have no such list.
-pub fn with_sorted_lists(exprs: &[Expr], ctx: &Context) -> Option<Vec<Expr>> {
-    let mut exprs = exprs.iter().any(|expr| expr.any(&mut |part| may_be_long(part, ctx))).then(|| exprs.to_vec())?;
-    exprs.iter_mut().for_each(|expr| sort_lists(expr, ctx));
-    Some(exprs)
-}
-
-fn may_be_long(expr: &Expr, ctx: &Context) -> bool {
+pub fn may_be_long(expr: &Expr, ctx: &Context) -> bool {
     match expr {
         Expr::InList { list, .. } => ctx.fast_paths().allow(FastPath::SortedList, list.len()),
         Expr::AnyAll { quantifier, .. } => *quantifier != Quantifier::AnyOfSorted,
@@ -26,13 +19,14 @@ fn may_be_long(expr: &Expr, ctx: &Context) -> bool {
     }
 }
 
-fn sort_lists(expr: &mut Expr, ctx: &Context) {
+/// Makes an expression use binary search for its long lists.
+pub fn sort_lists(expr: &mut Expr, may_read_settings: bool, ctx: &Context) {
     // The body of a `Let` reads a slot that changes with each row.
     if let Expr::Let { value, .. } = expr {
-        return sort_lists(value, ctx);
+        return sort_lists(value, may_read_settings, ctx);
     }
-    expr.for_each_child_mut(&mut |part| sort_lists(part, ctx));
-    if !may_be_long(expr, ctx) {
+    expr.for_each_child_mut(&mut |part| sort_lists(part, may_read_settings, ctx));
+    if !may_be_long(expr, ctx) || !may_read_settings && list_reads_settings(expr) {
         return;
     }
     let is_linguistic = expr.any(&mut |part| part.ty().collation.is_linguistic());
@@ -53,6 +47,14 @@ fn sort_lists(expr: &mut Expr, ctx: &Context) {
     {
         ctx.fast_paths().count(FastPath::SortedList);
         *expr = if negated { Expr::Not(Box::new(search)) } else { search };
+    }
+}
+
+pub fn list_reads_settings(expr: &Expr) -> bool {
+    match expr {
+        Expr::InList { list, .. } => list.iter().any(reads_settings),
+        Expr::AnyAll { array, .. } => reads_settings(array),
+        _ => false,
     }
 }
 

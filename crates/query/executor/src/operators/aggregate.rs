@@ -30,7 +30,7 @@ use self::overflow::{Overflow, SpilledColumns};
 pub use self::transition::Transition;
 use super::project::input_column;
 use super::reduction;
-use crate::expressions::Evaluator;
+use crate::expressions::{Evaluator, Specialised};
 use crate::operator::{BufferedInput, KeyFilters};
 use crate::plan_ref::node_part;
 use crate::spill::{Meter, Partition, WorkMemory};
@@ -53,7 +53,7 @@ pub struct Aggregation {
 }
 
 struct Running {
-    keys: PlanRef<Vec<Expr>>,
+    keys: Specialised<Expr>,
     grouping_sets: PlanRef<Option<Vec<Vec<usize>>>>,
     evaluator: Evaluator,
     /// `None` after its end.
@@ -105,9 +105,9 @@ impl Aggregation {
             true => None,
             false => reduction::partial_groups(ctx, plan, &self.key_filters, &self.scope).await?,
         };
-        let keys = node_part!(plan, Node::Aggregate { keys, .. } => keys);
+        let keys = node_part!(plan, Node::Aggregate { keys, .. } => keys.as_slice());
         let grouping_sets = node_part!(plan, Node::Aggregate { grouping_sets, .. } => grouping_sets);
-        let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates);
+        let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates.as_slice());
         let (evaluator, meter) = (Evaluator::for_node(&plan.node), self.scope.meter(plan));
         let types = keys.iter().map(Expr::ty).chain(grouping_sets.iter().map(|_| SqlType::INT8)).collect();
         let takes_single_rows = keys.iter().any(may_run_statements)
@@ -137,7 +137,7 @@ impl Aggregation {
             overflow: None,
             level: 0,
             pending: Vec::new(),
-            keys,
+            keys: Specialised::new(keys),
             grouping_sets,
             evaluator,
             groups,
@@ -185,11 +185,12 @@ impl Running {
 
     async fn add_batch(&mut self, ctx: &Context, rows: &Batch) -> SqlResult<()> {
         let (sets, state_bytes) = (self.grouping_sets.clone(), self.groups.state_bytes());
+        self.keys.prepare(ctx, rows.len());
         match (self.keys_at, &*sets) {
             (Some(at), _) => self.add(ctx, rows, &rows.columns(at..at + self.groups.key_width())).await?,
-            (None, None) => self.add(ctx, rows, &self.evaluator.batch(ctx, &self.keys, rows).await?).await?,
+            (None, None) => self.add(ctx, rows, &self.evaluator.batch(ctx, &self.keys[..], rows).await?).await?,
             (None, Some(sets)) => {
-                let keys = self.evaluator.batch(ctx, &self.keys, rows).await?;
+                let keys = self.evaluator.batch(ctx, &self.keys[..], rows).await?;
                 for (number, set) in sets.iter().enumerate() {
                     let mut of_set = Batch::default();
                     keys.iter().for_each(|key| of_set.push(key_in_set(key, number, set)));

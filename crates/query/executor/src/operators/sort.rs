@@ -24,7 +24,7 @@ impl Sort {
     async fn sort(&mut self, ctx: &Context) -> SqlResult<Sorted> {
         let Node::Sort { keys, limit, .. } = &self.plan.node else { unreachable!("the plan node is a sort") };
         let (limit, width) = (limit_count(ctx, limit).await?, self.plan.width());
-        let sort_keys = SortKeys::new(node_part!(self.plan, Node::Sort { keys, .. } => keys.as_slice()), width);
+        let mut sort_keys = SortKeys::new(node_part!(self.plan, Node::Sort { keys, .. } => keys.as_slice()), width);
         let mut sorter = Sorter::new(ctx, sort_keys.order(), &self.scope.meter(&self.plan)).with_limit(limit);
         if let Some(whole) = self.input.take().filter(|_| limit > 0) {
             let reduced = reduction::first_rows(ctx, &self.plan.input(0), keys, limit, &self.scope).await?;

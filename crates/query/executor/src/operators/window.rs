@@ -20,7 +20,7 @@ use self::frame::Frames;
 use self::functions::{Functions, Progress};
 use self::partition::Partition;
 use crate::deferred_error::is_caused_by_row;
-use crate::expressions::Evaluator;
+use crate::expressions::{Evaluator, Specialised};
 use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
 use crate::spill::Meter;
@@ -52,7 +52,7 @@ pub fn open(mut input: BoxOperator, plan: &PlanRef, is_ordered: bool, meter: &Me
         let progress = Progress::new(&meter);
         input = Box::new(Window {
             input: keyed,
-            call,
+            call: Specialised::new(call.map(std::slice::from_ref)),
             evaluator,
             width,
             partition,
@@ -115,7 +115,8 @@ impl Operator for Keyed {
 
 struct Window {
     input: Keyed,
-    call: PlanRef<WindowCall>,
+    /// One call.
+    call: Specialised<WindowCall>,
     evaluator: Evaluator,
     width: usize,
     partition: Partition,
@@ -134,7 +135,7 @@ impl Window {
         self.failure.clone().map_or(Ok(()), Err)?;
         let offsets = match self.offsets.clone() {
             Some(offsets) => offsets,
-            None => frame::offsets(ctx, &self.call).await?,
+            None => frame::offsets(ctx, &self.call[0]).await?,
         };
         self.offsets = Some(offsets.clone());
         if !self.progress.values.is_full {
@@ -149,7 +150,8 @@ impl Window {
         if self.partition.len() == 0 {
             return Ok(false);
         }
-        let (call, partition) = (&*self.call, &self.partition);
+        self.call.prepare(ctx, self.partition.len());
+        let (call, partition) = (&self.call[0], &self.partition);
         let frames = Frames::new(ctx, call, offsets, partition)?;
         let functions = Functions { ctx, evaluator: self.evaluator, call, partition, frames };
         match functions.compute(&mut self.progress).await {

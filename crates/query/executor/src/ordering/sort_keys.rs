@@ -4,29 +4,29 @@ use functions::{Expr, SortKey};
 use sqlstate::SqlResult;
 
 use super::RowOrder;
-use crate::expressions::Evaluator;
+use crate::expressions::{Evaluator, Specialised};
 use crate::{Batch, Context, PlanRef};
 
 pub struct SortKeys {
-    keys: PlanRef<[SortKey]>,
+    keys: Specialised<SortKey>,
     positions: Vec<usize>,
-    computed: Vec<PlanRef<Expr>>,
     evaluator: Evaluator,
 }
 
 impl SortKeys {
     /// For rows of `width` columns.
     pub fn new(keys: PlanRef<[SortKey]>, width: usize) -> SortKeys {
-        let mut computed = Vec::new();
-        let position = |key: PlanRef<SortKey>| match key.expr {
+        let mut computed = 0;
+        let position = |key: &SortKey| match key.expr {
             Expr::Column { index, .. } => index,
             _ => {
-                computed.push(key.map(|key| &key.expr));
-                width + computed.len() - 1
+                computed += 1;
+                width + computed - 1
             }
         };
-        let positions = keys.each().map(position).collect();
-        SortKeys { evaluator: Evaluator::for_exprs(keys.iter().map(|key| &key.expr)), keys, positions, computed }
+        let positions = keys.iter().map(position).collect();
+        let evaluator = Evaluator::for_exprs(keys.iter().map(|key| &key.expr));
+        SortKeys { keys: Specialised::new(keys), positions, evaluator }
     }
 
     /// The order of the rows that [`SortKeys::extend`] returns.
@@ -38,8 +38,11 @@ impl SortKeys {
         RowOrder::at(self.keys[..count].iter().zip(self.positions.iter().copied()))
     }
 
-    pub async fn extend(&self, ctx: &Context, rows: Batch) -> SqlResult<Batch> {
-        let values = self.evaluator.batch(ctx, &self.computed, &rows).await?;
+    pub async fn extend(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Batch> {
+        self.keys.prepare(ctx, rows.len());
+        let computed: Vec<&Expr> =
+            self.keys.iter().map(|key| &key.expr).filter(|key| !matches!(key, Expr::Column { .. })).collect();
+        let values = self.evaluator.batch(ctx, &computed, &rows).await?;
         Ok(rows.zip(values))
     }
 }

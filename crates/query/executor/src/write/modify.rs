@@ -29,6 +29,7 @@ use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
 use super::writer::Writer;
 use crate::batch::COMPUTED_BYTES;
+use crate::expressions::Specialised;
 use crate::plan_ref::node_part;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -175,6 +176,8 @@ impl Operator for Modify {
 /// One execution of a `Modify` node. COPY FROM pushes its rows into it directly.
 pub struct Modification {
     node: PlanRef<plan::Modify>,
+    /// Those of an UPDATE.
+    assignments: Specialised<Assignment>,
     subplans: Subplans,
     writer: Writer,
     queue: SharedQueue,
@@ -214,8 +217,13 @@ impl Modification {
         let stages = stages - Stage::NestedStatements.when(batches_counter);
         let (may_repeat_rows, is_last_write) = (false, false);
         let waiting = InputRows::default();
+        let assignments = node.map(|node| match &node.operation {
+            Operation::Update(assignments) => assignments.as_slice(),
+            _ => &[],
+        });
         Ok(Modification {
             node,
+            assignments: Specialised::new(assignments),
             subplans,
             writer,
             queue,
@@ -339,6 +347,7 @@ impl Modification {
 
     /// Writes a batch of input rows and returns their RETURNING rows.
     async fn process(&mut self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Batch> {
+        self.assignments.prepare(ctx, rows.len());
         let mut returned = Batch::default();
         if !self.is_row_at_a_time() {
             let mut rows = rows.into_iter();
@@ -509,7 +518,7 @@ impl Modification {
         let root = &self.writer.root;
         let assignments: Option<&[Assignment]> = match &self.node.operation {
             Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return Ok(self.insertion(values)),
-            Operation::Update(assignments) => Some(assignments),
+            Operation::Update(_) => Some(&self.assignments),
             Operation::Delete => None,
             Operation::Merge(actions) => match chosen(actions, &values) {
                 MergeAction::Insert(exprs) => {

@@ -13,12 +13,12 @@ use super::overflow::Overflow;
 use super::state::AggregateState;
 use super::suspended::Suspended;
 use crate::batch::Rows;
-use crate::expressions::{Evaluator, chunks};
+use crate::expressions::{Evaluator, Specialised, chunks};
 use crate::spill::{Meter, WorkMemory};
 use crate::{BATCH_ROWS, Batch, Context, PlanRef, datum_bytes};
 
 pub struct Groups {
-    calls: PlanRef<Vec<Aggregate>>,
+    calls: Specialised<Aggregate>,
     evaluator: Evaluator,
     update: Update,
     index: KeyIndex,
@@ -60,7 +60,7 @@ impl Groups {
         ctx: &Context,
         key_types: Vec<SqlType>,
         shown_keys: usize,
-        calls: PlanRef<Vec<Aggregate>>,
+        calls: PlanRef<[Aggregate]>,
         evaluator: Evaluator,
         is_partial: bool,
     ) -> Groups {
@@ -72,7 +72,7 @@ impl Groups {
         };
         let (index, keys, held) = (KeyIndex::new(key_types), Batch::default(), ctx.reservation());
         Groups {
-            calls,
+            calls: Specialised::new(calls),
             evaluator,
             update,
             index,
@@ -166,6 +166,7 @@ impl Groups {
         keys: &Batch,
         mut overflow: Option<&mut Overflow>,
     ) -> SqlResult<()> {
+        self.calls.prepare(ctx, rows.len());
         let mut members = Vec::new();
         for chunk in chunks(rows.len()) {
             ctx.yield_if_due().await?;

@@ -1,0 +1,148 @@
+//! Adapts an operator's expressions to the values of its parameters, which a cached plan does not know.
+
+use std::iter::once;
+use std::ops::Deref;
+
+use functions::{Aggregate, Expr, SortKey};
+use planner::plan::expression::may_run_statements;
+use planner::plan::write::Assignment;
+use planner::plan::{WindowCall, WindowFunction};
+
+use super::folding::{fold_parameters, is_foldable};
+use super::sorted_lists::{list_reads_settings, may_be_long, sort_lists};
+use crate::{Context, PlanRef, SettingsMark};
+
+/// One row would not repay the copying of the expressions.
+const ROWS_MIN: usize = 2;
+
+/// Parts of a plan node that are evaluated for many rows, always with the same parameters.
+pub struct Specialised<T: 'static> {
+    parts: PlanRef<[T]>,
+    /// The rows so far. `None` once the parts are specialised.
+    rows: Option<usize>,
+    /// See [`Specialised::watching_settings`].
+    watches_settings: bool,
+    /// Set if `parts` may contain the value of a setting.
+    fallback: Option<Fallback<T>>,
+}
+
+struct Fallback<T: 'static> {
+    /// The settings under which the parts were specialised.
+    mark: Box<dyn SettingsMark>,
+    planned: PlanRef<[T]>,
+}
+
+impl<T: HasExprs> Specialised<T> {
+    pub fn new(parts: PlanRef<[T]>) -> Specialised<T> {
+        Specialised { parts, rows: Some(0), watches_settings: false, fallback: None }
+    }
+
+    /// Also sorts the lists that read settings, and uses them until a setting changes. The caller must run nothing but the parts
+    /// for the rows of one [`Specialised::prepare`].
+    pub fn watching_settings(self) -> Specialised<T> {
+        Specialised { watches_settings: true, ..self }
+    }
+
+    /// Makes the parts ready for the next `rows` rows.
+    #[inline]
+    pub fn prepare(&mut self, ctx: &Context, rows: usize) {
+        if let Some(fallback) = self.fallback.take_if(|fallback| !fallback.mark.is_current()) {
+            *self = Specialised::new(fallback.planned);
+        }
+        if let Some(count) = &mut self.rows {
+            *count = count.saturating_add(rows);
+            if *count >= ROWS_MIN || ctx.fast_paths().are_eager() {
+                self.rows = None;
+                self.specialise(ctx);
+            }
+        }
+    }
+
+    fn specialise(&mut self, ctx: &Context) {
+        let exprs = || self.parts.iter().flat_map(T::exprs);
+        let may_gain = |expr: &Expr| expr.any(&mut |node| is_foldable(node) || may_be_long(node, ctx));
+        if !ctx.fast_paths().are_enabled() || !exprs().any(may_gain) {
+            return;
+        }
+        let may_read_settings = self.watches_settings
+            && exprs().any(|expr| expr.any(&mut list_reads_settings))
+            && !exprs().any(may_run_statements);
+        let mut parts = self.parts.to_vec();
+        for expr in parts.iter_mut().flat_map(T::exprs_mut) {
+            fold_parameters(expr, ctx);
+            sort_lists(expr, may_read_settings, ctx);
+        }
+        let planned = std::mem::replace(&mut self.parts, PlanRef::new(parts).map(Vec::as_slice));
+        if may_read_settings {
+            self.fallback = ctx.shared.host.mark_settings().map(|mark| Fallback { mark, planned });
+        }
+    }
+}
+
+impl<T> Deref for Specialised<T> {
+    type Target = [T];
+
+    fn deref(&self) -> &[T] {
+        &self.parts
+    }
+}
+
+/// A part of a plan node that contains expressions.
+pub trait HasExprs: Clone + Send + Sync {
+    fn exprs(&self) -> impl Iterator<Item = &Expr>;
+    fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr>;
+}
+
+impl HasExprs for Expr {
+    fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        once(self)
+    }
+
+    fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        once(self)
+    }
+}
+
+impl HasExprs for SortKey {
+    fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        once(&self.expr)
+    }
+
+    fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        once(&mut self.expr)
+    }
+}
+
+impl HasExprs for Assignment {
+    fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        once(&self.value)
+    }
+
+    fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        once(&mut self.value)
+    }
+}
+
+/// Leaves out the keys of the window, which the operator below computes.
+impl HasExprs for WindowCall {
+    fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        let aggregate = if let WindowFunction::Aggregate(call) = &self.function { Some(call.exprs()) } else { None };
+        self.args.iter().chain(aggregate.into_iter().flatten())
+    }
+
+    fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let aggregate =
+            if let WindowFunction::Aggregate(call) = &mut self.function { Some(call.exprs_mut()) } else { None };
+        self.args.iter_mut().chain(aggregate.into_iter().flatten())
+    }
+}
+
+impl HasExprs for Aggregate {
+    fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.args.iter().chain(&self.filter).chain(self.order_by.iter().map(|key| &key.expr))
+    }
+
+    fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        self.args.iter_mut().chain(&mut self.filter).chain(self.order_by.iter_mut().map(|key| &mut key.expr))
+    }
+}
