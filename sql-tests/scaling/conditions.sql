@@ -16,10 +16,12 @@ PREPARE listed (int[], text) AS SELECT * FROM task
 PREPARE page (int) AS SELECT * FROM task WHERE owner = coalesce($1, owner) ORDER BY name LIMIT 30;
 PREPARE carried (int, text) AS WITH p AS (SELECT $1 AS owner, $2 AS name) SELECT t.* FROM task t, p
     WHERE (p.owner IS NULL OR t.owner = p.owner) AND ((SELECT name FROM p) IS NULL OR t.name = (SELECT name FROM p));
+PREPARE polarity (bool) AS SELECT * FROM task WHERE (owner = 5) = $1 OR (id > 3) <> $1;
 CREATE VIEW owned WITH (security_barrier) AS SELECT * FROM task t WHERE EXISTS (SELECT FROM task u WHERE u.id = t.owner);
 -- measured
 EXECUTE of_owners ('{3, 5, 8}');
 SELECT * FROM task WHERE (owner = 5) = true;
+EXECUTE polarity (true);
 EXECUTE optional (7, NULL);
 EXECUTE optional (NULL, 'n00007');
 EXECUTE related (40);

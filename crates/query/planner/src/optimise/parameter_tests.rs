@@ -4,6 +4,7 @@
 //! $1 IS NULL OR owner = $1                    true, or owner = $1
 //! owner = coalesce($1, owner)                 owner = owner, or owner = $1
 //! ORDER BY CASE WHEN $1 = 'age' THEN age END  age, or NULL
+//! (closed IS NULL) = $1                       closed IS NULL, or closed IS NOT NULL
 //! state = $1                                  state = 'open', if that is the value and a partial index has this predicate
 //! data ->> $1                                 data ->> 'sku', if that is the value and an index has this key
 //! ```
@@ -16,12 +17,12 @@ mod carriers;
 use catalog::StoredExpr;
 use functions::Expr;
 use smallvec::SmallVec;
-use types::{Datum, EvalContext, SqlType, Volatility};
+use types::{Datum, EvalContext, FunctionId, SqlType, Volatility, operators};
 
 use self::carriers::substitute_parameters;
 use super::analysis::implication::implies;
 use super::analysis::indexes::TableScan;
-use super::analysis::simplify::simplify_expr;
+use super::analysis::simplify::{is_condition, simplify_expr};
 use super::logical::ColumnSet;
 use crate::plan::expression::{boolean, columns, conjunction, conjuncts, constant, is_row_free};
 use crate::plan::failure::{can_fail, is_leakproof};
@@ -225,6 +226,9 @@ impl Finder<'_, '_> {
             Expr::Or(terms) if terms.len() <= ALTERNATIVES_MAX => {
                 return terms.iter_mut().for_each(|term| deeper(|| self.filter(term, true)));
             }
+            Expr::Call { function, args, .. } if self.chooses_polarity(*function, args) => {
+                return args.iter_mut().for_each(|arg| self.branches(arg, is_in_branch || self.is_known(arg)));
+            }
             _ => {}
         }
         let is_comparison = matches!(condition, Expr::Call { .. } | Expr::InList { .. } | Expr::AnyAll { .. });
@@ -290,6 +294,16 @@ impl Finder<'_, '_> {
             }
         }
         !keys.is_empty()
+    }
+
+    /// Whether a call compares a condition with a parameter, and so stands for the condition or for its negation.
+    fn chooses_polarity(&self, function: FunctionId, args: &[Expr]) -> bool {
+        let [left, right] = args else { return false };
+        let is_choice = |condition: &Expr, value: &Expr| {
+            is_condition(condition) && !is_row_free(condition) && value.ty() == SqlType::BOOL && self.is_known(value)
+        };
+        (is_choice(left, right) || is_choice(right, left))
+            && operators::conventional(function).is_some_and(|operator| matches!(operator.name, "=" | "<>"))
     }
 
     /// The parameter of `coalesce($1, column)`.

@@ -62,9 +62,7 @@ fn truth_test(function: FunctionId, args: &[Expr]) -> Option<Expr> {
         "<>" => (operators::negator(function)?, !value),
         _ => return None,
     };
-    let is_condition = matches!(test, Expr::And(_) | Expr::Or(_) | Expr::IsNull { .. })
-        || test.builtin_function().and_then(operators::conventional).is_some();
-    if is_condition && test.ty() == SqlType::BOOL {
+    if is_condition(test) {
         return Some(if wanted { test.clone() } else { negated(test.clone()) });
     }
     (equals != function).then(|| Expr::Call {
@@ -72,6 +70,13 @@ fn truth_test(function: FunctionId, args: &[Expr]) -> Option<Expr> {
         args: vec![test.clone(), boolean(wanted)],
         ty: SqlType::BOOL,
     })
+}
+
+/// Whether an expression is a comparison or a combination of conditions, as opposed to any other boolean value.
+pub fn is_condition(expr: &Expr) -> bool {
+    expr.ty() == SqlType::BOOL
+        && (matches!(expr, Expr::And(_) | Expr::Or(_) | Expr::IsNull { .. })
+            || expr.builtin_function().and_then(operators::conventional).is_some())
 }
 
 /// The operand that is the value of the expression for every row, if there is one.

@@ -4,7 +4,7 @@ use catalog::{Catalog, ColumnId, SystemColumn, Table};
 use functions::Expr;
 use types::Oid;
 
-use crate::optimise::analysis::partition_keys::wanted_keys;
+use crate::optimise::analysis::partition_keys::wanted_keys_with_alternatives;
 use crate::plan::{KeyRange, KeyRanges, deeper};
 
 /// Values that select more partitions than this, and more than a quarter of all, share the plan that has all partitions.
@@ -57,7 +57,7 @@ impl PartitionedScan {
     pub fn decide(&self, catalog: &Catalog, find: FindPartitions<'_>, has_values: bool) -> Decision {
         let Some(scheme) = self.table.partition_scheme() else { return Decision::default() };
         let limits = catalog.partition_limits(&self.table, scheme);
-        let ranges = wanted_keys(&self.table, &limits, &self.columns, &self.ids, &self.conditions);
+        let ranges = wanted_keys_with_alternatives(&self.table, &limits, &self.columns, &self.ids, &self.conditions);
         let mut is_dependent = false;
         ranges.exprs(&mut |value| is_dependent |= !matches!(value, Expr::Const { .. }));
         let found = match &ranges {
