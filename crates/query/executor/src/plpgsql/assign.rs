@@ -6,6 +6,7 @@ use functions::Expr;
 use functions::in_place::Part;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
+use syntax::ast::ExprKind;
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
 use types::modules::geometry::subscript::{element_type, no_slices};
 use types::{Datum, Row, SqlType};
@@ -102,7 +103,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     pub(super) async fn assign_target(&mut self, target: &Target, value: Value) -> SqlResult<()> {
         let Some(field) = &target.field else { return self.assign(target.variable, value).await };
-        self.assign_part(target.variable, &[PathStep::Field(field.clone())], value).await
+        self.assign_part(target.variable, &[PathStep::Field(field.clone())], value, None).await
     }
 
     /// Assigns a row to one row variable, or its columns to a list of targets. `None` assigns NULLs.
@@ -145,14 +146,34 @@ impl<R: Runtime> Interpreter<'_, R> {
         if may_extend && Box::pin(self.update_by_query(assignment)).await? {
             return Ok(());
         }
-        if assignment.path.is_empty() {
-            return self.assign_expression(assignment.variable, assignment.value).await;
+        let (id, written) = (assignment.variable, assignment.value);
+        if assignment.path.is_empty() && !self.is_interval_literal(written, self.frame.base(id)) {
+            return self.assign_expression(id, written).await;
         }
-        let value = self.evaluate(assignment.value).await?;
-        Box::pin(self.assign_part(assignment.variable, &assignment.path, value)).await
+        let value = self.evaluate(written).await?;
+        if assignment.path.is_empty() {
+            return self.assign(id, Value { ty: SqlType::UNKNOWN, ..value }).await;
+        }
+        Box::pin(self.assign_part(id, &assignment.path, value, Some(written))).await
     }
 
-    async fn assign_part(&mut self, id: VariableId, path: &[PathStep], value: Value) -> SqlResult<()> {
+    /// Whether an assignment reads a string literal as an interval with a modifier, which gives a bare number its unit. Any other
+    /// literal may be evaluated as text and then converted.
+    fn is_interval_literal(&self, written: FragmentId, target: SqlType) -> bool {
+        target.oid == SqlType::INTERVAL.oid
+            && target.typmod >= 0
+            && syntax::parse_expression(self.program.function().fragments[written].text())
+                .is_ok_and(|expr| matches!(expr.kind, ExprKind::Text(_)))
+    }
+
+    /// `written` is the expression of `value`, if the statement is an assignment.
+    async fn assign_part(
+        &mut self,
+        id: VariableId,
+        path: &[PathStep],
+        mut value: Value,
+        written: Option<FragmentId>,
+    ) -> SqlResult<()> {
         let name = &self.program.function().variables[id].name;
         let whole = self.frame.types()[id];
         let (mut steps, mut declared, mut ty) = (Vec::with_capacity(path.len()), whole, whole);
@@ -163,6 +184,7 @@ impl<R: Runtime> Interpreter<'_, R> {
             if declared.oid != ty.oid {
                 domains.push((steps.len(), declared));
             }
+            let container = if steps.is_empty() { self.frame.declared(id) } else { declared };
             let resolved;
             (resolved, declared) = match step {
                 PathStep::Field(field) => {
@@ -172,8 +194,14 @@ impl<R: Runtime> Interpreter<'_, R> {
                 }
                 PathStep::Subscripts(subscripts) => self.subscripts(subscripts, ty).await?,
             };
+            if matches!(resolved, Step::Slice(_)) && container.element().is_some_and(SqlType::is_domain) {
+                declared = container;
+            }
             ty = self.evaluator.definitions()?.erase_domain(declared);
             steps.push((resolved, ty));
+        }
+        if written.is_some_and(|written| self.is_interval_literal(written, ty)) {
+            value.ty = SqlType::UNKNOWN;
         }
         let mut datum = self.evaluator.convert(value, declared).await?;
         if domains.is_empty()

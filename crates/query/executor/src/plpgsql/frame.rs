@@ -119,9 +119,11 @@ impl Frame {
         &self.types
     }
 
-    /// The type that SQL sees. A scalar and the fields of a `record` keep their domain, which matters to overloads and to `pg_typeof`.
+    /// The type that SQL sees. A variable and the fields of a `record` keep their domain, which matters to overloads and to
+    /// `pg_typeof`. A row whose type was altered loses it.
     pub fn type_in_sql(&self, id: VariableId) -> TypeInSql {
-        let ty = if self.declared(id) == self.base(id) || self.types[id].is_row() {
+        let is_row = self.types[id].is_row();
+        let ty = if self.declared(id) == self.base(id) || is_row && self.types[id] != self.base(id) {
             self.declaration(id).unwrap_or(self.types[id])
         } else {
             self.declared(id)
@@ -130,7 +132,7 @@ impl Frame {
             Collation::DEFAULT => ty,
             collation => ty.with_collation(collation),
         };
-        TypeInSql { ty, former: self.former_row(id).cloned() }
+        TypeInSql { ty, is_row, former: self.former_row(id).cloned() }
     }
 
     #[inline]

@@ -175,6 +175,8 @@ impl StatementClass {
 #[derive(Clone, PartialEq)]
 pub(super) struct TypeInSql {
     pub ty: SqlType,
+    /// Also for a domain over a row type.
+    pub is_row: bool,
     pub former: Option<FormerRow>,
 }
 
@@ -198,7 +200,7 @@ impl Variables for FragmentVariables {
             let slot = fragment.variables.iter().position(|&other| other == id)?;
             Some(Variable { slot, ty: self.types[slot].ty })
         };
-        let has_fields = |id| variable(id).is_some_and(|variable| variable.ty.is_row());
+        let has_fields = |id| variable(id).is_some_and(|variable| self.types[variable.slot].is_row);
         let Some((id, used)) = function.namespace.variable(fragment.scope, parts, has_fields) else { return Ok(None) };
         match variable(id) {
             Some(variable) if variable.ty == SqlType::RECORD && used < parts.len() => {

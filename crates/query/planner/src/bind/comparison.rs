@@ -6,7 +6,7 @@
 use functions::resolve::{OperatorMatch, Resolver};
 use functions::{Expr, ExprDefinitions};
 use types::casts::CastContext;
-use types::{Datum, SqlType};
+use types::{Collation, Datum, SqlType};
 
 use super::ctid::unchecked;
 use super::domain::has_domain;
@@ -325,7 +325,8 @@ impl Binder<'_> {
         }
         self.both_evaluated_once(left, right, |binder, left, right| {
             let is_same = binder.is_same(found, left.clone(), right, at)?;
-            let [null, left] = [Expr::Const { value: Datum::Null, ty }, left].map(|result| match domain {
+            let null = Expr::Const { value: Datum::Null, ty: ty.with_collation(Collation::DEFAULT) };
+            let [null, left] = [null, left].map(|result| match domain {
                 Some(domain) if result.argument_type().oid != domain.oid => binder.known_as(result, domain),
                 _ => result,
             });

@@ -336,7 +336,8 @@ impl Binder<'_> {
         let base = if self.findings.has_differing_domains { self.without_domains(base) } else { base };
         let term = CteState::RecursiveTerm { base: Box::new(base.clone()), fields, added, references: Vec::new() };
         self.set_state(position, term);
-        let step = self.open_query(&right)?;
+        let mut step = self.open_query(&right)?;
+        self.share_array_domains(&mut step, &base, union.at)?;
         let leaves_domain = self.leaves_domain(&base, &step);
         let (fields, references) = match self.set_state(position, CteState::Binding(Part::Subquery)) {
             CteState::RecursiveTerm { fields, references, .. } if !references.is_empty() => (fields, references),

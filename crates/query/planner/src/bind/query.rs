@@ -147,10 +147,8 @@ impl Binder<'_> {
             let message = format!("each {word} query must have the same number of columns");
             return Err(self.error_at(place(0), sqlstate::SYNTAX_ERROR, message));
         }
-        for column in 0..left.result_fields().len() {
-            self.type_like_array(&mut left, &right, column, at)?;
-            self.type_like_array(&mut right, &left, column, at)?;
-        }
+        self.share_array_domains(&mut left, &right, at)?;
+        self.share_array_domains(&mut right, &left, at)?;
         let mut types = Vec::with_capacity(left.result_fields().len());
         for (column, (a, b)) in left.result_fields().iter().zip(right.result_fields()).enumerate() {
             let common = self.common_type(&[a.ty, b.ty], word, |_| place(column))?;
@@ -198,12 +196,14 @@ impl Binder<'_> {
         Ok(converted)
     }
 
-    /// Gives a column of unknown type the array of a domain that it has in the `other` operand of a set operation.
-    fn type_like_array(&mut self, plan: &mut Plan, other: &Plan, column: usize, at: ast::At) -> SqlResult<()> {
-        if is_untyped(plan.result_fields()[column].ty)
-            && let Some(array) = self.shared_array_domain([self.output_domain(other, other.result_node().ids[column])])
-        {
-            self.type_literals(plan, column, array, at)?;
+    /// Gives each column of unknown type the array of a domain that it has in the `other` operand of a set operation.
+    pub(super) fn share_array_domains(&mut self, plan: &mut Plan, other: &Plan, at: ast::At) -> SqlResult<()> {
+        for (column, id) in other.result_node().ids.iter().enumerate() {
+            if plan.result_fields().get(column).is_some_and(|field| is_untyped(field.ty))
+                && let Some(array) = self.shared_array_domain([self.output_domain(other, *id)])
+            {
+                self.type_literals(plan, column, array, at)?;
+            }
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ impl Binder<'_> {
     fn is_variable(&self, names: &[ast::Name]) -> bool {
         match self.find_variable(names) {
             Ok(Some((_, []))) => true,
-            Ok(Some((variable, [field]))) => self.has_field(variable.ty, field.as_str()),
+            Ok(Some((variable, [field]))) => self.has_field(self.erase_domain(variable.ty), field.as_str()),
             _ => false,
         }
     }
@@ -150,7 +150,7 @@ impl Binder<'_> {
     pub(super) fn variable(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {
         match self.find_variable(names).map_err(self.placed(at))? {
             Some((variable, [])) => self.whole_variable(variable, at).map(Some),
-            Some((variable, [field])) if self.row_columns_of(variable.ty).is_some() => {
+            Some((variable, [field])) if self.row_columns_of(self.erase_domain(variable.ty)).is_some() => {
                 let record = self.read_variable(variable);
                 let attribute = self.attribute_name(record.ty(), field);
                 let value = self.named_field(&record, &attribute).ok_or_else(|| {

@@ -1,6 +1,6 @@
 //! Structural equality of expressions: for GROUP BY, index expressions and common subexpressions.
 
-use types::{CastMethod, Datum, SqlType, TypeCategory, casts, operators, procs};
+use types::{CastMethod, Datum, EvalContext, SqlType, TypeCategory, casts, operators, procs};
 
 use super::{Expr, Quantifier, SliceBounds};
 
@@ -29,11 +29,27 @@ fn adds_domain(parent: &Expr, declared: &Expr, other: &Expr) -> bool {
         Expr::Case { .. } | Expr::Coalesce { .. } | Expr::Extreme { .. } | Expr::Array { .. } => *each_element,
         _ => false,
     };
-    match (&**arg, other) {
-        (Expr::Const { value: a, ty: x }, Expr::Const { value: b, ty: y }) if takes_literal => {
-            x.oid == y.oid && a.is_identical(b)
+    // A printed definition has a cast there, which applies the domain's modifier and collation in its own way.
+    let (literal, may_match) = match other {
+        Expr::CheckDomain { arg: own, domain: own_domain, .. } if own_domain.oid == domain.oid => {
+            (&**own, takes_literal || own.ty().collation == arg.ty().collation)
         }
-        _ => domain.is_known && arg.same_as(other),
+        plain => (plain, takes_literal),
+    };
+    match may_match.then(|| literal_value(arg).zip(literal_value(literal))).flatten() {
+        Some((a, b)) => arg.ty().oid == literal.ty().oid && a.is_identical(&b),
+        None => domain.is_known && arg.same_as(other),
+    }
+}
+
+/// The value of a constant, which may be cast to another modifier or collation.
+fn literal_value(expr: &Expr) -> Option<Datum> {
+    match expr {
+        Expr::Const { value, .. } => Some(value.clone()),
+        Expr::Cast { arg, method: CastMethod::Relabel, ty, .. } if arg.ty().oid == ty.oid => {
+            literal_value(arg).and_then(|_| expr.eval(&[], &EvalContext::detached()).ok())
+        }
+        _ => None,
     }
 }
 
