@@ -86,6 +86,10 @@ impl TableUses {
         self.lists().any(|list| list.has_own_use(table))
     }
 
+    pub fn is_written(&self, table: Oid) -> bool {
+        self.iter().any(|(used, how)| used.oid == table && *how >= TableUse::Write)
+    }
+
     pub fn is_only_checked(&self, table: Oid) -> bool {
         !self.is_in_use(table) && self.lists().any(|list| list.only_checked.contains(&table))
     }

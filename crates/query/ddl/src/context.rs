@@ -102,6 +102,9 @@ pub trait DdlHost: Send + Sync {
     /// True if an enclosing statement is reading or writing the table.
     fn is_in_use(&self, table: Oid) -> bool;
 
+    /// True if an enclosing statement may write to the table, or has fired one of its triggers.
+    fn is_being_written(&self, table: Oid) -> bool;
+
     /// True if an enclosing statement uses the table only to check a foreign key.
     fn is_being_checked(&self, table: Oid) -> bool;
 

@@ -39,6 +39,23 @@ impl Editor<'_> {
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
             }
         }
+        self.check_rows_of_triggers()
+    }
+
+    /// Fails with 55006 if the statement adds or drops a field of values that an enclosing statement passes to triggers.
+    /// That statement keeps making them with the former fields.
+    fn check_rows_of_triggers(&self) -> SqlResult<()> {
+        let fields = |relation: &Table| relation.visible_columns().map(|column| column.id).collect::<Vec<_>>();
+        let relations = self.edited.iter().filter(|id| id.0 == DescriptorKind::Relation);
+        let versions = relations.filter_map(|id| self.cx.catalog.table(id.1).zip(self.catalog.table(id.1)));
+        for (old, _) in versions.filter(|(old, new)| fields(old) != fields(new)) {
+            let mut users = self.cx.catalog.tables_storing(old.oid).into_iter();
+            if let Some(user) = users.find(|it| !it.triggers.is_empty() && self.cx.host.is_being_written(it.oid)) {
+                let message =
+                    format!("cannot alter type \"{}\" while the triggers of \"{}\" use it", old.name, user.name);
+                return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
+            }
+        }
         Ok(())
     }
 

@@ -483,6 +483,10 @@ impl DdlHost for Host<'_> {
         self.cx.is_in_use(table)
     }
 
+    fn is_being_written(&self, table: Oid) -> bool {
+        self.cx.is_being_written(table)
+    }
+
     fn is_being_checked(&self, table: Oid) -> bool {
         self.cx.is_being_checked(table)
     }

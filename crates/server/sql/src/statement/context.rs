@@ -152,6 +152,13 @@ impl StatementContext {
         })
     }
 
+    /// True if a statement that encloses this one may write to the table, or has fired one of its triggers.
+    pub fn is_being_written(&self, table: Oid) -> bool {
+        std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
+            caller.trigger_table == Some(table) || caller.planned.iter().any(|planned| planned.tables.is_written(table))
+        })
+    }
+
     /// True if a statement that encloses this one uses the table only to check a foreign key.
     pub fn is_being_checked(&self, table: Oid) -> bool {
         std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref())
