@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catalog::cluster_version::V8;
 use catalog::{CheckDescriptor, Descriptor, StoredExpr, SystemColumn, TableDescriptor};
 use functions::Expr;
-use planner::bind::{Definition, bind_definition};
+use planner::bind::{Definition, bind_definition, remove_own_casts_over};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr, TableConstraint};
 
@@ -49,7 +49,9 @@ pub async fn add(
                 let message = format!("check constraint \"{name}\" already exists");
                 return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
             }
-            let is_same = |own: &CheckDescriptor| own.inherited && own.name == name.text && own.condition == condition;
+            let is_same = |own: &CheckDescriptor| {
+                own.inherited && own.name == name.text && is_same_condition(editor, table, &own.condition, &condition)
+            };
             if let Some(position) = table.checks.iter().position(is_same).filter(|_| table.partition_of.is_none()) {
                 return merge(editor, &mut table.checks[position], &table.name, spec);
             }
@@ -67,6 +69,16 @@ pub async fn add(
     let check = CheckDescriptor::new(editor.oid().await?, &name, condition);
     table.checks.push(CheckDescriptor { no_inherit, validated, not_enforced, ..check });
     Ok(())
+}
+
+/// Whether two conditions over the columns of `table` are the same. Earlier releases stored the same text with other casts to domains.
+pub fn is_same_condition(editor: &Editor<'_>, table: &TableDescriptor, a: &StoredExpr, b: &StoredExpr) -> bool {
+    let as_in_query = |stored: &StoredExpr| {
+        let mut expr = stored.over(|id| table.row_columns().position(|column| column.id == id)).ok()?;
+        remove_own_casts_over(&editor.catalog, table, &mut expr);
+        Some(expr)
+    };
+    a == b || as_in_query(a).zip(as_in_query(b)).is_some_and(|(a, b)| a.same_as(&b))
 }
 
 /// Makes an inherited check the table's own too.

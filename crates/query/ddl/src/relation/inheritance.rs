@@ -10,7 +10,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use crate::Editor;
-use crate::relation::columns;
+use crate::relation::{checks, columns};
 
 /// A table and its descendants. Each comes after all of its parents that are in the list.
 pub fn tree(editor: &Editor<'_>, root: &Table) -> Vec<Table> {
@@ -119,7 +119,8 @@ pub fn check_child(editor: &Editor<'_>, parent: &TableDescriptor, table: &TableD
         let (child, name) = (&table.name, &wanted.name);
         let own =
             table.check_named(name).ok_or_else(|| mismatch(format!("child table is missing constraint \"{name}\"")))?;
-        if own.condition != wanted.condition.with_columns(columns::by_name(parent, table)) {
+        let condition = wanted.condition.with_columns(columns::by_name(parent, table));
+        if !checks::is_same_condition(editor, table, &own.condition, &condition) {
             return Err(mismatch(format!(
                 "child table \"{child}\" has different definition for check constraint \"{name}\""
             )));

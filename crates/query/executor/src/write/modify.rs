@@ -432,7 +432,7 @@ impl Modification {
             Operation::Insert(Some(clause)) => clause,
             _ => unreachable!("the statement has ON CONFLICT"),
         });
-        let arbiters = clause.arbiters_for(&self.node.table, &ctx.eval())?;
+        let arbiters = clause.arbiters_for(&ctx.shared.catalog, &self.node.table, &ctx.eval())?;
         Upsert {
             clause: clause.clone(),
             arbiters: &arbiters,

@@ -21,6 +21,7 @@ use super::Binder;
 use super::coerce::cast;
 use super::placeholder::Placeholder;
 use super::scope::{Level, Scope};
+use crate::plan::expression::remove_own_domain_casts;
 use crate::plan::{ApplyKind, Callee, Node, Plan, SetCall, SetExpr, WindowCall, WindowFunction, deeper};
 
 /// The most plan nodes that are visited for one value. Nested expressions that repeat a column multiply the paths.
@@ -42,6 +43,11 @@ pub fn declared_type_over(catalog: &Catalog, table: &TableDescriptor, expr: &Exp
         _ => None,
     };
     of_expr(catalog, expr, &mut of_column).filter(|it| has_domain(*it)).unwrap_or_else(|| expr.ty())
+}
+
+/// Removes the casts of values to their own domains from an expression over a row of `table`.
+pub fn remove_own_casts_over(catalog: &Catalog, table: &TableDescriptor, expr: &mut Expr) {
+    remove_own_domain_casts(expr, &|value: &Expr| Some(declared_type_over(catalog, table, value)));
 }
 
 /// A `record` of these columns with their declarations. `None` if none of them has a domain.

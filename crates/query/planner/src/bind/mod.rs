@@ -96,7 +96,7 @@ use types::SqlType;
 use self::columns::ColumnIds;
 pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
-pub use self::domain::{declared_output_type, declared_record, declared_type_over};
+pub use self::domain::{declared_output_type, declared_record, declared_type_over, remove_own_casts_over};
 pub use self::environment::{Environment, NamedRelation};
 pub use self::inline::is_immutable_when_inlined;
 use self::late_columns::LateColumns;

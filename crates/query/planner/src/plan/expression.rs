@@ -24,17 +24,16 @@ pub fn named_value(expr: &Expr) -> Option<(usize, &Expr)> {
     matches!(**body, Expr::Param { index, .. } if index == *slot).then_some((*slot, value))
 }
 
-/// Removes the casts of columns to their own domains from the key or predicate of an index. Earlier releases stored them, and a
-/// query has none. `declared` gives the declared type of a column.
-pub fn remove_own_domain_casts(expr: &mut Expr, declared: &impl Fn(usize) -> Option<SqlType>) {
+/// Removes the casts of values to their own domains from a stored expression. Earlier releases stored them, and a query has
+/// none. `declared` gives the declared type of a value, if it is known.
+pub fn remove_own_domain_casts(expr: &mut Expr, declared: &impl Fn(&Expr) -> Option<SqlType>) {
     // The cast of a routine's argument tells the routine its type.
-    fn visit(expr: &mut Expr, is_argument: bool, declared: &impl Fn(usize) -> Option<SqlType>) {
+    fn visit(expr: &mut Expr, is_argument: bool, declared: &impl Fn(&Expr) -> Option<SqlType>) {
         let is_routine = matches!(expr, Expr::Routine { .. });
         expr.for_each_child_mut(&mut |part| super::deeper(|| visit(part, is_routine, declared)));
         if let Expr::CheckDomain { arg, .. } = &*expr
-            && let Expr::Column { index, .. } = **arg
             && !is_argument
-            && declared(index).is_some_and(|ty| ty.oid == expr.argument_type().oid)
+            && declared(arg).is_some_and(|ty| ty.oid == expr.argument_type().oid)
         {
             *expr = Expr::clone(arg);
         }

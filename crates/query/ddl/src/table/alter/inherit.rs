@@ -168,7 +168,7 @@ async fn inherit_checks(editor: &Editor<'_>, parent: &TableDescriptor, table: &m
         let own = &table.checks[position];
         if before.is_none_or(|before| before.constraint_name(check.oid).is_none()) {
             let is_of_other_parent = is_created && own.inherited;
-            if own.condition != check.condition.with_columns(&map) {
+            if !checks::is_same_condition(editor, table, &own.condition, &check.condition.with_columns(&map)) {
                 let message = match is_of_other_parent {
                     true => format!(
                         "check constraint name \"{}\" appears multiple times but with different expressions",

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use catalog::{IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, Privileges, StoredExpr, Table};
+use catalog::{
+    Catalog, IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, Privileges, StoredExpr, Table,
+};
 use functions::Expr;
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
@@ -12,11 +14,12 @@ use types::{EvalContext, SqlType};
 use super::target::Target;
 use crate::bind::Binder;
 use crate::bind::columns::Positions;
+use crate::bind::domain::remove_own_casts_over;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
 use crate::optimise::{implies, simplify_expr, with_values};
-use crate::plan::expression::{conjuncts, remove_own_domain_casts};
+use crate::plan::expression::conjuncts;
 use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
 use crate::plan::{Field, Node};
 
@@ -166,7 +169,7 @@ impl Binder<'_> {
         let context = self.environment.index_context.unwrap_or(EvalContext::detached());
         for expr in keys.iter_mut().chain(&mut known) {
             expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
-            remove_column_casts(expr, table);
+            remove_own_casts_over(self.catalog(), table, expr);
             self.read_deferred(expr, &context);
         }
         let classes = items.iter().map(|item| self.operator_class(item)).collect::<SqlResult<Vec<_>>>()?;
@@ -181,8 +184,8 @@ impl Binder<'_> {
             });
         }
         for index in table.named_indexes().filter(|index| index.unique && index.state != IndexState::WriteOnly) {
-            if has_keys(table, index, &keys, &classes)?
-                && (has_parameters || has_implied_predicate(table, index, &known)?)
+            if has_keys(self.catalog(), table, index, &keys, &classes)?
+                && (has_parameters || has_implied_predicate(self.catalog(), table, index, &known)?)
             {
                 arbiters.push(index.id);
             }
@@ -203,14 +206,19 @@ impl Binder<'_> {
 
 impl OnConflict {
     /// The arbiters of an execution with the parameters in `values`.
-    pub fn arbiters_for(&self, table: &Table, values: &EvalContext<'_>) -> SqlResult<Cow<'_, [IndexId]>> {
+    pub fn arbiters_for(
+        &self,
+        catalog: &Catalog,
+        table: &Table,
+        values: &EvalContext<'_>,
+    ) -> SqlResult<Cow<'_, [IndexId]>> {
         if self.conditions.is_empty() {
             return Ok(Cow::Borrowed(&self.arbiters));
         }
         let known: Vec<Expr> = self.conditions.iter().map(|term| with_values(term, values)).collect();
         let mut arbiters = Vec::new();
         for index in table.indexes.iter().filter(|index| self.arbiters.contains(&index.id)) {
-            if has_implied_predicate(table, index, &known)? {
+            if has_implied_predicate(catalog, table, index, &known)? {
                 arbiters.push(index.id);
             }
         }
@@ -228,13 +236,14 @@ fn require_arbiter(arbiters: &[IndexId]) -> SqlResult<()> {
 
 /// `classes` has the operator class that each of `keys` names.
 fn has_keys(
+    catalog: &Catalog,
     table: &Table,
     index: &IndexDescriptor,
     keys: &[Expr],
     classes: &[Option<&OperatorClass>],
 ) -> SqlResult<bool> {
     let as_expr = |part: &IndexColumn| match part.as_written(index.expression(part)) {
-        (_, Some(stored)) => as_in_query(&stored, table),
+        (_, Some(stored)) => as_in_query(catalog, &stored, table),
         (part, None) => {
             let found = table.row_columns().enumerate().find(|(_, column)| column.id == part.column);
             let (index, column) = found.expect("an index is on columns of its table");
@@ -265,20 +274,16 @@ fn canonical(expr: &Expr) -> Expr {
     expr
 }
 
-fn has_implied_predicate(table: &Table, index: &IndexDescriptor, known: &[Expr]) -> SqlResult<bool> {
+fn has_implied_predicate(catalog: &Catalog, table: &Table, index: &IndexDescriptor, known: &[Expr]) -> SqlResult<bool> {
     let Some(predicate) = &index.predicate else { return Ok(true) };
-    Ok(implies(known, &as_in_query(predicate, table)?))
+    Ok(implies(known, &as_in_query(catalog, predicate, table)?))
 }
 
 /// A key or the predicate of an index over a row of its table.
-fn as_in_query(stored: &StoredExpr, table: &Table) -> SqlResult<Expr> {
+fn as_in_query(catalog: &Catalog, stored: &StoredExpr, table: &Table) -> SqlResult<Expr> {
     let mut expr = stored.over_row(table)?;
-    remove_column_casts(&mut expr, table);
+    remove_own_casts_over(catalog, table, &mut expr);
     Ok(expr)
-}
-
-fn remove_column_casts(expr: &mut Expr, table: &Table) {
-    remove_own_domain_casts(expr, &|index| Some(table.row_columns().nth(index)?.declared_type()));
 }
 
 /// `arbiters` is empty for all indexes.

@@ -126,7 +126,10 @@ impl<'t> Keys<'t> {
         let mut expr =
             stored.over(|column| Some(self.ids[self.columns.iter().position(|own| *own == column)?])).ok()?;
         let column = |id: usize| self.table.column(self.columns[self.ids.iter().position(|own| *own == id)?]);
-        remove_own_domain_casts(&mut expr, &|id| Some(column(id)?.declared_type()));
+        remove_own_domain_casts(&mut expr, &|value: &Expr| match value {
+            Expr::Column { index, .. } => Some(column(*index)?.declared_type()),
+            _ => None,
+        });
         simplify_expr(&mut expr);
         Some(expr)
     }
