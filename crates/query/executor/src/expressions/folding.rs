@@ -3,38 +3,32 @@
 use functions::{Expr, Volatility};
 use planner::plan::deeper;
 use planner::plan::expression::{constant, reads_settings};
-use types::Datum;
 
 use crate::context::Context;
 use crate::eval::immediate_value;
 
 /// Replaces those parts by their values. A part that fails stays, and raises its error if a row gets that far.
 pub fn fold_parameters(expr: &mut Expr, ctx: &Context) {
-    deeper(|| match expr {
-        // The body of a `Let` reads a slot that changes with each row.
-        Expr::Let { value, .. } => fold_parameters(value, ctx),
-        Expr::Case { whens, otherwise, .. } => fold_branches(whens, otherwise.as_deref_mut(), ctx),
-        _ => expr.for_each_child_mut(&mut |part| fold_parameters(part, ctx)),
+    fold(expr, false, ctx);
+}
+
+/// `is_guarded`: a condition may keep all rows from the expression. Then only casts are computed, because a function can be slow.
+fn fold(expr: &mut Expr, is_guarded: bool, ctx: &Context) {
+    let is_lazy = matches!(expr, Expr::And(_) | Expr::Or(_) | Expr::Case { .. } | Expr::Coalesce { .. });
+    if let Expr::Let { value, .. } = expr {
+        // The body reads a slot that changes with each row.
+        return deeper(|| fold(value, is_guarded, ctx));
+    }
+    let mut is_part_guarded = is_guarded;
+    expr.for_each_child_mut(&mut |part| {
+        deeper(|| fold(part, is_part_guarded, ctx));
+        is_part_guarded |= is_lazy;
     });
-    if is_foldable(expr)
+    if (!is_guarded || matches!(expr, Expr::Cast { .. }))
+        && is_foldable(expr)
         && let Some(value) = immediate_value(expr, ctx)
     {
         *expr = constant(value, expr.ty());
-    }
-}
-
-/// Leaves out the branches that the parameters exclude, because a CASE may guard a costly computation.
-fn fold_branches(whens: &mut [(Expr, Expr)], otherwise: Option<&mut Expr>, ctx: &Context) {
-    for (when, then) in whens {
-        fold_parameters(when, ctx);
-        match is_fixed(when).then(|| immediate_value(when, ctx)).flatten() {
-            Some(Datum::Bool(true)) => return fold_parameters(then, ctx),
-            Some(_) => {}
-            None => fold_parameters(then, ctx),
-        }
-    }
-    if let Some(otherwise) = otherwise {
-        fold_parameters(otherwise, ctx);
     }
 }
 
