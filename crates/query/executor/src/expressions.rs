@@ -81,25 +81,26 @@ impl Evaluator {
         input: &Batch,
         output: &mut Batch,
     ) -> SqlResult<()> {
-        self.extend_until(ctx, exprs, input, output, None).await
+        self.extend_until(ctx, exprs, input, output, input.len(), None).await
     }
 
-    /// Like [`Evaluator::extend`], but stops after the chunk of rows with which the computed values reach `bytes_max`.
+    /// Like [`Evaluator::extend`], but stops after `rows` rows, or after the chunk with which the computed values reach `bytes_max`.
     async fn extend_until<E: AsExpr>(
         self,
         ctx: &Context,
         exprs: &[E],
         input: &Batch,
         output: &mut Batch,
+        rows: usize,
         bytes_max: Option<usize>,
     ) -> SqlResult<()> {
-        *output = Batch::with_capacity(input.len(), exprs.len());
+        *output = Batch::with_capacity(rows, exprs.len());
         if exprs.iter().all(|expr| matches!(expr.as_expr(), Expr::Column { .. } | Expr::Const { .. })) {
-            input.iter().for_each(|row| output.push(exprs.iter().map(|expr| copy_of(expr.as_expr(), row))));
+            input.iter().take(rows).for_each(|row| output.push(exprs.iter().map(|expr| copy_of(expr.as_expr(), row))));
             return Ok(());
         }
         let mut bytes = 0;
-        for mut chunk in chunks(input.len()) {
+        for mut chunk in chunks(rows) {
             if chunk.start > 0 {
                 if let Some(bytes_max) = bytes_max {
                     bytes += computed_bytes(exprs, output, chunk.start - ROWS_PER_CHECK..chunk.start);
@@ -225,7 +226,9 @@ impl Projection {
     /// Continues with the rows that [`Projection::apply`] has left.
     pub async fn resume(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
         self.exprs.prepare(ctx, input.len());
-        self.evaluator.extend_until(ctx, &self.exprs[..], input, output, Some(COMPUTED_BYTES)).await
+        // A folded value counts for each row, because the consumer may compute as large a key from it for the whole batch.
+        let rows = (COMPUTED_BYTES / self.exprs.folded_bytes().max(1)).max(ROWS_PER_CHECK).min(input.len());
+        self.evaluator.extend_until(ctx, &self.exprs[..], input, output, rows, Some(COMPUTED_BYTES)).await
     }
 }
 

@@ -24,6 +24,8 @@ pub struct Specialised<T: 'static> {
     watches_settings: bool,
     /// Set if `parts` may contain the value of a setting.
     fallback: Option<Fallback<T>>,
+    /// The size of the values that have replaced whole expressions.
+    folded_bytes: usize,
 }
 
 struct Fallback<T: 'static> {
@@ -34,7 +36,7 @@ struct Fallback<T: 'static> {
 
 impl<T: HasExprs> Specialised<T> {
     pub fn new(parts: PlanRef<[T]>) -> Specialised<T> {
-        Specialised { parts, rows: Some(0), watches_settings: false, fallback: None }
+        Specialised { parts, rows: Some(0), watches_settings: false, fallback: None, folded_bytes: 0 }
     }
 
     /// Also sorts the lists that read settings, and uses them until a setting changes. The caller must run nothing but the parts
@@ -58,6 +60,10 @@ impl<T: HasExprs> Specialised<T> {
         }
     }
 
+    pub fn folded_bytes(&self) -> usize {
+        self.folded_bytes
+    }
+
     fn specialise(&mut self, ctx: &Context) {
         let exprs = || self.parts.iter().flat_map(T::exprs);
         let may_gain = |expr: &Expr| expr.any(&mut |node| is_foldable(node) || may_be_long(node, ctx));
@@ -69,7 +75,11 @@ impl<T: HasExprs> Specialised<T> {
             && !exprs().any(may_run_statements);
         let mut parts = self.parts.to_vec();
         for expr in parts.iter_mut().flat_map(T::exprs_mut) {
+            let was_constant = matches!(expr, Expr::Const { .. });
             fold_parameters(expr, ctx);
+            if !was_constant && let Expr::Const { value, .. } = &*expr {
+                self.folded_bytes += value.heap_bytes();
+            }
             sort_lists(expr, may_read_settings, ctx);
         }
         let planned = std::mem::replace(&mut self.parts, PlanRef::new(parts).map(Vec::as_slice));

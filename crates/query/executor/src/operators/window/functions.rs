@@ -82,6 +82,7 @@ pub struct Values {
     computed: usize,
     /// The value of the last of those rows. All rows with one frame share an array, so it is measured only once.
     last: Datum,
+    last_bytes: usize,
     /// The size of the values from the last [`Functions::compute`].
     bytes: usize,
     /// That call has stopped at a full batch, so further values may need no more input.
@@ -92,9 +93,10 @@ impl Values {
     fn push(&mut self, value: Datum) {
         self.computed += 1;
         if !is_shared(&value, &self.last) {
-            self.bytes += value.heap_bytes();
-            self.last = value.clone();
+            (self.last_bytes, self.last) = (value.heap_bytes(), value.clone());
         }
+        // It counts for each row, because the consumer may compute as large a key from it for the whole batch.
+        self.bytes += self.last_bytes;
         self.pending.push_back(value);
         self.is_full = self.pending.len() >= BATCH_ROWS || self.bytes >= BATCH_BYTES;
     }
