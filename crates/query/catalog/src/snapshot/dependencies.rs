@@ -90,17 +90,30 @@ impl Catalog {
 
     /// The tables whose rows contain values of a relation's row type, at any depth.
     pub fn tables_storing(&self, relation: Oid) -> Vec<&Table> {
+        self.relations_containing(relation).into_iter().filter(|table| table.is_table()).collect()
+    }
+
+    /// Like [`Catalog::tables_storing`], but also finds views and composite types.
+    pub fn relations_containing(&self, relation: Oid) -> Vec<&Table> {
+        let has_column_of = |view: &Table, ty: ObjectId| {
+            view.visible_columns().any(|column| ObjectId::of_type(column.declared_type().oid) == Some(ty))
+        };
         let (mut found, mut pending) = (BTreeSet::new(), vec![ObjectId::Relation(relation)]);
         while let Some(ty) = pending.pop() {
-            for edge in self.edges_to(ty, ty).into_iter().filter(is_type_of_values) {
+            for edge in self.edges_to(ty, ty) {
                 let container = match edge.dependent {
                     ObjectId::Column { table, .. } => ObjectId::Relation(table),
-                    other => other,
+                    ObjectId::Type(_) => edge.dependent,
+                    // The columns of a view have no edges of their own.
+                    ObjectId::Relation(view) if self.table(view).is_some_and(|view| has_column_of(view, ty)) => {
+                        edge.dependent
+                    }
+                    _ => continue,
                 };
                 pending.extend(found.insert(container).then_some(container));
             }
         }
-        found.into_iter().filter_map(|container| self.table(container.oid())).filter(|table| table.is_table()).collect()
+        found.into_iter().filter_map(|container| self.table(container.oid())).collect()
     }
 
     /// `follows` is told whether an edge starts in another relation than `table`.

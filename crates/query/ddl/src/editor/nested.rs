@@ -46,11 +46,14 @@ impl Editor<'_> {
     /// That statement keeps making them with the former fields.
     fn check_rows_of_triggers(&self) -> SqlResult<()> {
         let fields = |relation: &Table| relation.visible_columns().map(|column| column.id).collect::<Vec<_>>();
+        let passes_rows = |relation: &Table| {
+            relation.triggers.iter().any(|it| it.for_each_row || it.old_table.is_some() || it.new_table.is_some())
+        };
         let relations = self.edited.iter().filter(|id| id.0 == DescriptorKind::Relation);
         let versions = relations.filter_map(|id| self.cx.catalog.table(id.1).zip(self.catalog.table(id.1)));
         for (old, _) in versions.filter(|(old, new)| fields(old) != fields(new)) {
-            let mut users = self.cx.catalog.tables_storing(old.oid).into_iter();
-            if let Some(user) = users.find(|it| !it.triggers.is_empty() && self.cx.host.is_being_written(it.oid)) {
+            let mut users = self.cx.catalog.relations_containing(old.oid).into_iter();
+            if let Some(user) = users.find(|it| passes_rows(it) && self.cx.host.is_being_written(it.oid)) {
                 let message =
                     format!("cannot alter type \"{}\" while the triggers of \"{}\" use it", old.name, user.name);
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
