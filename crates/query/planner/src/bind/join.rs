@@ -167,8 +167,7 @@ impl Binder<'_> {
                 self.depend_on_column(column);
             }
             let stand_ins = [&a, &b].map(|column| self.declared_columns(&column.expr(), &scope)).concat();
-            let declared = if self.findings.ignores_joined_domains { Vec::new() } else { stand_ins.clone() };
-            let column = self.with_stand_ins(declared, |binder| binder.merged_column(&a, &b, kind, *at))?;
+            let column = self.with_stand_ins(stand_ins.clone(), |binder| binder.merged_column(&a, &b, kind, *at))?;
             visible.push(Column { merged_at: column.computed.is_some().then_some(join.at), ..column });
             conditions.push(self.with_stand_ins(stand_ins, |binder| binder.binary("=", a.expr(), b.expr(), join.at))?);
         }
@@ -200,7 +199,9 @@ impl Binder<'_> {
         // Only a full join combines the two values, and thereby their collations.
         let ty = if kind == JoinKind::Full { ty } else { ty.with_collation(source.ty.collation) };
         let needs_cast = loses_domain(source);
-        self.findings.lost_joined_domains += usize::from(loses_domain(left) || loses_domain(right));
+        if kind == JoinKind::Inner && takes_right && left.ty.oid == right.ty.oid {
+            self.findings.equal_values.add_joined(&left.expr(), &right.expr());
+        }
         let value = match kind {
             JoinKind::Full => Expr::Coalesce { args: values, ty },
             _ if source.ty.oid == ty.oid && needs_cast => {

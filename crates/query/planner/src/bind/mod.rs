@@ -35,6 +35,7 @@ mod cursor;
 mod definition;
 mod domain;
 mod environment;
+mod equal_values;
 mod expression;
 mod from;
 mod from_function;

@@ -93,26 +93,11 @@ impl Binder<'_> {
         if let Some(written) = &select.system_time {
             self.check_system_time(written)?;
         }
-        let bind = |binder: &mut Self| {
-            let (depth, locked) = (binder.scopes.levels.len(), Locked::new(around.locking, row_use == RowUse::Lock));
-            binder.scopes.levels.push(Level { locked, ..Level::default() });
-            let plan = binder.select_in_level(select, around, row_use);
-            binder.scopes.levels.truncate(depth);
-            plan
-        };
-        let lost_before = self.findings.lost_joined_domains;
-        bind(self).or_else(|error| {
-            // In earlier releases a column of USING was that of its left side, even if only that had a domain. GROUP BY and
-            // DISTINCT then take one for the other. PostgreSQL refuses such a query.
-            let is_unmatched = matches!(error.state(), sqlstate::GROUPING_ERROR | sqlstate::INVALID_COLUMN_REFERENCE);
-            if !is_unmatched || self.findings.lost_joined_domains == lost_before {
-                return Err(error);
-            }
-            self.findings.ignores_joined_domains = true;
-            let plan = bind(self);
-            self.findings.ignores_joined_domains = false;
-            plan.or(Err(error))
-        })
+        let locked = Locked::new(around.locking, row_use == RowUse::Lock);
+        self.scopes.levels.push(Level { locked, ..Level::default() });
+        let plan = self.select_in_level(select, around, row_use);
+        self.scopes.levels.pop();
+        plan
     }
 
     /// A statement reads at a single timestamp.
@@ -242,7 +227,12 @@ impl Binder<'_> {
                         }
                         sorted_by_bytes(item, &key.expr).is_some_and(is_same).then(|| (key.expr.clone(), None))
                     });
-                    distinct_on.push(sorted.unwrap_or((expr, position)));
+                    let equal = || {
+                        let mut keys = order_by.iter().map(|(key, position)| (&key.expr, *position));
+                        let found = keys.find(|(key, _)| self.findings.equal_values.matches(key, &expr));
+                        found.map(|(key, position)| (key.clone(), position))
+                    };
+                    distinct_on.push(sorted.or_else(equal).unwrap_or((expr, position)));
                 }
             }
         }
@@ -364,10 +354,13 @@ impl Binder<'_> {
                 keys.push(SortKey { expr, ..key });
                 continue;
             }
-            let index = place(&mut exprs, key.expr, position);
+            let mut index = place(&mut exprs, key.expr, position);
             if distinct && index >= width {
+                let unlisted = exprs.remove(index);
+                let equal = exprs.iter().position(|target| self.findings.equal_values.matches(target, &unlisted));
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
-                return Err(self.error_at(item.expr.at, sqlstate::INVALID_COLUMN_REFERENCE, message));
+                index =
+                    equal.ok_or_else(|| self.error_at(item.expr.at, sqlstate::INVALID_COLUMN_REFERENCE, message))?;
             }
             keys.push(SortKey { expr: Expr::Column { index, ty }, ..key });
         }

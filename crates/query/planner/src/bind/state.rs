@@ -9,6 +9,7 @@ use syntax::ast;
 use types::{Oid, SqlType};
 
 use super::cte::CteInScope;
+use super::equal_values::EqualValues;
 use super::privileges::Needs;
 use super::scope::Level;
 use super::{CurrentOf, CursorKey, Lifted};
@@ -74,9 +75,6 @@ pub(super) struct Findings {
     pub has_differing_terms: bool,
     /// The same for a domain.
     pub has_differing_domains: bool,
-    /// The number of columns of USING that have lost the domain of one side.
-    pub lost_joined_domains: usize,
-    /// A SELECT is being bound again, with the columns of USING that earlier releases gave it.
-    pub ignores_joined_domains: bool,
     pub names_ctid: bool,
+    pub equal_values: EqualValues,
 }
