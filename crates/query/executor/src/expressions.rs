@@ -207,7 +207,9 @@ pub struct Projection {
 
 impl Projection {
     pub fn new(exprs: PlanRef<[Expr]>) -> Projection {
-        Projection { evaluator: Evaluator::for_exprs(exprs.iter()), exprs: Specialised::new(exprs).watching_settings() }
+        let evaluator = Evaluator::for_exprs(exprs.iter());
+        // A filter often has to compute its list, as in a policy, which costs more than scanning it.
+        Projection { evaluator, exprs: Specialised::new(exprs).watching_settings().early() }
     }
 
     pub fn exprs(&self) -> &[Expr] {

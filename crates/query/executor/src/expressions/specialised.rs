@@ -12,14 +12,15 @@ use super::folding::{fold_parameters, is_foldable};
 use super::sorted_lists::{list_reads_settings, may_be_long, sort_lists};
 use crate::{Context, PlanRef, SettingsMark};
 
-/// One row would not repay the copying of the expressions.
-const ROWS_MIN: usize = 2;
+/// Sorting a list costs about as much as scanning it this often, and a subquery pays for it in each run.
+const ROWS_MIN: usize = 16;
 
 /// Parts of a plan node that are evaluated for many rows, always with the same parameters.
 pub struct Specialised<T: 'static> {
     parts: PlanRef<[T]>,
     /// The rows so far. `None` once the parts are specialised.
     rows: Option<usize>,
+    rows_min: usize,
     /// See [`Specialised::watching_settings`].
     watches_settings: bool,
     /// Set if `parts` may contain the value of a setting.
@@ -36,13 +37,25 @@ struct Fallback<T: 'static> {
 
 impl<T: HasExprs> Specialised<T> {
     pub fn new(parts: PlanRef<[T]>) -> Specialised<T> {
-        Specialised { parts, rows: Some(0), watches_settings: false, fallback: None, folded_bytes: 0 }
+        Specialised {
+            parts,
+            rows: Some(0),
+            rows_min: ROWS_MIN,
+            watches_settings: false,
+            fallback: None,
+            folded_bytes: 0,
+        }
     }
 
     /// Also sorts the lists that read settings, and uses them until a setting changes. The caller must run nothing but the parts
     /// for the rows of one [`Specialised::prepare`].
     pub fn watching_settings(self) -> Specialised<T> {
         Specialised { watches_settings: true, ..self }
+    }
+
+    /// Specialises the parts from the second row on. One row would not repay copying them.
+    pub fn early(self) -> Specialised<T> {
+        Specialised { rows_min: 2, ..self }
     }
 
     /// Makes the parts ready for the next `rows` rows.
@@ -53,7 +66,7 @@ impl<T: HasExprs> Specialised<T> {
         }
         if let Some(count) = &mut self.rows {
             *count = count.saturating_add(rows);
-            if *count >= ROWS_MIN || ctx.fast_paths().are_eager() {
+            if *count >= self.rows_min || ctx.fast_paths().are_eager() {
                 self.rows = None;
                 self.specialise(ctx);
             }
