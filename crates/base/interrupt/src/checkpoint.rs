@@ -47,6 +47,8 @@ fn examine(thread: &Thread) {
     thread.steps_left.set(STEPS_PER_EXAMINATION);
     let Some(worker) = thread.worker.get() else { return };
     let time = worker.on_progress();
+    // The time begins again with each poll.
+    thread.last_in_scope.set(thread.last_in_scope.get().min(time));
     if !thread.may_interrupt() || std::thread::panicking() {
         return;
     }
@@ -59,11 +61,14 @@ fn examine(thread: &Thread) {
         // Outside a scope, these errors end the session. Continuing would crash the process, or never finish.
         None if thread.used_stack_bytes() > thread.stack_bytes.get() / 4 * 3 => Err(too_deep()),
         None if memory::is_runaway(thread) => Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")),
-        None if time > UNSCOPED_TIME_MAX => of_statement(),
+        None if time > thread.last_in_scope.get() + UNSCOPED_TIME_MAX => of_statement(),
         None => Ok(()),
     };
     if let Err(error) = outcome {
         resume_unwind(Box::new(error));
+    }
+    if thread.scope.get().is_some() {
+        thread.last_in_scope.set(time);
     }
 }
 

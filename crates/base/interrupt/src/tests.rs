@@ -1,7 +1,9 @@
 //! Each limit ends a computation that has none of its own. The large buffers are never touched, so they cost nothing.
 
 use std::alloc::System;
+use std::cell::Cell;
 use std::hint::black_box;
+use std::time::Duration;
 
 use sqlstate::{SqlError, SqlResult};
 
@@ -10,11 +12,16 @@ use crate::*;
 #[global_allocator]
 static ALLOCATOR: MeteredAllocator<System> = MeteredAllocator(System);
 
+thread_local! {
+    /// For how long the test pretends to have computed without yielding.
+    static POLL_SECONDS: Cell<u64> = const { Cell::new(0) };
+}
+
 struct InPlace;
 
 impl Worker for InPlace {
-    fn on_progress(&self) -> std::time::Duration {
-        std::time::Duration::ZERO
+    fn on_progress(&self) -> Duration {
+        Duration::from_secs(POLL_SECONDS.get())
     }
 
     fn run_blocking(&self, work: &mut dyn FnMut()) {
@@ -65,6 +72,21 @@ fn only_the_outermost_scope_of_a_supervised_thread_is_cancelled() {
         assert_eq!(cancellable(&cancelled, ignores_errors), Ok(None));
         assert_eq!(cancellable(&cancelled, || cancellable(&never_cancelled, ignores_errors)), Ok(None));
         assert_eq!(cancellable(&cancelled, || recurse(1000)), Ok(0));
+    });
+}
+
+#[test]
+fn only_time_outside_scopes_makes_a_cancellation_end_the_session() {
+    fn ends_session_at(seconds: u64) -> bool {
+        POLL_SECONDS.set(seconds);
+        assert_eq!(scope(&cancelled, || recurse(1000)).unwrap_err().state(), "57014");
+        std::panic::catch_unwind(|| cancellable(&cancelled, || recurse(1000))).is_err()
+    }
+    supervised(|| {
+        POLL_SECONDS.set(20);
+        assert_eq!(scope(&never_cancelled, || recurse(1000)), Ok(0));
+        // The last two belong to another poll.
+        assert_eq!([21, 24, 26, 0, 6].map(ends_session_at), [false, false, true, false, true]);
     });
 }
 
