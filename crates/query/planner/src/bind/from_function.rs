@@ -27,6 +27,8 @@ struct TableFunction {
     columns: Vec<(String, Expr)>,
     /// The function returns a scalar, not a row.
     is_scalar: bool,
+    /// The function's result over the same positions, if it has a composite type.
+    composite: Option<Expr>,
 }
 
 impl Binder<'_> {
@@ -43,6 +45,15 @@ impl Binder<'_> {
             self.columns_to_slots(expr, &mut bindings);
         }
         let is_scalar = matches!(&functions[..], [function] if function.is_scalar) && !written.ordinality;
+        let (mut row_type, mut shown) = (None, usize::MAX);
+        // In earlier releases the whole row was a `record`.
+        if let [TableFunction { composite: Some(row), columns, .. }] = &mut functions[..]
+            && !(written.ordinality || self.is_of_earlier_release() || self.environment.is_unbound_view)
+        {
+            // The attributes that are newer than a stored query appear only in the whole row.
+            (row_type, shown) = (Some(row.ty()), columns.len());
+            columns.extend(self.fields_of(row, written.at)?.into_iter().skip(shown));
+        }
         let name = written.calls.first().and_then(|function| column_name(&function.expr.kind)).unwrap_or_default();
         let own_name = || ast::Alias { name: ast::Name::new(name, written.at), columns: Vec::new() };
         let alias = written.alias.clone().unwrap_or_else(own_name);
@@ -54,7 +65,11 @@ impl Binder<'_> {
         };
         let plan = inlined.unwrap_or_else(|| self.function_scan(functions, written.ordinality, &subqueries));
         let mut scope = self.named_scope(&plan, Some(&alias), written.at)?;
-        scope.relations[0].is_scalar = is_scalar;
+        let relation = &mut scope.relations[0];
+        (relation.is_scalar, relation.row_type) = (is_scalar, row_type);
+        for columns in [&mut relation.columns, &mut scope.visible] {
+            columns.iter_mut().skip(shown).for_each(|column| column.hidden = true);
+        }
         if is_scalar && written.alias.is_some() {
             // A stored query prints the column's name after the alias.
             let column = || ColumnUse { qualifier: None, name: plan.fields[0].name.clone(), relation: None };
@@ -92,7 +107,7 @@ impl Binder<'_> {
                         && function.columns.is_empty() =>
                 {
                     let (call, columns) = self.json_table(call, clauses, function.at)?;
-                    functions.push(TableFunction { call, columns, is_scalar: false });
+                    functions.push(TableFunction { call, columns, is_scalar: false, composite: None });
                 }
                 // unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
                 ExprKind::Call(call)
@@ -166,6 +181,7 @@ impl Binder<'_> {
             value = self.with_definition(value, defined)?;
         }
         let is_scalar = !value.ty().is_row();
+        let composite = value.ty().is_composite().then(|| value.clone());
         let mut columns = match self.row_columns_of(value.ty()) {
             Some(_) => self.expand_row(&value, written.at)?,
             None if is_scalar => vec![(name, value)],
@@ -192,7 +208,7 @@ impl Binder<'_> {
             }
             *field = self.known_as(field.clone(), declared);
         }
-        Ok(TableFunction { call, columns, is_scalar })
+        Ok(TableFunction { call, columns, is_scalar, composite })
     }
 
     /// The call that a `FunctionScan` runs, the function's result over the columns of that call, and its declaration.

@@ -77,10 +77,10 @@ impl Binder<'_> {
         }
         // A relation's row type has all its current columns, whatever their aliases and whenever they were added.
         let table = relation.table.and_then(|oid| self.catalog().table(oid));
-        let row_type = table.and_then(|table| Some((table.row_type()?, table.visible_columns().count())));
-        let (ty, columns): (SqlType, Vec<_>) = match row_type {
-            Some((oid, width)) if self.matches_row_type(&relation, oid.into()) => {
-                (oid.into(), relation.columns.iter().take(width).collect())
+        let row_type = table.and_then(|table| Some((table.row_type()?.into(), table.visible_columns().count())));
+        let (ty, columns): (SqlType, Vec<_>) = match row_type.or(relation.row_type.zip(Some(relation.columns.len()))) {
+            Some((ty, width)) if self.matches_row_type(&relation, ty) => {
+                (ty, relation.columns.iter().take(width).collect())
             }
             _ => {
                 let columns: Vec<_> = relation.columns.iter().filter(|column| !column.hidden).collect();

@@ -56,6 +56,8 @@ pub(super) struct Relation {
     pub needs_qualifier: bool,
     /// It is a function that returns a scalar, so its name means that value and not a row.
     pub is_scalar: bool,
+    /// It is a function that returns this composite type.
+    pub row_type: Option<SqlType>,
     /// It is on the nullable side of an outer join.
     pub nullable: bool,
     /// A column that is NULL only where an outer join found no row. It distinguishes a missing row from a row of NULLs.
@@ -75,6 +77,7 @@ impl Relation {
             anonymous: false,
             needs_qualifier: false,
             is_scalar: false,
+            row_type: None,
             nullable: false,
             witness: None,
             scan: None,
