@@ -21,8 +21,11 @@ const LARGE_INPUT_BYTES: usize = 256 << 10;
 /// No cancellation reaches a task that serves a request, such as a scan with a filter. Its caller has long timed out by then.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Code outside every scope has this long to notice a cancellation by itself.
+/// Code outside every scope is examined for cancellation once it has run this long without yielding.
 const UNSCOPED_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// It then has this long to notice the cancellation by itself, which keeps the session.
+const GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// A stack of this size counts towards the memory of the process.
 pub const DEEP_STACK_BYTES: usize = 4 << 20;
@@ -48,7 +51,7 @@ fn examine(thread: &Thread) {
     let Some(worker) = thread.worker.get() else { return };
     let time = worker.on_progress();
     // The time begins again with each poll.
-    thread.last_in_scope.set(thread.last_in_scope.get().min(time));
+    thread.last_passed.set(thread.last_passed.get().min(time));
     if !thread.may_interrupt() || std::thread::panicking() {
         return;
     }
@@ -61,15 +64,16 @@ fn examine(thread: &Thread) {
         // Outside a scope, these errors end the session. Continuing would crash the process, or never finish.
         None if thread.used_stack_bytes() > thread.stack_bytes.get() / 4 * 3 => Err(too_deep()),
         None if memory::is_runaway(thread) => Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")),
-        None if time > thread.last_in_scope.get() + UNSCOPED_TIME_MAX => of_statement(),
+        None if time > UNSCOPED_TIME_MAX => match of_statement() {
+            Err(_) if time <= thread.last_passed.get() + GRACE_TIME => return,
+            outcome => outcome,
+        },
         None => Ok(()),
     };
     if let Err(error) = outcome {
         resume_unwind(Box::new(error));
     }
-    if thread.scope.get().is_some() {
-        thread.last_in_scope.set(time);
-    }
+    thread.last_passed.set(time);
 }
 
 /// Makes the enclosing scope fail with `error`, as a checkpoint would. Outside every scope it does nothing.

@@ -76,17 +76,16 @@ fn only_the_outermost_scope_of_a_supervised_thread_is_cancelled() {
 }
 
 #[test]
-fn only_time_outside_scopes_makes_a_cancellation_end_the_session() {
+fn code_outside_scopes_gets_time_to_notice_a_cancellation() {
     fn ends_session_at(seconds: u64) -> bool {
         POLL_SECONDS.set(seconds);
-        assert_eq!(scope(&cancelled, || recurse(1000)).unwrap_err().state(), "57014");
         std::panic::catch_unwind(|| cancellable(&cancelled, || recurse(1000))).is_err()
     }
     supervised(|| {
         POLL_SECONDS.set(20);
-        assert_eq!(scope(&never_cancelled, || recurse(1000)), Ok(0));
-        // The last two belong to another poll.
-        assert_eq!([21, 24, 26, 0, 6].map(ends_session_at), [false, false, true, false, true]);
+        assert_eq!(cancellable(&never_cancelled, || recurse(1000)), Ok(0));
+        // The last three belong to another poll.
+        assert_eq!([21, 22, 0, 5, 7].map(ends_session_at), [false, true, false, false, true]);
     });
 }
 

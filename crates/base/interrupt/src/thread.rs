@@ -28,8 +28,8 @@ pub(crate) struct Thread {
     pub scope: Cell<Option<*const Cancellation<'static>>>,
     /// The callback of the innermost [`crate::cancellable`], while that runs.
     pub cancellation: Cell<Option<*const Cancellation<'static>>>,
-    /// The time into the running poll at which an examination within a scope last found nothing.
-    pub last_in_scope: Cell<Duration>,
+    /// The time into the running poll at which an examination last found nothing.
+    pub last_passed: Cell<Duration>,
     pub is_uninterrupted: Cell<bool>,
     /// The bytes allocated less those freed, in two parts: the process's total includes only the first.
     pub flushed_bytes: Cell<isize>,
@@ -57,7 +57,7 @@ thread_local! {
             steps_left: Cell::new(0),
             scope: Cell::new(None),
             cancellation: Cell::new(None),
-            last_in_scope: Cell::new(Duration::ZERO),
+            last_passed: Cell::new(Duration::ZERO),
             is_uninterrupted: Cell::new(false),
             flushed_bytes: Cell::new(0),
             unflushed_bytes: Cell::new(0),
