@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use functions::Expr;
 
-use crate::plan::expression::{is_volatile, map_columns};
+use crate::plan::expression::is_volatile;
 use crate::plan::failure::remove_neutral_cast;
 
 #[derive(Default)]
@@ -19,8 +19,10 @@ pub(super) struct EqualValues {
 
 impl EqualValues {
     pub fn add_joined(&mut self, left: &Expr, right: &Expr) {
+        let (a, b) = (left.ty().collation, right.ty().collation);
         if let (Expr::Column { index: left, .. }, Expr::Column { index: right, .. }) =
             (self.as_in_earlier_release(left), right)
+            && (a == b || a.is_deterministic() && b.is_deterministic())
         {
             self.left_columns.insert(*right, left);
         }
@@ -33,7 +35,15 @@ impl EqualValues {
     pub fn as_in_earlier_release(&self, expr: &Expr) -> Expr {
         let mut expr = expr.clone();
         expr.walk_mut(&mut remove_neutral_cast);
-        map_columns(&mut expr, &mut |id| self.left_columns.get(&id).copied().unwrap_or(id));
+        // A larger expression may tell equal values apart, as a cast to text does with 1.0 and 1.00.
+        let is_column = matches!(expr, Expr::Column { .. });
+        expr.walk_mut(&mut |part| {
+            if let Expr::Column { index, ty } = part
+                && (is_column || ty.capabilities().exact)
+            {
+                *index = self.left_columns.get(&*index).copied().unwrap_or(*index);
+            }
+        });
         expr
     }
 }

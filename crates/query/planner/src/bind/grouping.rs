@@ -52,9 +52,14 @@ impl Grouping {
     }
 
     /// Replaces an expression that is not grouped by a key with the same value. Returns false if there is none.
-    fn substitute_equal_key(&self, expr: &mut Expr, equal_values: &EqualValues) -> bool {
-        let key = self.keys.iter().position(|key| equal_values.matches(key, expr));
-        key.map(|key| *expr = Expr::Column { index: self.key_ids[key], ty: expr.ty() }).is_some()
+    fn substitute_equal_key(&mut self, expr: &mut Expr, equal_values: &EqualValues, ids: &ColumnIds) -> bool {
+        let Some(key) = self.keys.iter().position(|key| equal_values.matches(key, expr)) else { return false };
+        // Where the key is 1.0, an equal column may be 1.00, so it becomes a key too.
+        *expr = match matches!(expr, Expr::Column { .. }) && !expr.ty().capabilities().exact {
+            true => self.add_dependent(expr.clone(), Some(key), ids),
+            false => Expr::Column { index: self.key_ids[key], ty: expr.ty() },
+        };
+        true
     }
 
     fn push(&mut self, expr: Expr, target: Option<usize>, ids: &ColumnIds) -> usize {
@@ -282,7 +287,8 @@ impl Binder<'_> {
         }
         let Expr::Column { index, .. } = *expr else {
             let outcome = children(expr).into_iter().try_for_each(|it| self.regroup(it, grouping, pending, start));
-            let is_mended = outcome.is_err() && grouping.substitute_equal_key(expr, &self.findings.equal_values);
+            let is_mended =
+                outcome.is_err() && grouping.substitute_equal_key(expr, &self.findings.equal_values, &self.ids);
             return if is_mended { Ok(()) } else { outcome };
         };
         match Placeholder::of(index) {
@@ -306,7 +312,7 @@ impl Binder<'_> {
                     false => grouping.add_dependent(expr.clone(), None, &self.ids),
                 };
             }
-            None if grouping.substitute_equal_key(expr, &self.findings.equal_values) => {}
+            None if grouping.substitute_equal_key(expr, &self.findings.equal_values, &self.ids) => {}
             None => return Err(self.ungrouped(index, start)),
         }
         Ok(())
