@@ -227,16 +227,26 @@ impl Binder<'_> {
                         }
                         sorted_by_bytes(item, &key.expr).is_some_and(is_same).then(|| (key.expr.clone(), None))
                     });
-                    let equal = || {
-                        let mut keys = order_by.iter().map(|(key, position)| (&key.expr, *position));
-                        let found = keys.find(|(key, _)| self.findings.equal_values.matches(key, &expr));
-                        found.map(|(key, position)| (key.clone(), position))
-                    };
-                    distinct_on.push(sorted.or_else(equal).unwrap_or((expr, position)));
+                    distinct_on.push(sorted.unwrap_or((expr, position)));
                 }
+                self.substitute_equal_sort_keys(&mut distinct_on, &order_by);
             }
         }
         Ok(Upper { targets, having, order_by, distinct_on })
+    }
+
+    /// Replaces the DISTINCT ON expressions for which the query would be refused by sort keys with equal values. A valid query
+    /// keeps its own, because a grouping set can make only one of two such values NULL.
+    fn substitute_equal_sort_keys(&self, on: &mut [(Expr, Option<usize>)], order_by: &[(SortKey, Option<usize>)]) {
+        if order_by.iter().all(|(key, _)| on.iter().any(|(expr, _)| expr.same_as(&key.expr))) {
+            return;
+        }
+        for item in on.iter_mut().filter(|(expr, _)| !order_by.iter().any(|(key, _)| key.expr.same_as(expr))) {
+            let equal = order_by.iter().find(|(key, _)| self.findings.equal_values.matches(&key.expr, &item.0));
+            if let Some((key, position)) = equal {
+                *item = (key.expr.clone(), *position);
+            }
+        }
     }
 
     /// Rewrites everything that is evaluated after the aggregation over its output. `exprs` starts with the select
