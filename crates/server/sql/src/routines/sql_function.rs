@@ -12,7 +12,7 @@ use types::{Datum, Definitions, SqlType};
 use super::cache::RoutineCache;
 use super::runtime::simple_expression;
 use super::signature::{Signature, has_domain};
-use super::sql_result::ResultConversion;
+use super::sql_result::{ResultConversion, declared_columns};
 use crate::statement::{Prepared, StatementContext};
 
 /// The statements of a body, prepared for one signature.
@@ -121,17 +121,32 @@ impl Call<'_> {
             0 | 1 => vec![self.signature.result],
             _ => self.signature.outputs(self.routine),
         };
-        if !wanted.iter().copied().any(has_domain) {
+        // The statement returns a composite value either whole or as its attributes.
+        let forms = [wanted, self.result_attributes()];
+        let mut forms = forms.into_iter().filter(|form| form.iter().copied().any(has_domain)).peekable();
+        if forms.peek().is_none() {
             return Ok(Vec::new());
         }
         let plan = self.cx.plan(statement)?;
-        if plan.declarations.len() != wanted.len() {
+        let Some(wanted) = forms.find(|form| form.len() == plan.declarations.len()) else {
             return Ok(Vec::new());
-        }
+        };
         let checked = |(ty, declared): (SqlType, Option<SqlType>)| {
             (has_domain(ty) && declared.is_some_and(|declared| declared.oid == ty.oid)).then_some(ty)
         };
         Ok(wanted.into_iter().zip(plan.declarations.iter().copied()).map(checked).collect())
+    }
+
+    /// The declared type of each attribute, if the result has a composite type or a domain over one.
+    fn result_attributes(&self) -> Vec<SqlType> {
+        if self.signature.result.user_id().is_none() {
+            return Vec::new();
+        }
+        let catalog = self.cx.catalog();
+        let path = self.cx.search_path(&catalog);
+        let definitions = catalog.definitions(&path);
+        let ty = definitions.erase_domain(self.signature.result);
+        declared_columns(&[], ty, &definitions).unwrap_or_default()
     }
 
     fn conversion(&self, columns: Option<Vec<SqlType>>) -> SqlResult<Arc<ResultConversion>> {

@@ -109,7 +109,11 @@ impl ResultConversion {
 }
 
 /// The column types of a routine's row type `ty`, with their domains.
-fn declared_columns(outputs: &[SqlType], ty: SqlType, definitions: &dyn Definitions) -> Option<Vec<SqlType>> {
+pub(super) fn declared_columns(
+    outputs: &[SqlType],
+    ty: SqlType,
+    definitions: &dyn Definitions,
+) -> Option<Vec<SqlType>> {
     if ty.is_composite() {
         return Some(definitions.user_type(ty.oid)?.attributes().iter().map(|attribute| attribute.ty).collect());
     }
