@@ -22,7 +22,7 @@ pub(crate) fn has_representation(catalog: &Catalog, value: &Datum, ty: SqlType) 
                 row.iter().all(|field| columns.next().is_some_and(|it| has_representation(catalog, field, it.ty)))
             })
         }
-        _ => !ty.is_composite() && has_variant(value, ty),
+        _ => value.has_variant_of(ty),
     }
 }
 
@@ -36,31 +36,6 @@ pub(crate) fn has_known_labels(catalog: &Catalog, value: &Datum, ty: SqlType) ->
         (Datum::Record(row), _) => catalog.relation_of_type(ty.oid).is_none_or(|relation| {
             row.iter().zip(relation.visible_columns()).all(|(field, it)| has_known_labels(catalog, field, it.ty))
         }),
-        _ => true,
-    }
-}
-
-fn has_variant(value: &Datum, ty: SqlType) -> bool {
-    match ty.base() {
-        SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::JSON => matches!(value, Datum::Text(_)),
-        SqlType::BOOL
-        | SqlType::INT2
-        | SqlType::INT4
-        | SqlType::INT8
-        | SqlType::FLOAT4
-        | SqlType::FLOAT8
-        | SqlType::NUMERIC
-        | SqlType::BYTEA
-        | SqlType::DATE
-        | SqlType::TIME
-        | SqlType::TIMETZ
-        | SqlType::TIMESTAMP
-        | SqlType::TIMESTAMPTZ
-        | SqlType::INTERVAL
-        | SqlType::UUID
-        | SqlType::OID
-        | SqlType::JSONB => value.natural_type() == ty.base(),
-        // The remaining types, those of the system catalogs, borrow the representation of another type.
         _ => true,
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keyspace::{FIRST_USER_TABLE, Key, NodeId, Span, encoding};
-use sql::SqlError;
+use sql::{Session, SqlError};
 use txn::{KeyValue, ScanSpec, TxnOptions};
 use types::{Datum, rows};
 
@@ -36,29 +36,33 @@ fn second_row_with(column: u32, value: Datum) -> Option<Bytes> {
     Some(out.into())
 }
 
-/// Applies the writes that `damage` derives from the table's six entries. Returns the error of CHECK TABLE, and whether
-/// the table is sound after REINDEX.
+/// Creates the table, and applies the writes that `damage` derives from its six entries.
+async fn damaged_table(damage: impl FnOnce(&[KeyValue]) -> Writes) -> Session {
+    let (server, below) = cluster(Vec::new()).await;
+    let mut session = connect(&server).await;
+    run(&mut session, SCHEMA).await.unwrap();
+    assert_eq!(run(&mut session, "CHECK TABLE part").await.unwrap().tags, ["CHECK TABLE"]);
+
+    let prefix = |table: u64| {
+        let mut key = Vec::new();
+        encoding::put_uint(&mut key, table);
+        Key::from(key)
+    };
+    let span = Span::new(prefix(FIRST_USER_TABLE.0), prefix(u64::from(u32::MAX)));
+    let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+    let entries = txn.scan(ScanSpec::new(txn.snapshot(), span)).next_page().await.unwrap();
+    assert_eq!(entries.len(), 6);
+    for (key, value) in damage(&entries) {
+        txn.put(key, value, true).unwrap();
+    }
+    txn.commit().await.unwrap();
+    session
+}
+
+/// Returns the error of CHECK TABLE, and whether the table is sound after REINDEX.
 fn check_after(damage: impl FnOnce(&[KeyValue]) -> Writes) -> (SqlError, bool) {
     block_on(async {
-        let (server, below) = cluster(Vec::new()).await;
-        let mut session = connect(&server).await;
-        run(&mut session, SCHEMA).await.unwrap();
-        assert_eq!(run(&mut session, "CHECK TABLE part").await.unwrap().tags, ["CHECK TABLE"]);
-
-        let prefix = |table: u64| {
-            let mut key = Vec::new();
-            encoding::put_uint(&mut key, table);
-            Key::from(key)
-        };
-        let span = Span::new(prefix(FIRST_USER_TABLE.0), prefix(u64::from(u32::MAX)));
-        let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
-        let entries = txn.scan(ScanSpec::new(txn.snapshot(), span)).next_page().await.unwrap();
-        assert_eq!(entries.len(), 6);
-        for (key, value) in damage(&entries) {
-            txn.put(key, value, true).unwrap();
-        }
-        txn.commit().await.unwrap();
-
+        let mut session = damaged_table(damage).await;
         let error = run(&mut session, "CHECK TABLE").await.err().expect("the damage is found");
         (error, run(&mut session, "REINDEX TABLE part; CHECK TABLE part").await.is_ok())
     })
@@ -82,6 +86,25 @@ fn damaged_rows_are_found() {
         assert!(error.0.detail.as_ref().is_some_and(|detail| detail.contains(key)), "{:?}", error.0.detail);
         assert!(!is_repaired, "{error}");
     }
+}
+
+#[test]
+fn a_value_of_another_type_is_not_written_again_but_its_row_can_be_repaired() {
+    block_on(async {
+        let mut session =
+            damaged_table(|entries| vec![(entries[1].key.clone(), second_row_with(3, Datum::Int8(5)))]).await;
+        run(&mut session, "CREATE TABLE names (name varchar(4) PRIMARY KEY)").await.unwrap();
+        for copy in [
+            "INSERT INTO names SELECT name FROM part",
+            "CREATE TABLE copy AS SELECT name FROM part",
+            "UPDATE part SET name = (SELECT name FROM part WHERE id = 2) WHERE id = 1",
+        ] {
+            let error = run(&mut session, copy).await.err().expect(copy);
+            assert_eq!(error.state(), "42804", "{copy}: {error}");
+        }
+        let repair = "UPDATE part SET stock = 6 WHERE id = 2; UPDATE part SET name = 'nut' WHERE id = 2; CHECK TABLE";
+        run(&mut session, repair).await.unwrap();
+    });
 }
 
 #[test]

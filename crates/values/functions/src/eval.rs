@@ -155,7 +155,7 @@ impl Expr {
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
             Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?.within_limits()?),
             Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?.within_limits()?),
-            Expr::Field { arg, index, .. } => Operand::Owned(field(arg, *index, row, ctx)?),
+            Expr::Field { arg, index, ty } => Operand::Owned(field(arg, *index, *ty, row, ctx)?),
             Expr::Subscript { array, indexes, .. } => Operand::Owned(element(array, indexes, row, ctx)?),
             Expr::Slice { array, bounds, .. } => {
                 Operand::Owned(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
@@ -394,13 +394,12 @@ fn record(fields: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) ->
     Ok(Datum::record(row_type, eval_all(fields, row, ctx)?))
 }
 
-fn field(arg: &Expr, index: usize, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let value = arg.operand(row, ctx)?;
-    let current = ctx.with_current_fields(value.get(), arg.ty())?;
-    Ok(match current.as_ref().unwrap_or(value.get()) {
-        Datum::Record(fields) => fields.get(index).cloned().unwrap_or_default(),
-        _ => Datum::Null,
-    })
+fn field(arg: &Expr, index: usize, ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    let (value, row_ty) = (arg.operand(row, ctx)?, arg.ty());
+    let current = ctx.with_current_fields(value.get(), row_ty)?;
+    let Datum::Record(fields) = current.as_ref().unwrap_or(value.get()) else { return Ok(Datum::Null) };
+    ctx.check_field(fields, row_ty, index, ty)?;
+    Ok(fields.get(index).cloned().unwrap_or_default())
 }
 
 fn element(container: &Expr, indexes: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {

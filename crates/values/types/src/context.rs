@@ -301,7 +301,11 @@ impl EvalContext<'_> {
     /// are called `f1`, `f2` and so on, like those of `ROW(…)`.
     pub fn columns_of(&self, row: &RecordValue, ty: SqlType) -> SqlResult<RecordColumns> {
         let types = [ty, row.row_type.ty];
-        let columns = |ty: SqlType| self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len());
+        let columns = |ty: SqlType| {
+            let has_field = |(index, (_, ty)): (usize, &(_, SqlType))| row.has_field_of(index, *ty);
+            let columns = self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len())?;
+            (ty == row.row_type.ty || columns.iter().enumerate().all(has_field)).then_some(columns)
+        };
         if let Some(columns) = types.into_iter().find_map(columns) {
             return Ok(columns);
         }

@@ -60,6 +60,7 @@ mod stored_parts;
 pub mod subscript;
 pub mod table;
 mod type_shape;
+mod variant;
 pub mod word;
 
 pub use builtin::aggregates::AggregateKind;

@@ -113,6 +113,14 @@ impl RowType {
         self.definition.as_deref().filter(|definition| definition.oid == ty.oid).map(UserType::attributes)
     }
 
+    /// The type with which a field was made, if that is known.
+    pub(crate) fn declared_field(&self, position: usize) -> Option<SqlType> {
+        match &self.definition {
+            Some(definition) => definition.attributes().get(position).map(|attribute| attribute.value_type),
+            None => self.ty.record_columns()?.get(position).map(|(_, ty)| *ty),
+        }
+    }
+
     /// The type by which a field compares.
     #[inline]
     pub(crate) fn field(&self, position: usize) -> SqlType {

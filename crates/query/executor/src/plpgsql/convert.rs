@@ -113,13 +113,18 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
     /// The columns and fields of a row value. A NULL row has NULL fields.
     pub fn fields(&mut self, value: &Value) -> SqlResult<(RecordColumns, Row)> {
         let current = self.context()?.eval().with_current_fields(&value.datum, value.ty)?;
-        let (ty, fields) = match current.as_ref().unwrap_or(&value.datum) {
+        let datum = current.as_ref().unwrap_or(&value.datum);
+        let (ty, fields) = match datum {
             Datum::Record(row) => (if value.ty == SqlType::RECORD { row.row_type.ty } else { value.ty }, row.to_vec()),
             _ => (value.ty, Vec::new()),
         };
         let anonymous = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
         let columns = self.definitions()?.columns(ty);
         let columns = columns.unwrap_or_else(|| fields.iter().enumerate().map(anonymous).collect());
+        if let Datum::Record(row) = datum {
+            let ctx = self.context()?.eval();
+            columns.iter().enumerate().try_for_each(|(index, column)| ctx.check_field(row, ty, index, column.1))?;
+        }
         let fields = fields.into_iter().chain(std::iter::repeat(Datum::Null)).take(columns.len()).collect();
         Ok((columns, fields))
     }

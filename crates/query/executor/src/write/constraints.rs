@@ -1,4 +1,4 @@
-//! Generated columns, NOT NULL and CHECK.
+//! Generated columns, the types of values, NOT NULL and CHECK.
 
 use catalog::{Catalog, ColumnId, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use sqlstate::{SqlError, SqlResult};
@@ -6,6 +6,7 @@ use types::{Datum, Row};
 
 use super::plan::WritePlan;
 use crate::Context;
+use crate::large_values::is_unread;
 use crate::representation::{has_known_labels, has_representation};
 
 /// PostgreSQL truncates each value in "Failing row contains (…)" to this many bytes.
@@ -69,6 +70,23 @@ impl WritePlan {
         found.map(|(position, _)| *position)
     }
 
+    /// The positions of the values that are not of their column's type.
+    #[inline]
+    fn mistyped_values(&self, row: &[Datum]) -> impl Iterator<Item = usize> {
+        let values = row.iter().zip(&self.types).enumerate();
+        values.filter(|(_, (value, ty))| !value.has_variant_of(**ty) && !is_unread(value)).map(|(position, _)| position)
+    }
+
+    /// 42804 for a value that the row gains, and that is not of its column's type. No statement should compute one, but if it
+    /// were stored, the row could become unreadable.
+    pub(super) fn check_types(&self, ctx: &Context, old: Option<&Row>, new: &Row) -> SqlResult<()> {
+        let is_gained = |at: &usize| old.is_none_or(|old| is_unread(&old[*at]) || !old[*at].is_identical(&new[*at]));
+        let Some(position) = self.mistyped_values(new).find(is_gained) else { return Ok(()) };
+        let (column, ty) = (&self.column(position).name, ctx.eval().describe_type(self.types[position]));
+        let message = format!("value for column \"{column}\" is not of type {ty}");
+        Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).on_column(column))
+    }
+
     /// 55P04 for an enum value that the row gains, and whose label has been rolled back. It could never be printed.
     pub(super) fn check_labels(&self, ctx: &Context, old: Option<&Row>, new: &Row) -> SqlResult<()> {
         for &(position, ty) in &self.alterable {
@@ -86,10 +104,11 @@ impl WritePlan {
         Ok(())
     }
 
-    /// Whether [`WritePlan::check_labels`] and [`WritePlan::check_row`] accept the row, apart from CHECK constraints.
+    /// Whether the checks of this module accept the row, apart from CHECK constraints.
     #[inline]
     pub(super) fn fits_columns(&self, ctx: &Context, row: &[Datum]) -> bool {
         self.forbidden_null(row).is_none()
+            && self.mistyped_values(row).next().is_none()
             && self.outdated_value(ctx, row).is_none()
             && self.alterable.iter().all(|(at, ty)| has_known_labels(&ctx.shared.catalog, &row[*at], *ty))
     }

@@ -24,6 +24,8 @@ pub(crate) struct WritePlan {
     /// The number of visible columns. The hidden row id, if there is one, follows them.
     pub visible: usize,
     pub width: usize,
+    /// Of each visible column.
+    pub(super) types: Vec<SqlType>,
     pub(super) not_null: Vec<usize>,
     /// The columns of composite and enum types, and of arrays of them. A value can be older than its type's definition.
     pub(super) alterable: Vec<(usize, SqlType)>,

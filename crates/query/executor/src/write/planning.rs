@@ -56,14 +56,15 @@ impl WritePlan {
             catalog.partition_tree(table).into_iter().any(|it| runs_statements(catalog, it))
         });
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null && !column.is_virtual);
-        let types = table.visible_columns().map(|column| column.ty).enumerate();
+        let types = || table.visible_columns().map(|column| column.ty);
         let is_alterable = |ty: SqlType| ty.is_composite() || ty.is_enum();
         Ok(WritePlan {
             table: table.clone(),
             visible: table.visible_columns().count(),
             width: table.row_columns().count(),
             not_null: not_null.map(|(position, _)| position).collect(),
-            alterable: types.filter(|(_, ty)| is_alterable(ty.element().unwrap_or(*ty))).collect(),
+            types: types().collect(),
+            alterable: types().enumerate().filter(|(_, ty)| is_alterable(ty.element().unwrap_or(*ty))).collect(),
             checks,
             generated,
             format,

@@ -75,6 +75,7 @@ impl Writer {
                 Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
                 None => plan.compute_generated(ctx, row).await?,
             }
+            plan.check_types(ctx, change.old.as_ref(), row)?;
             let is_outside =
                 plan.parent.is_some() && !self.is_load && !Box::pin(plan.is_within_bounds(ctx, row)).await?;
             if is_outside && change.old.is_some() && self.root.partitioning.is_some() {
