@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use keyspace::{FIRST_USER_TABLE, Key, NodeId, Span, encoding};
-use sql::{Session, SqlError};
+use sql::SqlError;
+use sql::session::Session;
 use txn::{KeyValue, ScanSpec, TxnOptions};
 use types::{Datum, rows};
 

@@ -436,6 +436,9 @@ fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Da
         Expr::SetField { row: record, index, width, value } => {
             let mut old = record.eval(row, ctx)?;
             ctx.update_fields(&mut old, record.ty())?;
+            if let Datum::Record(old) = &old {
+                ctx.check_fields(old, record.ty())?;
+            }
             Ok(old.with_field(ctx.row_type(record.ty())?, *index, *width, value.eval(row, ctx)?))
         }
         other => unreachable!("not an assignment: {other:?}"),

@@ -6,8 +6,9 @@
 
 use sqlstate::{SqlError, SqlResult};
 
+use crate::io::is_text_like;
 use crate::modules::custom_type;
-use crate::{Datum, EvalContext, RecordValue, SqlType};
+use crate::{Datum, EvalContext, RecordValue, SqlType, TypeCategory};
 
 impl Datum {
     /// Whether values of `ty` have this variant. One element stands for a whole array, and the fields of a row are not
@@ -33,6 +34,7 @@ impl Datum {
             | SqlType::CHAR
             | SqlType::CITEXT
             | SqlType::JSON
+            | SqlType::ACLITEM
             | SqlType::XML => matches!(self, Datum::Text(_)),
             SqlType::XID8 | SqlType::TID => matches!(self, Datum::Int8(_)),
             SqlType::XID | SqlType::CID => matches!(self, Datum::Oid(_)),
@@ -53,6 +55,7 @@ impl Datum {
             | SqlType::UUID
             | SqlType::OID
             | SqlType::JSONB => false,
+            _ if is_text_like(ty) => matches!(self, Datum::Text(_)),
             _ if ty.is_reg() => matches!(self, Datum::Oid(_)),
             _ if ty.is_row() => matches!(self, Datum::Record(_)),
             _ if ty.is_enum() => matches!(self, Datum::Enum(_)),
@@ -69,15 +72,18 @@ impl RecordValue {
         let scalar = |ty: SqlType| ty.element().unwrap_or(ty);
         let is_same = |made_as: SqlType| made_as.oid == ty.oid || scalar(made_as).is_domain();
         field.has_variant_of(ty)
-            && (!needs_more_than_variant(field, scalar(ty)) || self.row_type.declared_field(index).is_none_or(is_same))
+            && (field.natural_type().oid == ty.oid
+                || variant_suffices(scalar(ty))
+                || self.row_type.declared_field(index).is_none_or(is_same))
     }
 }
 
-/// Whether a value with the variant of `ty` can still be invalid in it, as most texts are in `json`.
-fn needs_more_than_variant(value: &Datum, ty: SqlType) -> bool {
-    matches!(ty.base(), SqlType::JSON | SqlType::XML)
-        || ty.is_enum()
-        || matches!(value, Datum::Custom(_) | Datum::Array(_)) && custom_type(ty).is_some()
+/// Whether any value with the type's variant is valid in it. Most texts are no `json`, and most rows are not of a given composite type.
+fn variant_suffices(ty: SqlType) -> bool {
+    matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::CITEXT)
+        || matches!(ty.category(), TypeCategory::Pseudo | TypeCategory::Unknown)
+        || ty.is_reg()
+        || ty.is_domain()
 }
 
 impl EvalContext<'_> {
@@ -88,6 +94,15 @@ impl EvalContext<'_> {
             return Ok(());
         }
         Err(self.wrong_field_type(row, index, ty))
+    }
+
+    /// Applies [`EvalContext::check_field`] to all fields, before they are used in a new row of type `ty`.
+    pub fn check_fields(&self, row: &RecordValue, ty: SqlType) -> SqlResult<()> {
+        if row.row_type.ty == ty {
+            return Ok(());
+        }
+        let columns = self.definitions_for(ty).columns(ty).unwrap_or_default();
+        columns.iter().enumerate().try_for_each(|(index, column)| self.check_field(row, ty, index, column.1))
     }
 
     #[cold]

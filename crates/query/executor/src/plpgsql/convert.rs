@@ -71,6 +71,13 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
             if value.datum.is_null() {
                 value.ty = base;
             } else if base.is_row() && value.ty.is_row() && value.ty != base {
+                // The fields are converted from the types that they have, which may not be the expected ones.
+                if let Datum::Record(row) = &value.datum
+                    && !value.ty.is_composite()
+                    && self.context()?.eval().check_fields(row, value.ty).is_err()
+                {
+                    value.ty = SqlType::RECORD;
+                }
                 let (columns, fields) = self.fields(&value)?;
                 value = Value { datum: self.convert_row(&columns, fields, base).await?, ty: base };
             }
@@ -122,8 +129,7 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
         let columns = self.definitions()?.columns(ty);
         let columns = columns.unwrap_or_else(|| fields.iter().enumerate().map(anonymous).collect());
         if let Datum::Record(row) = datum {
-            let ctx = self.context()?.eval();
-            columns.iter().enumerate().try_for_each(|(index, column)| ctx.check_field(row, ty, index, column.1))?;
+            self.context()?.eval().check_fields(row, ty)?;
         }
         let fields = fields.into_iter().chain(std::iter::repeat(Datum::Null)).take(columns.len()).collect();
         Ok((columns, fields))

@@ -157,6 +157,9 @@ fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
     let columns = call.ctx.declared_columns(call.arg_type(0))?;
     let columns =
         columns.ok_or_else(|| SqlError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a rowtype"))?;
+    if let Datum::Record(row) = row {
+        call.ctx.check_fields(row, call.arg_type(0))?;
+    }
     let fields = <&[Datum]>::from_datum(row).unwrap_or_default();
     let field = |(index, (name, ty)): (usize, &(std::sync::Arc<str>, SqlType))| match map.get(name) {
         Some(Datum::Text(text)) => Datum::parse(text, *ty, call.ctx),

@@ -82,14 +82,13 @@ fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> S
         NodeKind::Array(_) => return Err(invalid("cannot call populate_composite on an array")),
         _ => return Err(invalid("cannot call populate_composite on a scalar")),
     }
-    let fields = columns.iter().enumerate().map(|(index, &(ref name, declared))| {
-        let (erased, mut old) = (ctx.erase_domain(declared).unwrap_or(declared), &Datum::Null);
-        if let Datum::Record(fields) = base {
-            ctx.check_field(fields, ty, index, erased)?;
-            old = fields.get(index).unwrap_or(old);
-        }
-        let field = node_at(object, &[name]).map_or(Ok(old.clone()), |node| value(node, old, erased, ctx))?;
-        ctx.check_domain(field, declared)
+    if let Datum::Record(base) = base {
+        ctx.check_fields(base, ty)?;
+    }
+    let fields = columns.iter().enumerate().map(|(index, (name, ty))| {
+        let old = if let Datum::Record(fields) = base { fields.get(index) } else { None }.unwrap_or(&Datum::Null);
+        let erased = ctx.erase_domain(*ty).unwrap_or(*ty);
+        ctx.check_domain(node_at(object, &[name]).map_or(Ok(old.clone()), |node| value(node, old, erased, ctx))?, *ty)
     });
     Ok(Datum::record(ctx.row_type(ty)?, fields.collect::<SqlResult<_>>()?))
 }

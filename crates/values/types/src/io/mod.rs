@@ -219,7 +219,7 @@ impl Datum {
 }
 
 /// Types that are represented as text: pg_node_tree and refcursor.
-fn is_text_like(ty: SqlType) -> bool {
+pub(crate) fn is_text_like(ty: SqlType) -> bool {
     matches!(ty.oid.0, 194 | 1790)
 }
 

@@ -62,7 +62,7 @@ pub(super) fn write(out: &mut String, fields: &RecordValue, ty: SqlType, ctx: &E
 
 pub(super) fn send(out: &mut Vec<u8>, fields: &RecordValue, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
     out.extend_from_slice(&(fields.len() as i32).to_be_bytes());
-    let ty = if ty == SqlType::RECORD { fields.row_type.ty } else { ty };
+    let ty = if ty == SqlType::RECORD || ctx.check_fields(fields, ty).is_err() { fields.row_type.ty } else { ty };
     let declared = field_types(ty, ctx)?.filter(|types| types.len() == fields.len());
     for (position, field) in fields.iter().enumerate() {
         let ty = declared.as_ref().map_or_else(|| field.natural_type(), |types| types[position]);
