@@ -8,6 +8,7 @@ from overlaps import PUBLICATIONS, Overlaps
 from pgoutput import TableChanges, changes_by_table
 from transactions import Generator
 
+CREATE_SLOT = "SELECT pg_create_logical_replication_slot('fuzz', 'pgoutput')"
 READ_SLOT = """
     SELECT data FROM pg_logical_slot_get_binary_changes('fuzz', NULL, NULL, 'proto_version', '1', 'publication_names', %s)
 """
@@ -20,13 +21,26 @@ class Publisher:
     def __init__(self, url: str) -> None:
         self.connection = psycopg.connect(url, autocommit=True, prepare_threshold=None)
         self.connection.execute("CREATE PUBLICATION p WITH (publish_via_partition_root)")
-        self.connection.execute("SELECT pg_create_logical_replication_slot('fuzz', 'pgoutput')")
+        self.connection.execute(CREATE_SLOT)
 
     def changes_of(self, script: str, publications: tuple[str, ...]) -> dict[str, TableChanges]:
         self.connection.execute(script)
         if not publications:
             return {}
         return changes_by_table(data for (data,) in self.connection.execute(READ_SLOT, [",".join(publications)]))
+
+
+def expected_changes(postgres: Publisher, script: str, publications: tuple[str, ...]) -> dict[str, TableChanges] | None:
+    """Returns None if PostgreSQL fails to decode its own changes, because it finds two tables for one file."""
+    try:
+        return postgres.changes_of(script, publications)
+    except psycopg.errors.InternalError_ as error:
+        if not str(error).startswith("unexpected duplicate for tablespace"):
+            raise
+        print(f"-- One step is not compared, because PostgreSQL cannot decode it: {error}")
+        postgres.connection.execute("SELECT pg_drop_replication_slot('fuzz')")
+        postgres.connection.execute(CREATE_SLOT)
+        return None
 
 
 def steps_of(seed: int) -> list[Step]:
@@ -44,14 +58,15 @@ def agree(cairn: Publisher, postgres: Publisher, seed: int) -> bool:
     steps = [(";\n".join(statements) + ";", publications) for statements, publications in steps_of(seed)]
     scripts = [script for script, _ in steps]
     try:
-        expected = [postgres.changes_of(*step) for step in steps]
+        expected = [expected_changes(postgres, *step) for step in steps]
         actual = [cairn.changes_of(*step) for step in steps]
     except psycopg.Error:
         print(f"-- SEED={seed}", *scripts, sep="\n")
         raise
-    if actual != expected:
+    agrees = all(wanted is None or sent == wanted for sent, wanted in zip(actual, expected, strict=True))
+    if not agrees:
         print(f"-- SEED={seed}", *scripts, f"-- PostgreSQL: {expected}", f"-- Cairn:      {actual}", sep="\n")
-    return actual == expected
+    return agrees
 
 
 def main() -> int:
