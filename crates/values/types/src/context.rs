@@ -302,7 +302,7 @@ impl EvalContext<'_> {
     pub fn columns_of(&self, row: &RecordValue, ty: SqlType) -> SqlResult<RecordColumns> {
         let types = [ty, row.row_type.ty];
         let columns = |ty: SqlType| {
-            let has_field = |(index, (_, ty)): (usize, &(_, SqlType))| row.has_field_of(index, *ty);
+            let has_field = |(index, (_, ty)): (usize, &(_, SqlType))| self.has_field_of(row, index, *ty);
             let columns = self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len())?;
             (ty == row.row_type.ty || columns.iter().enumerate().all(has_field)).then_some(columns)
         };

@@ -65,32 +65,36 @@ impl Datum {
     }
 }
 
-impl RecordValue {
-    /// Whether the field at `index` can pass for a value of type `ty`.
-    pub(crate) fn has_field_of(&self, index: usize, ty: SqlType) -> bool {
-        let Some(field) = self.get(index).filter(|field| !field.is_null()) else { return true };
-        let scalar = |ty: SqlType| ty.element().unwrap_or(ty);
-        let is_same = |made_as: SqlType| made_as.oid == ty.oid || scalar(made_as).is_domain();
-        field.has_variant_of(ty)
-            && (field.natural_type().oid == ty.oid
-                || variant_suffices(scalar(ty))
-                || self.row_type.declared_field(index).is_none_or(is_same))
-    }
-}
-
-/// Whether any value with the type's variant is valid in it. Most texts are no `json`, and most rows are not of a given composite type.
+/// Whether any value with the type's variant is valid in it. Most texts are no `json` and no `varchar(3)`, and most rows are not of
+/// a given composite type. An array carries the type by which its elements compare.
 fn variant_suffices(ty: SqlType) -> bool {
-    matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::CITEXT)
-        || matches!(ty.category(), TypeCategory::Pseudo | TypeCategory::Unknown)
+    let is_plain_text = matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::CITEXT);
+    is_plain_text && ty.typmod < 0
         || ty.is_reg()
-        || ty.is_domain()
+        || matches!(ty.element().unwrap_or(ty).category(), TypeCategory::Pseudo | TypeCategory::Unknown)
 }
 
 impl EvalContext<'_> {
+    /// Whether the field at `index` can pass for a value of type `ty`.
+    pub(crate) fn has_field_of(&self, row: &RecordValue, index: usize, ty: SqlType) -> bool {
+        let Some(field) = row.get(index).filter(|field| !field.is_null()) else { return true };
+        // The base type of a dropped domain is unknown.
+        let base_of = |ty: SqlType| match ty.element().unwrap_or(ty).is_domain() {
+            true => self.erase_domain(ty),
+            false => Some(ty),
+        };
+        let Some(ty) = base_of(ty) else { return field.has_variant_of(ty) };
+        let made_as = || row.row_type.declared_field(index).and_then(base_of);
+        field.has_variant_of(ty)
+            && (field.natural_type().oid == ty.oid
+                || variant_suffices(ty)
+                || made_as().is_none_or(|made_as| made_as.oid == ty.oid))
+    }
+
     /// 42804 unless the field at `index` has the type `ty`. `row_ty` is the type that the plan expects of the whole row.
     #[inline]
     pub fn check_field(&self, row: &RecordValue, row_ty: SqlType, index: usize, ty: SqlType) -> SqlResult<()> {
-        if row.row_type.ty == row_ty || row.has_field_of(index, ty) {
+        if row.row_type.ty == row_ty || self.has_field_of(row, index, ty) {
             return Ok(());
         }
         Err(self.wrong_field_type(row, index, ty))

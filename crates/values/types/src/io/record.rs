@@ -67,7 +67,7 @@ pub(super) fn send(out: &mut Vec<u8>, fields: &RecordValue, ty: SqlType, ctx: &E
     for (position, field) in fields.iter().enumerate() {
         let ty = declared.as_ref().map_or_else(|| field.natural_type(), |types| types[position]);
         out.extend_from_slice(&ty.oid.0.to_be_bytes());
-        write_sized(out, field, ty, ctx)?;
+        write_sized(out, field, ctx.erase_domain(ty).unwrap_or(ty), ctx)?;
     }
     Ok(())
 }
