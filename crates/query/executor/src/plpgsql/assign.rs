@@ -9,7 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::ExprKind;
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
 use types::modules::geometry::subscript::{element_type, no_slices};
-use types::{Datum, Row, SqlType};
+use types::{Datum, RecordColumns, Row, SqlType};
 
 use super::Runtime;
 use super::convert::field_of;
@@ -40,7 +40,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     async fn assign_expression(&mut self, id: VariableId, expression: FragmentId) -> SqlResult<()> {
         let value = self.evaluate_for(expression, self.frame.declared(id)).await?;
-        let declaration = if self.frame.declared(id) == SqlType::RECORD { self.declaration(expression)? } else { None };
+        let declaration = if is_record(self.frame.declared(id)) { self.declaration(expression)? } else { None };
         self.assign_declared(id, value, declaration).await
     }
 
@@ -60,7 +60,7 @@ impl<R: Runtime> Interpreter<'_, R> {
             self.evaluator.context()?.eval().update_fields(&mut value.datum, value.ty)?;
         }
         let declared = self.frame.declared(id);
-        if declared != SqlType::RECORD {
+        if !is_record(declared) {
             let datum = self.evaluator.convert(value, declared).await?;
             return self.store(id, Value { datum, ty: self.frame.base(id) });
         }
@@ -203,6 +203,13 @@ impl<R: Runtime> Interpreter<'_, R> {
         if written.is_some_and(|written| self.is_interval_literal(written, ty)) {
             value.ty = SqlType::UNKNOWN;
         }
+        if ty.record_columns().is_some() && value.ty != ty && matches!(value.datum, Datum::Record(_)) {
+            if let [(Step::Field { index, .. }, _)] = steps[..] {
+                return self.replace_record_field(id, index, value).await;
+            }
+            self.evaluator.check_modifiers(&value, ty)?;
+            value.ty = ty;
+        }
         let mut datum = self.evaluator.convert(value, declared).await?;
         if domains.is_empty()
             && let Some(parts) = parts_of(whole, &steps)
@@ -223,6 +230,23 @@ impl<R: Runtime> Interpreter<'_, R> {
             Some(composite) => self.replace_former_row(id, datum, composite).await,
             None => self.assign_declared(id, Value { datum, ty: whole }, declaration).await,
         }
+    }
+
+    /// Stores a row in a field that is itself a `record`. The field takes the row's columns, so the variable changes its type.
+    async fn replace_record_field(&mut self, id: VariableId, index: usize, row: Value) -> SqlResult<()> {
+        let (columns, fields) = self.evaluator.fields(&row)?;
+        let field_ty = SqlType::try_record_of(columns.iter().cloned())?;
+        let with_field = |columns: RecordColumns| {
+            let mut columns = columns.to_vec();
+            columns[index].1 = field_ty;
+            SqlType::try_record_of(columns)
+        };
+        let declaration = self.frame.declaration(id).and_then(SqlType::record_columns).map(with_field).transpose()?;
+        let (columns, mut whole) = self.evaluator.fields(&self.frame.get(id))?;
+        let ty = with_field(columns)?;
+        whole[index] = Datum::record(self.evaluator.row_type(field_ty)?, fields);
+        let datum = Datum::record(self.evaluator.row_type(ty)?, whole).within_limits()?;
+        self.assign_declared(id, Value { datum, ty }, declaration).await
     }
 
     /// Stores a changed copy of a row that was made before the type `composite` was altered. It keeps its attributes.
@@ -289,6 +313,11 @@ impl<R: Runtime> Interpreter<'_, R> {
     pub(super) fn set_found(&mut self, found: bool) {
         *self.frame.datum_mut(self.program.function().found) = Datum::Bool(found);
     }
+}
+
+/// Whether a variable of this type takes the columns of each row that it is assigned. A parameter begins with those of its argument.
+fn is_record(declared: SqlType) -> bool {
+    declared.oid == SqlType::RECORD.oid
 }
 
 /// The path of `steps` within a value of type `whole`. `None` if it has a slice.

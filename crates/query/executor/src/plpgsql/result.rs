@@ -66,6 +66,11 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     fn outputs(&mut self) -> SqlResult<Datum> {
+        for &id in &self.result.outputs {
+            if self.frame.types()[id] != self.frame.base(id) {
+                self.evaluator.check_modifiers(&self.frame.get(id), self.frame.base(id))?;
+            }
+        }
         Ok(match self.result.outputs[..] {
             [only] if self.result.kind != ResultKind::Procedure => self.frame.get(only).datum,
             _ => Datum::record(
@@ -79,10 +84,20 @@ impl<R: Runtime> Interpreter<'_, R> {
         Ok(self.evaluator.definitions()?.erase_domain(self.result.ty).is_row())
     }
 
+    /// Whether the result is a `record` whose columns are only those of an argument. The function may return any row.
+    fn returns_polymorphic_record(&self) -> bool {
+        let mut variables = 0..self.frame.types().len();
+        self.result.ty.record_columns().is_some() && variables.any(|id| self.frame.declared(id) == self.result.ty)
+    }
+
     async fn convert_result(&mut self, value: Value, mismatch: &str) -> SqlResult<Datum> {
         if value.ty != self.result.ty && !value.datum.is_null() && self.returns_rows()? {
             if !value.ty.is_row() {
                 return Err(not_composite());
+            }
+            if self.returns_polymorphic_record() {
+                self.evaluator.check_modifiers(&value, self.result.ty)?;
+                return Ok(value.datum);
             }
             let columns = self.evaluator.fields(&value)?.0;
             self.check_structure(&columns, mismatch)?;
