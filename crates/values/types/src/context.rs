@@ -297,14 +297,35 @@ impl EvalContext<'_> {
         })
     }
 
+    /// The type that names the fields of a value whose static type is `ty`. The columns of a static `record` are only what the
+    /// binder expects: a polymorphic function or the second term of a recursive query can return a row with others.
+    pub fn actual_type(&self, value: &Datum, ty: SqlType) -> SqlType {
+        if let Datum::Record(row) = value { self.actual_row_type(row, ty) } else { ty }
+    }
+
+    fn actual_row_type(&self, row: &RecordValue, ty: SqlType) -> SqlType {
+        let own = row.row_type.ty;
+        if own == ty || ty.oid != SqlType::RECORD.oid {
+            return ty;
+        }
+        // A composite type may have been altered since the row was made.
+        if self.fitting_columns(row, own).is_some() { own } else { ty }
+    }
+
+    /// The columns of `ty`, if the fields of the row can pass for them.
+    fn fitting_columns(&self, row: &RecordValue, ty: SqlType) -> Option<RecordColumns> {
+        let columns = self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len())?;
+        let fit = columns.iter().enumerate().all(|(index, column)| self.has_field_of(row, index, column.1));
+        fit.then_some(columns)
+    }
+
     /// The name and type of each field of a row value whose static type is `ty`. The fields of a row that never had a type
     /// are called `f1`, `f2` and so on, like those of `ROW(…)`.
     pub fn columns_of(&self, row: &RecordValue, ty: SqlType) -> SqlResult<RecordColumns> {
-        let types = [ty, row.row_type.ty];
-        let columns = |ty: SqlType| {
-            let has_field = |(index, (_, ty)): (usize, &(_, SqlType))| self.has_field_of(row, index, *ty);
-            let columns = self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len())?;
-            (ty == row.row_type.ty || columns.iter().enumerate().all(has_field)).then_some(columns)
+        let types = [self.actual_row_type(row, ty), row.row_type.ty];
+        let columns = |ty: SqlType| match ty == row.row_type.ty {
+            true => self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len()),
+            false => self.fitting_columns(row, ty),
         };
         if let Some(columns) = types.into_iter().find_map(columns) {
             return Ok(columns);

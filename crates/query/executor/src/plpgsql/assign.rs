@@ -64,9 +64,22 @@ impl<R: Runtime> Interpreter<'_, R> {
             let datum = self.evaluator.convert(value, declared).await?;
             return self.store(id, Value { datum, ty: self.frame.base(id) });
         }
+        let expected = value.ty;
         let value = self.as_record(value)?;
+        let declaration = declaration.filter(|_| expected == value.ty || expected == SqlType::RECORD);
         self.store(id, value)?;
         self.frame.declare_fields(id, declaration);
+        Ok(())
+    }
+
+    /// Gives each of the first `count` variables that is a `record` the columns of its argument.
+    pub(super) fn adopt_arguments(&mut self, count: usize) -> SqlResult<()> {
+        for id in 0..count {
+            if is_record(self.frame.types()[id]) {
+                let value = self.as_record(self.frame.get(id))?;
+                self.frame.set(id, value);
+            }
+        }
         Ok(())
     }
 
@@ -92,6 +105,9 @@ impl<R: Runtime> Interpreter<'_, R> {
                     ty => ty,
                 };
                 Ok(Value { ty, ..value })
+            }
+            Datum::Record(ref row) if is_record(value.ty) && row.row_type.ty != value.ty => {
+                Ok(Value { ty: self.evaluator.context()?.eval().actual_type(&value.datum, value.ty), ..value })
             }
             _ if value.ty.is_row() => Ok(value),
             _ => Err(SqlError::new(

@@ -57,7 +57,7 @@ pub async fn run<R: Runtime>(
     arguments: Vec<Value>,
     result: &ResultSpec,
 ) -> SqlResult<RoutineResult> {
-    let mut evaluator = Evaluator::new(runtime);
+    let (mut evaluator, count) = (Evaluator::new(runtime), arguments.len());
     let frame = Frame::new(program, arguments, runtime, &mut evaluator)?;
     let mut interpreter = Interpreter {
         runtime,
@@ -73,12 +73,13 @@ pub async fn run<R: Runtime>(
         row_count: 0,
         returned: None,
     };
-    let outcome = interpreter.run_body().await;
+    let outcome = interpreter.run_body(count).await;
     outcome.map_err(|error| interpreter.with_position(error))
 }
 
 impl<R: Runtime> Interpreter<'_, R> {
-    async fn run_body(&mut self) -> SqlResult<RoutineResult> {
+    async fn run_body(&mut self, argument_count: usize) -> SqlResult<RoutineResult> {
+        self.adopt_arguments(argument_count)?;
         let body = std::slice::from_ref(&self.program.function().body);
         let value = match self.statements(body).await? {
             Flow::Return(value) => value,

@@ -84,18 +84,12 @@ impl<R: Runtime> Interpreter<'_, R> {
         Ok(self.evaluator.definitions()?.erase_domain(self.result.ty).is_row())
     }
 
-    /// Whether the result is a `record` whose columns are only those of an argument. The function may return any row.
-    fn returns_polymorphic_record(&self) -> bool {
-        let mut variables = 0..self.frame.types().len();
-        self.result.ty.record_columns().is_some() && variables.any(|id| self.frame.declared(id) == self.result.ty)
-    }
-
     async fn convert_result(&mut self, value: Value, mismatch: &str) -> SqlResult<Datum> {
         if value.ty != self.result.ty && !value.datum.is_null() && self.returns_rows()? {
             if !value.ty.is_row() {
                 return Err(not_composite());
             }
-            if self.returns_polymorphic_record() {
+            if self.result.is_polymorphic && self.result.ty.record_columns().is_some() {
                 self.evaluator.check_modifiers(&value, self.result.ty)?;
                 return Ok(value.datum);
             }

@@ -14,7 +14,7 @@ use super::cache::RoutineCache;
 use super::header;
 use super::position::{in_body, in_statement};
 use super::runtime::StatementRuntime;
-use super::signature::{Signature, is_procedure};
+use super::signature::{Signature, is_polymorphic, is_procedure};
 use super::validate::check_plpgsql;
 use crate::statement::StatementContext;
 
@@ -49,7 +49,7 @@ pub(super) async fn call(
         &StatementRuntime::new(cx, Vec::new()),
         &program,
         variables,
-        &ResultSpec { kind, ty: signature.result, outputs },
+        &ResultSpec { kind, ty: signature.result, is_polymorphic: is_polymorphic(routine.result), outputs },
     )
     .await
 }
@@ -118,7 +118,7 @@ pub async fn run_do_block(
         });
     let program = compiled.map_err(|error| in_statement(statement, body, error))?;
     let runtime = StatementRuntime::new(cx.nested_procedure()?, Vec::new());
-    let result = ResultSpec { kind: ResultKind::Procedure, ty: SqlType::VOID, outputs: Vec::new() };
+    let result = ResultSpec::without_parameters(ResultKind::Procedure, SqlType::VOID);
     GrowStack::new(plpgsql::run(&runtime, &program, Vec::new(), &result)).await.map(drop)
 }
 

@@ -26,7 +26,7 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     let relation = |name: &String| NamedRelation { name: name.clone(), table: call.table.clone() };
     let relations = call.transition_tables.iter().map(|table| relation(&table.name)).collect();
     let variables = variables(&cx, call, |variable| program.may_read(variable));
-    let result = ResultSpec { kind: ResultKind::Trigger, ty: row_type(call), outputs: Vec::new() };
+    let result = ResultSpec::without_parameters(ResultKind::Trigger, row_type(call));
     let runtime = StatementRuntime::new(cx, relations);
     match GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await?.into_value()? {
         Datum::Record(row) => Ok(Some(row.to_vec())),
@@ -48,7 +48,7 @@ pub async fn call_event_trigger(cx: &StatementContext, trigger: &EventTriggerDes
     let program = program(&cx, &routine, None)?;
     let variables =
         Vec::from([trigger.event.name(), tag].map(|text| Value { datum: Datum::text(text), ty: SqlType::TEXT }));
-    let result = ResultSpec { kind: ResultKind::Procedure, ty: SqlType::VOID, outputs: Vec::new() };
+    let result = ResultSpec::without_parameters(ResultKind::Procedure, SqlType::VOID);
     let runtime = StatementRuntime::new(cx, Vec::new());
     GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await.map(drop)
 }

@@ -154,11 +154,12 @@ fn from_row(call: &Call<'_>, row: &Datum) -> SqlResult<Hstore> {
 }
 
 fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
-    let columns = call.ctx.declared_columns(call.arg_type(0))?;
+    let ty = call.ctx.actual_type(row, call.arg_type(0));
+    let columns = call.ctx.declared_columns(ty)?;
     let columns =
         columns.ok_or_else(|| SqlError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a rowtype"))?;
     if let Datum::Record(row) = row {
-        call.ctx.check_fields(row, call.arg_type(0))?;
+        call.ctx.check_fields(row, ty)?;
     }
     let fields = <&[Datum]>::from_datum(row).unwrap_or_default();
     let field = |(index, (name, ty)): (usize, &(std::sync::Arc<str>, SqlType))| match map.get(name) {
@@ -167,5 +168,5 @@ fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
         None => call.ctx.check_domain(fields.get(index).cloned().unwrap_or_default(), *ty),
     };
     let fields = columns.iter().enumerate().map(field).collect::<SqlResult<_>>()?;
-    call.check_populated(Datum::record(call.ctx.row_type(call.arg_type(0))?, fields))
+    call.check_populated(Datum::record(call.ctx.row_type(ty)?, fields))
 }

@@ -14,7 +14,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("jsonb_populate_record", |call, args| one(call, args[0], args[1], "jsonb_populate_record")),
     ("jsonb_populate_record_valid", |call, args| {
         let (call, name) = (Call { result: call.arg_type(0), ..*call }, "jsonb_populate_record");
-        row_type(&call, name)?;
+        row_type(&call, args[0], name)?;
         match one(&call, args[0], args[1], name) {
             Err(error) if !types::io::is_invalid_input(&error) => Err(error),
             outcome => Ok(Datum::Bool(outcome.is_ok())),
@@ -36,7 +36,7 @@ fn invalid(message: impl Into<String>) -> SqlError {
 }
 
 fn one(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Datum> {
-    let ty = row_type(call, name)?;
+    let ty = row_type(call, base, name)?;
     if document.is_null() {
         return Ok(base.clone());
     }
@@ -52,15 +52,17 @@ fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResul
         _ => return Err(invalid(format!("cannot call {name} on a scalar"))),
     };
     let convert = |element: &Node<'_>| match element.kind {
-        NodeKind::Object(_) => call.check_populated(row(element, base, row_type(call, name)?, call.ctx)?),
+        NodeKind::Object(_) => call.check_populated(row(element, base, row_type(call, base, name)?, call.ctx)?),
         _ => Err(invalid(format!("argument of {name} must be an array of objects"))),
     };
     elements.iter().map(convert).collect::<SqlResult<_>>().map(column)
 }
 
-/// The result type, or the type of the base row if the result is an anonymous record.
-fn row_type(call: &Call<'_>, name: &str) -> SqlResult<SqlType> {
-    let ty = if call.result == SqlType::RECORD && call.arg_type(0).is_row() { call.arg_type(0) } else { call.result };
+/// The type of the base row, unless a column definition list gives the result another one.
+fn row_type(call: &Call<'_>, base: &Datum, name: &str) -> SqlResult<SqlType> {
+    let given = call.arg_type(0);
+    let follows_base = given.is_row() && [SqlType::RECORD, given].contains(&call.result);
+    let ty = if follows_base { call.ctx.actual_type(base, given) } else { call.result };
     match call.ctx.declared_columns(ty)? {
         Some(_) => Ok(ty),
         None if ty.is_row() => Err(unknown_row_type(name)),
