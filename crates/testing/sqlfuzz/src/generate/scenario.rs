@@ -16,7 +16,7 @@ const SHARED: &str = include_str!("../../grammars/shared.txt");
 const RELATIONS_MAX: usize = 7;
 
 /// Each grammar, and whether it needs PostgreSQL 18.
-const GRAMMARS: [(&str, bool); 14] = [
+const GRAMMARS: [(&str, bool); 15] = [
     (include_str!("../../grammars/cube.txt"), false),
     (include_str!("../../grammars/definitions.txt"), false),
     (include_str!("../../grammars/domains.txt"), false),
@@ -27,6 +27,7 @@ const GRAMMARS: [(&str, bool); 14] = [
     (include_str!("../../grammars/nested_writes.txt"), false),
     (include_str!("../../grammars/newer_values.txt"), true),
     (include_str!("../../grammars/plans.txt"), false),
+    (include_str!("../../grammars/record_names.txt"), false),
     (include_str!("../../grammars/row_fields.txt"), false),
     (include_str!("../../grammars/settings.txt"), false),
     (include_str!("../../grammars/words.txt"), false),
