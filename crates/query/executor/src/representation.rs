@@ -1,6 +1,10 @@
-//! Whether a value has the variant, and the fields, that its type has in a catalog.
+//! Whether a value has the variant, the fields and the modifiers that its type has in a catalog.
+
+use std::sync::Arc;
 
 use catalog::{Catalog, RelationKind};
+use functions::{apply_typmod, satisfies_typmod};
+use sqlstate::SqlResult;
 use types::{Datum, SqlType};
 
 /// A row may lack trailing fields, which are then NULL. Modifiers are not checked.
@@ -23,6 +27,40 @@ pub(crate) fn has_representation(catalog: &Catalog, value: &Datum, ty: SqlType) 
             })
         }
         _ => value.has_variant_of(ty),
+    }
+}
+
+/// Whether a value, its elements and its fields have the length, precision and scale that their types declare. A value of another
+/// variant passes.
+pub(crate) fn has_modifiers(catalog: &Catalog, value: &Datum, ty: SqlType) -> bool {
+    match value {
+        Datum::Null => true,
+        Datum::Array(array) if let Some(element) = ty.element() => {
+            array.elements.iter().all(|it| has_modifiers(catalog, it, element.with_typmod(ty.typmod)))
+        }
+        Datum::Record(row) => catalog.relation_of_type(ty.oid).is_none_or(|relation| {
+            row.iter().zip(relation.visible_columns()).all(|(field, it)| has_modifiers(catalog, field, it.ty))
+        }),
+        _ => satisfies_typmod(value, ty) || !value.has_variant_of(ty),
+    }
+}
+
+/// Rounds, pads or refuses, as an assignment does, the parts of a value that [`has_modifiers`] objects to.
+pub(crate) fn apply_modifiers(catalog: &Catalog, value: &mut Datum, ty: SqlType) -> SqlResult<()> {
+    if has_modifiers(catalog, value, ty) {
+        return Ok(());
+    }
+    match value {
+        Datum::Array(array) if let Some(element) = ty.element() => {
+            let mut elements = Arc::make_mut(array).elements.iter_mut();
+            elements.try_for_each(|it| apply_modifiers(catalog, it, element.with_typmod(ty.typmod)))
+        }
+        Datum::Record(row) => {
+            let columns = catalog.relation_of_type(ty.oid).into_iter().flat_map(|relation| relation.visible_columns());
+            let mut fields = Arc::make_mut(row).fields.iter_mut().zip(columns);
+            fields.try_for_each(|(field, column)| apply_modifiers(catalog, field, column.ty))
+        }
+        _ => apply_typmod(value.clone(), ty, false).map(|applied| *value = applied),
     }
 }
 

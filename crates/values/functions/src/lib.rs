@@ -33,7 +33,7 @@ pub use accumulate::Accumulator;
 pub use definitions::{AggregateDefinition, ExprDefinitions, Function, Operator, UserFunction};
 pub use modules::text_search::{Dictionary, LexemeCounts, Rewriter, document_vector, token_type};
 pub use native::{Call, ScalarFn};
-pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays};
+pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays, satisfies_typmod};
 pub use tree::{
     Aggregate, Domain, DomainCheck, Expr, FieldUse, PostponedChecks, Quantifier, Routine, SliceBounds, SortKey,
     UserAggregate, codec, populates_row,

@@ -42,6 +42,18 @@ impl<'a> Call<'a> {
     pub(crate) fn check_populated(&self, row: Datum) -> SqlResult<Datum> {
         match self.types {
             ArgTypes::Exprs([base, ..]) if base.ty().is_composite() => self.ctx.check_domain(row, base.argument_type()),
+            ArgTypes::Exprs([base, ..]) if base.ty() != self.result => self.check_width(row),
+            _ => Ok(row),
+        }
+    }
+
+    /// 42804 if a column definition list has another number of columns than the row.
+    fn check_width(&self, row: Datum) -> SqlResult<Datum> {
+        match (&row, self.result.record_columns()) {
+            (Datum::Record(fields), Some(columns)) if fields.len() != columns.len() => Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                "function return row and query-specified return row do not match",
+            )),
             _ => Ok(row),
         }
     }

@@ -299,6 +299,7 @@ impl EvalContext<'_> {
 
     /// The type that names the fields of a value whose static type is `ty`. The columns of a static `record` are only what the
     /// binder expects: a polymorphic function or the second term of a recursive query can return a row with others.
+    /// The result is `ty` if its columns describe the row.
     pub fn actual_type(&self, value: &Datum, ty: SqlType) -> SqlType {
         if let Datum::Record(row) = value { self.actual_row_type(row, ty) } else { ty }
     }
@@ -308,8 +309,18 @@ impl EvalContext<'_> {
         if own == ty || ty.oid != SqlType::RECORD.oid {
             return ty;
         }
-        // A composite type may have been altered since the row was made.
-        if self.fitting_columns(row, own).is_some() { own } else { ty }
+        let Some(columns) = self.fitting_columns(row, own).filter(|_| !self.was_altered(row)) else { return ty };
+        let has_same_names = |expected: RecordColumns| expected.iter().zip(columns.iter()).all(|(a, b)| a.0 == b.0);
+        if self.fitting_columns(row, ty).is_some_and(has_same_names) { ty } else { own }
+    }
+
+    /// Whether the row is of a composite type whose attributes have changed since the row was made.
+    fn was_altered(&self, row: &RecordValue) -> bool {
+        let identity = |it: &Attribute| (it.id, it.name.clone(), it.value_type);
+        row.row_type.attributes_as(row.row_type.ty).is_some_and(|then| {
+            let now = self.environment.definitions().user_type(row.row_type.ty.oid);
+            now.is_none_or(|now| then.iter().map(identity).ne(now.attributes().iter().map(identity)))
+        })
     }
 
     /// The columns of `ty`, if the fields of the row can pass for them.

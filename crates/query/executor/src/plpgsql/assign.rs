@@ -223,7 +223,6 @@ impl<R: Runtime> Interpreter<'_, R> {
             if let [(Step::Field { index, .. }, _)] = steps[..] {
                 return self.replace_record_field(id, index, value).await;
             }
-            self.evaluator.check_modifiers(&value, ty)?;
             value.ty = ty;
         }
         let mut datum = self.evaluator.convert(value, declared).await?;

@@ -111,21 +111,6 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
         Ok(Datum::record(self.row_type(to)?, fields))
     }
 
-    /// Checks that a row can pass unconverted for a `record` with other columns. The reader of a field checks its type, but
-    /// trusts its modifier.
-    pub fn check_modifiers(&mut self, row: &Value, record: SqlType) -> SqlResult<()> {
-        let Some(expected) = record.record_columns().filter(|_| !row.datum.is_null()) else { return Ok(()) };
-        let (columns, _) = self.fields(row)?;
-        for (index, ((_, given), (_, wanted))) in columns.iter().zip(expected.iter()).enumerate() {
-            if wanted.typmod >= 0 && (given.oid, given.typmod) != (wanted.oid, wanted.typmod) {
-                let message = format!("attribute {} has wrong type", index + 1);
-                return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
-                    .with_hint("Cast it to the type and modifier that it has in the row that is replaced."));
-            }
-        }
-        Ok(())
-    }
-
     /// The type that a value of `ty`, a row type or a domain over one, carries.
     pub fn row_type(&mut self, ty: SqlType) -> SqlResult<RowType> {
         let ctx = self.context()?.eval();

@@ -66,11 +66,6 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     fn outputs(&mut self) -> SqlResult<Datum> {
-        for &id in &self.result.outputs {
-            if self.frame.types()[id] != self.frame.base(id) {
-                self.evaluator.check_modifiers(&self.frame.get(id), self.frame.base(id))?;
-            }
-        }
         Ok(match self.result.outputs[..] {
             [only] if self.result.kind != ResultKind::Procedure => self.frame.get(only).datum,
             _ => Datum::record(
@@ -90,7 +85,6 @@ impl<R: Runtime> Interpreter<'_, R> {
                 return Err(not_composite());
             }
             if self.result.is_polymorphic && self.result.ty.record_columns().is_some() {
-                self.evaluator.check_modifiers(&value, self.result.ty)?;
                 return Ok(value.datum);
             }
             let columns = self.evaluator.fields(&value)?.0;

@@ -2,15 +2,25 @@
 
 use catalog::{Catalog, ColumnId, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Row};
+use types::{Datum, Row, SqlType};
 
 use super::plan::WritePlan;
 use crate::Context;
 use crate::large_values::is_unread;
-use crate::representation::{has_known_labels, has_representation};
+use crate::representation::{apply_modifiers, has_known_labels, has_modifiers, has_representation};
 
 /// PostgreSQL truncates each value in "Failing row contains (…)" to this many bytes.
 const SHOWN_BYTES_MAX: usize = 64;
+
+/// Whether a write gives the column at `position` a value that it did not have.
+fn is_gained(old: Option<&Row>, new: &Row, position: usize) -> bool {
+    old.is_none_or(|old| is_unread(&old[position]) || !old[position].is_identical(&new[position]))
+}
+
+#[inline]
+fn suits_modifiers(ctx: &Context, value: &Datum, ty: SqlType) -> bool {
+    is_unread(value) || has_modifiers(&ctx.shared.catalog, value, ty)
+}
 
 impl WritePlan {
     pub(super) async fn compute_generated(&self, ctx: &Context, row: &mut Row) -> SqlResult<()> {
@@ -57,6 +67,17 @@ impl WritePlan {
         self.alterable.iter().try_for_each(|(position, ty)| ctx.eval().update_fields(&mut row[*position], *ty))
     }
 
+    /// Applies the modifiers of the columns to the values that the row gains. The binder omits that cast for an expression that
+    /// has the modifier already, but a field of a `record` may only be expected to have it.
+    pub(super) fn apply_modifiers(&self, ctx: &Context, old: Option<&Row>, new: &mut Row) -> SqlResult<()> {
+        for &(at, ty) in &self.with_modifiers {
+            if !suits_modifiers(ctx, &new[at], ty) && is_gained(old, new, at) {
+                apply_modifiers(&ctx.shared.catalog, &mut new[at], ty)?;
+            }
+        }
+        Ok(())
+    }
+
     /// The position of the first NULL that a NOT NULL constraint forbids.
     #[inline]
     fn forbidden_null(&self, row: &[Datum]) -> Option<usize> {
@@ -80,8 +101,7 @@ impl WritePlan {
     /// 42804 for a value that the row gains, and that is not of its column's type. No statement should compute one, but if it
     /// were stored, the row could become unreadable.
     pub(super) fn check_types(&self, ctx: &Context, old: Option<&Row>, new: &Row) -> SqlResult<()> {
-        let is_gained = |at: &usize| old.is_none_or(|old| is_unread(&old[*at]) || !old[*at].is_identical(&new[*at]));
-        let Some(position) = self.mistyped_values(new).find(is_gained) else { return Ok(()) };
+        let Some(position) = self.mistyped_values(new).find(|at| is_gained(old, new, *at)) else { return Ok(()) };
         let (column, ty) = (&self.column(position).name, ctx.eval().describe_type(self.types[position]));
         let message = format!("value for column \"{column}\" is not of type {ty}");
         Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).on_column(column))
@@ -109,6 +129,7 @@ impl WritePlan {
     pub(super) fn fits_columns(&self, ctx: &Context, row: &[Datum]) -> bool {
         self.forbidden_null(row).is_none()
             && self.mistyped_values(row).next().is_none()
+            && self.with_modifiers.iter().all(|(at, ty)| suits_modifiers(ctx, &row[*at], *ty))
             && self.outdated_value(ctx, row).is_none()
             && self.alterable.iter().all(|(at, ty)| has_known_labels(&ctx.shared.catalog, &row[*at], *ty))
     }
@@ -163,7 +184,7 @@ pub(crate) fn is_constraint_violation(error: &SqlError) -> bool {
 }
 
 /// A value as an error's detail shows it.
-pub(super) fn shown(ctx: &Context, value: &Datum, ty: types::SqlType) -> String {
+pub(super) fn shown(ctx: &Context, value: &Datum, ty: SqlType) -> String {
     if value.is_null() {
         return "null".to_owned();
     }

@@ -29,6 +29,8 @@ pub(crate) struct WritePlan {
     pub(super) not_null: Vec<usize>,
     /// The columns of composite and enum types, and of arrays of them. A value can be older than its type's definition.
     pub(super) alterable: Vec<(usize, SqlType)>,
+    /// The columns that have a modifier, or whose fields may have one.
+    pub(super) with_modifiers: Vec<(usize, SqlType)>,
     /// In the order of their names, in which PostgreSQL checks them.
     pub checks: Vec<Check>,
     pub generated: Vec<(usize, Expr)>,

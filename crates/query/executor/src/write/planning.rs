@@ -58,6 +58,7 @@ impl WritePlan {
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null && !column.is_virtual);
         let types = || table.visible_columns().map(|column| column.ty);
         let is_alterable = |ty: SqlType| ty.is_composite() || ty.is_enum();
+        let may_have_modifiers = |ty: SqlType| ty.typmod >= 0 || ty.element().unwrap_or(ty).is_composite();
         Ok(WritePlan {
             table: table.clone(),
             visible: table.visible_columns().count(),
@@ -65,6 +66,7 @@ impl WritePlan {
             not_null: not_null.map(|(position, _)| position).collect(),
             types: types().collect(),
             alterable: types().enumerate().filter(|(_, ty)| is_alterable(ty.element().unwrap_or(*ty))).collect(),
+            with_modifiers: types().enumerate().filter(|(_, ty)| may_have_modifiers(*ty)).collect(),
             checks,
             generated,
             format,

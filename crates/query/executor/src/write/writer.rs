@@ -71,6 +71,7 @@ impl Writer {
             if !self.is_load {
                 plan.update_row_values(ctx, row)?;
             }
+            plan.apply_modifiers(ctx, change.old.as_ref(), row)?;
             match &change.old {
                 Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
                 None => plan.compute_generated(ctx, row).await?,

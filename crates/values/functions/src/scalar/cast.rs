@@ -75,6 +75,19 @@ pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> SqlResult<Datu
     })
 }
 
+/// Whether [`apply_typmod`] would leave the value as it is. The common types need no copy.
+pub fn satisfies_typmod(value: &Datum, ty: SqlType) -> bool {
+    match value {
+        _ if ty.typmod < 0 => true,
+        Datum::Text(text) => apply_length(text, ty, false).is_ok_and(|brought| brought.len() == text.len()),
+        Datum::Numeric(value) => {
+            value.apply_typmod(ty.typmod).is_ok_and(|it| it.scale() == value.scale() && it == *value)
+        }
+        Datum::Timestamp(value) | Datum::TimestampTz(value) => round_timestamp(*value, ty.typmod) == *value,
+        _ => apply_typmod(value.clone(), ty, false).is_ok_and(|applied| applied.is_identical(value)),
+    }
+}
+
 /// A binary-coercible cast. The variant of the value can still change.
 fn relabel(value: Datum, to: SqlType) -> SqlResult<Datum> {
     Ok(match (value, to.base()) {

@@ -58,11 +58,10 @@ fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResul
     elements.iter().map(convert).collect::<SqlResult<_>>().map(column)
 }
 
-/// The type of the base row, unless a column definition list gives the result another one.
+/// The type of the base row. If that does not name its columns, the result type, which a column definition list may give.
 fn row_type(call: &Call<'_>, base: &Datum, name: &str) -> SqlResult<SqlType> {
-    let given = call.arg_type(0);
-    let follows_base = given.is_row() && [SqlType::RECORD, given].contains(&call.result);
-    let ty = if follows_base { call.ctx.actual_type(base, given) } else { call.result };
+    let given = call.ctx.actual_type(base, call.arg_type(0));
+    let ty = if given.is_row() && given != SqlType::RECORD { given } else { call.result };
     match call.ctx.declared_columns(ty)? {
         Some(_) => Ok(ty),
         None if ty.is_row() => Err(unknown_row_type(name)),
