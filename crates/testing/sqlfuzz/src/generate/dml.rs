@@ -78,14 +78,19 @@ impl Generator<'_> {
         both.local.extend(source.iter().cloned());
         // One row that matches twice is an error for UPDATE and DELETE alike, so the outcome is determined.
         let condition = self.maybe(40, |this| sql!(" AND {}", this.predicate(&both, 0)));
-        let action = match self.random.percent(70) {
-            true => sql!("UPDATE SET {}", self.assignments(&table, &both)),
-            false => sql!("DELETE"),
-        };
+        let deletes = !self.random.percent(70);
+        let action = if deletes { sql!("DELETE") } else { sql!("UPDATE SET {}", self.assignments(&table, &both)) };
         let names = Sql::commas(table.columns.iter().map(|column| &column.name));
         let values = table.columns.iter().zip(source).map(|(column, field)| self.assigned(column, field.sql));
         let insert = sql!(" WHEN NOT MATCHED THEN INSERT ({}) VALUES ({})", names, Sql::commas(values));
-        let clauses = sql!("WHEN MATCHED{} THEN {}{}", condition, action, self.maybe(60, |_| insert));
+        let insert = self.maybe(60, |this| {
+            // The join decides whether a key is deleted before it is inserted again.
+            if deletes {
+                this.may_raise(UNIQUE_VIOLATION);
+            }
+            insert
+        });
+        let clauses = sql!("WHEN MATCHED{} THEN {}{}", condition, action, insert);
         let clauses = if self.schema.additions { sql!("{}{}", clauses, self.merge_additions(&table)) } else { clauses };
         self.finish(
             Kind::Write,
