@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, RelationKind};
 use functions::{apply_typmod, satisfies_typmod};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::{Datum, SqlType};
 
 /// A row may lack trailing fields, which are then NULL. Modifiers are not checked.
@@ -45,7 +45,8 @@ pub(crate) fn has_modifiers(catalog: &Catalog, value: &Datum, ty: SqlType) -> bo
     }
 }
 
-/// Rounds, pads or refuses, as an assignment does, the parts of a value that [`has_modifiers`] objects to.
+/// Pads the parts of a value that [`has_modifiers`] objects to. It fails if a part would no longer equal itself, because its domain
+/// may have been checked already, and its partition chosen.
 pub(crate) fn apply_modifiers(catalog: &Catalog, value: &mut Datum, ty: SqlType) -> SqlResult<()> {
     if has_modifiers(catalog, value, ty) {
         return Ok(());
@@ -60,7 +61,17 @@ pub(crate) fn apply_modifiers(catalog: &Catalog, value: &mut Datum, ty: SqlType)
             let mut fields = Arc::make_mut(row).fields.iter_mut().zip(columns);
             fields.try_for_each(|(field, column)| apply_modifiers(catalog, field, column.ty))
         }
-        _ => apply_typmod(value.clone(), ty, false).map(|applied| *value = applied),
+        _ => {
+            let applied = apply_typmod(value.clone(), ty, false)?;
+            if types::compare(&applied, value, ty).is_ne() {
+                let error = SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("value is not of type {ty}"));
+                return Err(
+                    error.with_hint("Cast it to the type without its modifier, so that the assignment adjusts it.")
+                );
+            }
+            *value = applied;
+            Ok(())
+        }
     }
 }
 

@@ -299,7 +299,7 @@ impl EvalContext<'_> {
 
     /// The type that names the fields of a value whose static type is `ty`. The columns of a static `record` are only what the
     /// binder expects: a polymorphic function or the second term of a recursive query can return a row with others.
-    /// The result is `ty` if its columns describe the row.
+    /// The result is `ty` if the row is anonymous too, and those columns describe it.
     pub fn actual_type(&self, value: &Datum, ty: SqlType) -> SqlType {
         if let Datum::Record(row) = value { self.actual_row_type(row, ty) } else { ty }
     }
@@ -311,7 +311,7 @@ impl EvalContext<'_> {
         }
         let Some(columns) = self.fitting_columns(row, own).filter(|_| !self.was_altered(row)) else { return ty };
         let has_same_names = |expected: RecordColumns| expected.iter().zip(columns.iter()).all(|(a, b)| a.0 == b.0);
-        if self.fitting_columns(row, ty).is_some_and(has_same_names) { ty } else { own }
+        if !own.is_composite() && self.fitting_columns(row, ty).is_some_and(has_same_names) { ty } else { own }
     }
 
     /// Whether the row is of a composite type whose attributes have changed since the row was made.

@@ -72,7 +72,8 @@ impl WritePlan {
     pub(super) fn apply_modifiers(&self, ctx: &Context, old: Option<&Row>, new: &mut Row) -> SqlResult<()> {
         for &(at, ty) in &self.with_modifiers {
             if !suits_modifiers(ctx, &new[at], ty) && is_gained(old, new, at) {
-                apply_modifiers(&ctx.shared.catalog, &mut new[at], ty)?;
+                let applied = apply_modifiers(&ctx.shared.catalog, &mut new[at], ty);
+                applied.map_err(|error| error.on_column(&self.column(at).name))?;
             }
         }
         Ok(())

@@ -70,11 +70,14 @@ impl Writer {
             let plan = &*change.plan;
             if !self.is_load {
                 plan.update_row_values(ctx, row)?;
+                plan.apply_modifiers(ctx, change.old.as_ref(), row)?;
             }
-            plan.apply_modifiers(ctx, change.old.as_ref(), row)?;
             match &change.old {
                 Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
                 None => plan.compute_generated(ctx, row).await?,
+            }
+            if !self.is_load && !plan.generated.is_empty() {
+                plan.apply_modifiers(ctx, change.old.as_ref(), row)?;
             }
             plan.check_types(ctx, change.old.as_ref(), row)?;
             let is_outside =

@@ -80,9 +80,9 @@ pub fn satisfies_typmod(value: &Datum, ty: SqlType) -> bool {
     match value {
         _ if ty.typmod < 0 => true,
         Datum::Text(text) => apply_length(text, ty, false).is_ok_and(|brought| brought.len() == text.len()),
-        Datum::Numeric(value) => {
-            value.apply_typmod(ty.typmod).is_ok_and(|it| it.scale() == value.scale() && it == *value)
-        }
+        Datum::Numeric(value) => value.satisfies_typmod(ty.typmod),
+        Datum::Time(value) | Datum::TimeTz(value, _) => round_time(*value, ty.typmod) == *value,
+        Datum::Interval(value) => adjust_interval(**value, ty.typmod).is_ok_and(|adjusted| adjusted == **value),
         Datum::Timestamp(value) | Datum::TimestampTz(value) => round_timestamp(*value, ty.typmod) == *value,
         _ => apply_typmod(value.clone(), ty, false).is_ok_and(|applied| applied.is_identical(value)),
     }

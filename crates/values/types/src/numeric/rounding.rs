@@ -108,6 +108,16 @@ impl Numeric {
         Ok(rounded)
     }
 
+    /// Whether [`Numeric::apply_typmod`] would leave the value as it is.
+    pub fn satisfies_typmod(&self, typmod: i32) -> bool {
+        if let Some((precision, scale)) = crate::numeric_precision_and_scale(typmod)
+            && let Some((mantissa, _)) = self.as_scaled().filter(|(_, own)| i32::from(*own) == scale)
+        {
+            return power_of_ten(precision as u16).is_none_or(|limit| mantissa.unsigned_abs() < limit.unsigned_abs());
+        }
+        self.apply_typmod(typmod).is_ok_and(|applied| applied.scale() == self.scale() && applied == *self)
+    }
+
     /// The power of ten of the first digit; `None` for zero, NaN and the infinities.
     pub fn decimal_weight(&self) -> Option<i32> {
         self.with_digits(|_, weight, digits| {
@@ -123,6 +133,20 @@ mod tests {
 
     fn n(text: &str) -> Numeric {
         text.parse().unwrap()
+    }
+
+    #[test]
+    fn a_value_satisfies_exactly_the_modifiers_that_leave_it_unchanged() {
+        let large = "9".repeat(38);
+        for text in
+            ["0", "0.00", "2.5", "2.50", "-999.99", "1000.00", "0.00099", "0.00100", "12000", &large, "NaN", "Infinity"]
+        {
+            for modifier in [[5, 2], [2, 5], [2, -3], [1, 0], [37, 0], [38, 0], [60, 0]] {
+                let typmod = crate::typmod_in(crate::SqlType::NUMERIC.oid, &modifier).unwrap();
+                let is_unchanged = n(text).apply_typmod(typmod).is_ok_and(|applied| applied.to_string() == text);
+                assert_eq!(n(text).satisfies_typmod(typmod), is_unchanged, "{text} as {modifier:?}");
+            }
+        }
     }
 
     #[test]
