@@ -119,9 +119,9 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<
             check_date(input.i32()?)
                 .ok_or_else(|| SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range"))?,
         ),
-        SqlType::TIME => Datum::Time(read_time(input)?),
+        SqlType::TIME => Datum::Time(read_time(input, ty)?),
         SqlType::TIMETZ => {
-            let (time, zone) = (read_time(input)?, input.i32()?);
+            let (time, zone) = (read_time(input, ty)?, input.i32()?);
             if zone.unsigned_abs() >= 16 * 3600 {
                 return Err(SqlError::new(
                     sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
@@ -164,10 +164,10 @@ fn is_text(ty: SqlType) -> bool {
         || super::is_text_like(ty)
 }
 
-fn read_time(input: &mut Input<'_>) -> SqlResult<i64> {
+fn read_time(input: &mut Input<'_>, ty: SqlType) -> SqlResult<i64> {
     let time = input.i64()?;
     if (0..=DAY).contains(&time) {
-        Ok(time)
+        Ok(crate::datetime::arithmetic::round_time(time, ty.typmod))
     } else {
         Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "time out of range"))
     }

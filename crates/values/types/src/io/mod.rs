@@ -247,6 +247,26 @@ mod tests {
     }
 
     #[test]
+    fn binary_input_applies_the_modifier() {
+        use SqlType as T;
+        let ctx = EvalContext::detached();
+        for (ty, modifier, text, expected) in [
+            (T::TIME, 0, "01:00:00.55", "01:00:01"),
+            (T::TIMETZ, 1, "01:00:00.55+02", "01:00:00.6+02"),
+            (T::TIMESTAMP, 0, "2024-01-02 01:00:00.55", "2024-01-02 01:00:01"),
+            (T::TIMESTAMPTZ, 0, "2024-01-02 01:00:00.55+00", "2024-01-02 01:00:01+00"),
+            (T::NUMERIC, 3, "2.55", "3"),
+            (T::BPCHAR, 3, "a", "a  "),
+        ] {
+            let mut binary = Vec::new();
+            Datum::parse(text, ty, &ctx).unwrap().to_binary(ty, &ctx, &mut binary).unwrap();
+            let modified = ty.with_typmod(crate::typmod_in(ty.oid, &[modifier]).unwrap());
+            let read = Datum::from_binary(&binary, modified, &ctx).unwrap();
+            assert_eq!(read.text_form(ty, &ctx).unwrap(), expected, "{modified}");
+        }
+    }
+
+    #[test]
     fn what_is_read_is_written() {
         use SqlType as T;
         for (ty, text, expected) in [
