@@ -84,7 +84,8 @@ impl<R: Runtime> Interpreter<'_, R> {
             if !value.ty.is_row() {
                 return Err(not_composite());
             }
-            if self.result.is_polymorphic && self.result.ty.record_columns().is_some() {
+            let keeps_composite = self.result.ty == SqlType::RECORD && value.ty.is_composite();
+            if keeps_composite || self.result.is_polymorphic && self.result.ty.record_columns().is_some() {
                 return Ok(value.datum);
             }
             let columns = self.evaluator.fields(&value)?.0;
