@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{Budget, Knobs, PinnedMemory};
-use keyspace::{Key, NodeId, Span};
+use env::{Budget, FastPathMode, FastPaths, Knobs, PinnedMemory};
+use keyspace::{Key, NodeId, Span, catalog_changes_key, catalog_version_key};
 use txn::fake::{self, Fake, Fault, Step};
 use txn::{AheadRows, Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
 
@@ -236,6 +236,32 @@ async fn a_commit_that_makes_progress_survives_pushes_and_heartbeats() {
     let (prewrites, heartbeats) = commit_under_readers(true).await;
     assert!(prewrites >= (1..=PUSHED_KEYS as usize).sum(), "{prewrites}");
     assert!(heartbeats >= 5, "{heartbeats}");
+}
+
+/// With the changes key alone, it would deadlock with a commit that has locked the version key and waits for the changes key.
+#[tokio::test(start_paused = true)]
+async fn a_pushed_catalog_change_writes_its_two_keys_in_one_request() {
+    let env = fake::env();
+    let fake = Fake::new(env.clone(), 1, [catalog_version_key()]);
+    let client = fake.client(NodeId(1));
+    let in_two_rounds = TxnOptions { fast_paths: FastPaths::new(FastPathMode::Off), ..TxnOptions::default() };
+    let writer = client.begin(in_two_rounds).await.unwrap();
+    writer.put(key(0), Some(value(0)), false).unwrap();
+    writer.put(catalog_changes_key(), Some(value(1)), false).unwrap();
+    writer.mark_catalog_change(catalog_version_key());
+    fake.inject(Step::Prewrite, Some(catalog_version_key()), Fault::Delay(Duration::from_millis(100)));
+    let read_changes = || async {
+        let reader = client.begin(TxnOptions::default()).await.unwrap();
+        reader.get(reader.snapshot(), &[catalog_changes_key()], None).await.unwrap()
+    };
+    let push = async {
+        env.sleep(Duration::from_millis(50)).await;
+        assert_eq!(read_changes().await, [None]);
+    };
+    tokio::join!(writer.commit(), push).0.unwrap();
+    let traffic = fake.take_traffic();
+    assert_eq!(traffic.iter().filter(|message| message.starts_with("Prewrite r2")).count(), 2, "{traffic:?}");
+    assert_eq!(read_changes().await, [Some(value(1))]);
 }
 
 async fn lock_absent(txn: &Transaction, numbers: std::ops::Range<u32>) -> txn::TxnResult<()> {

@@ -334,16 +334,23 @@ impl Commit<'_> {
         }
         self.fetch_timestamp(Some(refused)).await?;
         (work.is_staged, work.locks_rest) = (false, None);
+        let changes_key = self.version_key.as_ref().map(|_| keyspace::catalog_changes_key());
+        let mut catalog_writes = Vec::new();
         for (_, share, backoff) in &mut work.shares {
             share.mutations.retain(|mutation| !self.is_version(mutation));
+            catalog_writes
+                .extend(share.mutations.extract_if(.., |mutation| changes_key.as_ref() == Some(&mutation.key)));
             (share.locked, share.stage, *backoff) = (Vec::new(), None, Backoff::new());
         }
         work.shares.retain(|(_, share, _)| !share.mutations.is_empty() || share.run.is_some());
         // The version key's value is the timestamp, so each attempt writes it again.
         if let Some(key) = self.version_key.as_ref().filter(|key| work.rest.as_ref().is_none_or(|rest| *key < rest)) {
-            let mut version = self.batch(key)?.0;
-            version.truncate(1);
-            work.shares.extend(self.divide(version, Vec::new(), Backoff::new()).await?);
+            catalog_writes.splice(..0, self.batch(key)?.0.into_iter().take(1));
+        }
+        // All catalog changes write these two keys. One request locks them in order, where two requests could deadlock with another
+        // commit (rule 33).
+        if !catalog_writes.is_empty() {
+            work.shares.extend(self.divide(catalog_writes, Vec::new(), Backoff::new()).await?);
         }
         Ok(work)
     }
