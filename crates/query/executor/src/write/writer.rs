@@ -76,9 +76,6 @@ impl Writer {
                 Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
                 None => plan.compute_generated(ctx, row).await?,
             }
-            if !self.is_load && !plan.generated.is_empty() {
-                plan.apply_modifiers(ctx, change.old.as_ref(), row)?;
-            }
             plan.check_types(ctx, change.old.as_ref(), row)?;
             let is_outside =
                 plan.parent.is_some() && !self.is_load && !Box::pin(plan.is_within_bounds(ctx, row)).await?;
