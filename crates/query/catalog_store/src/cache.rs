@@ -82,7 +82,11 @@ impl CatalogCache {
 
     /// Like [`CatalogCache::at`], for a statement that changes the catalog. It always rebases, because `held` may show
     /// relations as the transaction's queries see them ([`Catalog::shown_at`]).
-    pub async fn to_change(&self, timestamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+    pub(crate) async fn to_change(
+        &self,
+        timestamp: CatalogTimestamp,
+        held: Option<&Arc<Catalog>>,
+    ) -> TxnResult<Arc<Catalog>> {
         Ok(rebase(held, self.at(timestamp, None).await?))
     }
 

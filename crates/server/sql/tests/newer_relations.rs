@@ -76,6 +76,26 @@ fn a_new_column_is_found_and_a_new_index_is_not_read() {
 }
 
 #[test]
+fn any_error_of_planning_gives_way_to_a_newer_definition() {
+    let trigger = "CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+                   CREATE TRIGGER skip INSTEAD OF INSERT ON totals FOR EACH ROW EXECUTE FUNCTION skip()";
+    for level in LEVELS {
+        block_on(async {
+            let (mut one, mut two) = after(level, "CREATE VIEW totals AS SELECT count(*) AS n FROM old").await;
+            let (begin, insert) = (
+                format!("ROLLBACK; BEGIN ISOLATION LEVEL {level}; SELECT 1"),
+                "INSERT INTO totals VALUES (5) RETURNING n",
+            );
+            run(&mut one, &begin).await.unwrap();
+            assert_eq!(value(&mut one, insert).await, "55000", "{level}");
+            run(&mut one, &begin).await.unwrap();
+            run(&mut two, trigger).await.unwrap();
+            assert_eq!(value(&mut one, insert).await, "5", "{level}");
+        });
+    }
+}
+
+#[test]
 fn a_rewritten_table_is_never_read_as_empty() {
     let changes = "ALTER TABLE old ADD b int; ALTER TABLE old ALTER a TYPE text; CREATE TABLE late (a int)";
     for level in LEVELS {

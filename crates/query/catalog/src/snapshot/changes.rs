@@ -1,17 +1,12 @@
 //! The layers above the committed catalog: a transaction's own changes, and a session's temporary objects.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 use keyspace::Timestamp;
 use types::Oid;
 
-use super::Catalog;
-use super::objects::Entry;
+use super::{Catalog, Later};
 use crate::descriptor::{
-    Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
-    ObjectId, RelationKind, RoutineDescriptor, Table, TableDescriptor, TypeDescriptor,
+    Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, ObjectId, RoutineDescriptor, Table, TableDescriptor,
 };
 
 impl Catalog {
@@ -117,9 +112,13 @@ impl Catalog {
             || self.temporary_schema.is_some() && types.any(is_temporary)
     }
 
+    pub fn has_temporary_objects(&self) -> bool {
+        !self.temporary.is_empty()
+    }
+
     /// True if `before` has the same temporary objects.
-    pub fn has_temporary_objects_of(&self, before: Option<&Catalog>) -> bool {
-        before.map_or(self.temporary.is_empty(), |before| before.temporary == self.temporary)
+    pub fn has_temporary_objects_of(&self, before: &Catalog) -> bool {
+        before.temporary == self.temporary
     }
 
     /// The session's temporary tables, views and sequences.
@@ -127,235 +126,9 @@ impl Catalog {
         self.temporary.values().filter_map(TableDescriptor::of)
     }
 
-    /// The catalog that the session must hold once this one's transaction has committed, so that its temporary objects
-    /// live on. It is `None` if there are none. The result is only an argument for `CatalogCache::at`.
-    pub fn after_commit(self: &Arc<Catalog>) -> Option<Arc<Catalog>> {
-        if self.temporary.is_empty() {
-            return None;
-        }
-        if self.own.is_empty() && self.newer.is_empty() {
-            return Some(self.clone());
-        }
-        // No committed catalog has this version, so the next statement rebases it.
-        let version = Timestamp::MAX;
-        Some(Arc::new(Catalog { version, own: OrdMap::new(), newer: OrdSet::new(), ..Catalog::clone(self) }))
+    /// What a session keeps of this catalog once its transaction has committed, so that its temporary objects live on. No
+    /// committed catalog has the result's version, so the next statement rebases it.
+    pub fn after_commit(&self) -> Catalog {
+        Catalog { version: Timestamp::MAX, own: OrdMap::new(), later: Later::default(), ..self.clone() }
     }
-
-    // ---- transactions that read at an older snapshot ----
-
-    /// The catalog for queries that read at the older version `then`, in a transaction that has changed the current one.
-    /// Relations are as they were then, unless the transaction has changed them. Those that others have created since are
-    /// visible and empty.
-    pub fn shown_at(&self, then: &Catalog) -> Catalog {
-        let mut catalog = self.clone();
-        for (id, entry) in then.differences_from(self).filter(|(id, _)| !self.own.contains_key(*id)) {
-            let is_dropped = !self.objects.descriptors.contains_key(id);
-            let is_restored = match id.0 {
-                DescriptorKind::Schema | DescriptorKind::Relation => true,
-                kind => is_dropped && is_used_by_queries(kind),
-            };
-            if is_restored {
-                catalog.put(entry.committed, entry.descriptor.clone());
-            }
-        }
-        // These come last, so that they win a name that is now taken twice.
-        for table in self.changed_relations() {
-            let table = then.table(table.oid).map_or_else(|| table.clone(), |old| with_indexes_of(old, table));
-            catalog.put(Timestamp::ZERO, Descriptor::Relation(table));
-        }
-        catalog.mark_newer_constraints(then, self);
-        (catalog.version, catalog.privileges_version) = (then.version, None);
-        catalog.sequence_names_version = None;
-        catalog
-    }
-
-    /// True if the transaction's changes fit the older descriptors in `shown`, which is this catalog [shown at](Catalog::shown_at)
-    /// `then`.
-    pub fn own_changes_fit(&self, shown: &Catalog, then: &Catalog) -> bool {
-        self.version == then.version || !shown.newer_misfits(then, self).iter().any(|id| self.own.contains_key(id))
-    }
-
-    /// This catalog with the objects that other transactions have created or altered in `now`, for a transaction that goes
-    /// on reading at this version's snapshot. A relation keeps its old definition if it is among `used` or was rewritten.
-    /// So does every object whose new definition would not fit an old one. Also returns the relations that were added.
-    pub fn extended_by(&self, now: &Catalog, used: &[Oid]) -> (Catalog, Vec<Table>) {
-        let mut kept: BTreeSet<DescriptorId> = self.own.keys().copied().collect();
-        loop {
-            let (mut catalog, added) = self.extended_except(now, used, &kept);
-            let count = kept.len();
-            kept.extend(catalog.newer_misfits(self, now));
-            // A new grant on a parent or a view must not open the rows that were removed before it.
-            let outdated = catalog.relations_with_lost_data(now).into_iter().filter(|oid| self.table(*oid).is_some());
-            kept.extend(outdated.map(|oid| (DescriptorKind::Relation, oid)));
-            if kept.len() == count {
-                catalog.mark_newer_constraints(self, now);
-                catalog.withhold_newer_rights(self, now);
-                return (catalog, added);
-            }
-        }
-    }
-
-    fn extended_except(&self, now: &Catalog, used: &[Oid], kept: &BTreeSet<DescriptorId>) -> (Catalog, Vec<Table>) {
-        let mut catalog = self.clone();
-        let changed = now.differences_from(self).filter(|(id, _)| is_used_by_queries(id.0) && !kept.contains(*id));
-        let mut changed: Vec<_> = changed.map(|(id, entry)| (self.objects.descriptors.get(id), entry)).collect();
-        // Schemas come first, then known objects, because a rename may free the name of a new one.
-        changed.sort_by_key(|(old, new)| (new.descriptor.kind() != DescriptorKind::Schema, old.is_none()));
-        let mut added = Vec::new();
-        for (old, Entry { committed, descriptor, .. }) in changed {
-            let shown = match (old.map(|old| &old.descriptor), descriptor) {
-                (Some(Descriptor::Schema(_)), _) => continue,
-                (Some(Descriptor::Relation(old)), Descriptor::Relation(table)) => {
-                    if old.storage() != table.storage() || used.contains(&table.oid) {
-                        continue;
-                    }
-                    Descriptor::Relation(with_indexes_of(old, table))
-                }
-                _ => descriptor.clone(),
-            };
-            if catalog.put_newer(*committed, shown) && old.is_none() {
-                added.extend(TableDescriptor::of(descriptor).cloned());
-            }
-        }
-        (catalog, added)
-    }
-
-    /// This catalog with the enum labels that the committed catalog `now` has; `None` if it has them already. Unless
-    /// `follows_renames`, a type stays as it is if one of its labels was renamed.
-    pub fn with_labels_of(&self, now: &Catalog, follows_renames: bool) -> Option<Catalog> {
-        let mut catalog = None;
-        for old in self.find_all::<TypeDescriptor>().filter(|ty| now.supersedes(self, (DescriptorKind::Type, ty.oid))) {
-            let Some((committed, Descriptor::Type(new))) = now.get(DescriptorKind::Type, old.oid) else { continue };
-            let keeps_names = || {
-                old.labels().iter().all(|old| new.labels().iter().any(|new| new.oid == old.oid && new.name == old.name))
-            };
-            if old.labels() != new.labels() && (follows_renames || keeps_names()) {
-                let ty = TypeDescriptor { schema: old.schema, name: old.name.clone(), ..TypeDescriptor::clone(&new) };
-                catalog.get_or_insert_with(|| self.clone()).put_newer(committed, ty.into());
-            }
-        }
-        catalog
-    }
-
-    /// This catalog, in which a name that has passed from one sequence to another means the same as in the committed catalog
-    /// `now`; `None` if it is known to already. Sequences have no snapshot, so their use cannot be ordered before the rename.
-    /// Schemas keep their names for the sake of their tables, so a sequence is shown in the schema that has the name of its own.
-    pub fn with_sequence_names_of(&self, now: &Catalog) -> Option<Catalog> {
-        if self.sequence_names_version.unwrap_or(self.version) >= now.version {
-            return None;
-        }
-        let mut catalog = Catalog { sequence_names_version: Some(now.version), ..self.clone() };
-        let is_sequence = |table: &TableDescriptor| matches!(table.kind, RelationKind::Sequence(_));
-        let mut displaced = Vec::new();
-        for old in self.find_all::<TableDescriptor>().filter(|table| is_sequence(table)) {
-            let holder =
-                |catalog: &Catalog, schema| catalog.named(NameClass::Relation, schema, &old.name).last().copied();
-            let is_own = |oid: Oid| self.own.contains_key(&(DescriptorKind::Relation, oid));
-            let successor = holder(now, self.namesake(old.schema, self, now));
-            if let Some(oid) = successor.filter(|oid| *oid != old.oid && !is_own(*oid) && !is_own(old.oid))
-                && holder(self, old.schema) == Some(old.oid)
-                && let Some((committed, Descriptor::Relation(new))) = now.get(DescriptorKind::Relation, oid)
-                && is_sequence(&new)
-            {
-                // It wins the name over a dropped sequence, which older defaults may still use.
-                catalog.put(committed, in_schema(&new, old.schema));
-                catalog.newer.insert(oid);
-                displaced.extend(now.get(DescriptorKind::Relation, old.oid));
-            }
-        }
-        for (committed, descriptor) in displaced {
-            if let Descriptor::Relation(sequence) = descriptor {
-                catalog.put_newer(committed, in_schema(&sequence, self.namesake(sequence.schema, now, self)));
-            }
-        }
-        Some(catalog)
-    }
-
-    /// The schema of `to` that has the name which `schema` has in `from`. It is `schema` itself if there is none, or if the
-    /// transaction has changed either schema.
-    fn namesake(&self, schema: Oid, from: &Catalog, to: &Catalog) -> Oid {
-        let is_own = |oid: Oid| self.own.contains_key(&(DescriptorKind::Schema, oid));
-        let found = from.schema_by_oid(schema).and_then(|it| to.schema(it.database, &it.name)).map(|it| it.oid);
-        found.filter(|oid| !is_own(*oid) && !is_own(schema)).unwrap_or(schema)
-    }
-
-    /// True if another relation has won this one's name, which happens only in a catalog that mixes two versions.
-    pub fn is_shadowed(&self, table: &TableDescriptor) -> bool {
-        self.named(NameClass::Relation, table.schema, &table.name).last().is_some_and(|oid| *oid != table.oid)
-    }
-
-    /// True if `then` has a committed version of the descriptor, which was replaced or dropped by this catalog's version.
-    pub fn supersedes(&self, then: &Catalog, id: DescriptorId) -> bool {
-        let Some(old) = then.entry(id).filter(|old| old.committed != Timestamp::ZERO) else { return false };
-        self.entry(id).map_or(self.version, |new| new.committed) > old.committed
-    }
-
-    /// The entries that `other` lacks or has in another version.
-    pub(super) fn differences_from(&self, other: &Catalog) -> impl Iterator<Item = (&DescriptorId, &Entry)> {
-        let is_shared = Arc::ptr_eq(&self.objects, &other.objects);
-        let entries = (!is_shared).then(|| self.objects.descriptors.iter()).into_iter().flatten();
-        let theirs = other.objects.descriptors.clone();
-        entries.filter(move |(id, entry)| theirs.get(*id).is_none_or(|theirs| theirs.committed != entry.committed))
-    }
-
-    /// False if another object has the descriptor's name here, or its schema is missing.
-    fn put_newer(&mut self, committed: Timestamp, descriptor: Descriptor) -> bool {
-        let is_free = |entry: &NameEntry| {
-            matches!(entry.class, NameClass::Routine | NameClass::Operator)
-                || self.named(entry.class, entry.parent, &entry.name).iter().all(|oid| *oid == entry.oid)
-        };
-        let fits = descriptor.names().first().is_none_or(is_free)
-            && descriptor.schema().is_none_or(|schema| self.schema_by_oid(schema).is_some());
-        if fits {
-            self.newer.insert(descriptor.oid());
-            self.put(committed, descriptor);
-        }
-        fits
-    }
-
-    /// True if any definition comes from a later version than this catalog's.
-    pub fn has_newer(&self) -> bool {
-        !self.newer.is_empty()
-    }
-
-    /// True if the object's definition comes from a later version than this catalog's.
-    pub fn is_newer(&self, oid: Oid) -> bool {
-        self.newer.contains(&oid)
-    }
-
-    /// A table that the transaction has changed since `before`, and that another transaction rewrote after `then`. A read
-    /// at `then` would find it empty.
-    pub fn rewritten_since(&self, then: &Catalog, before: &Catalog) -> Option<&Table> {
-        let was_rewritten = |table: &&Table| {
-            let theirs =
-                before.entry((DescriptorKind::Relation, table.oid)).filter(|entry| entry.committed != Timestamp::ZERO);
-            let theirs = theirs.and_then(|entry| TableDescriptor::of(&entry.descriptor));
-            theirs.is_some_and(|theirs| theirs.storage() == table.storage())
-                && then.table(table.oid).is_some_and(|old| old.storage() != table.storage())
-        };
-        self.changed_relations().filter(|table| table.stores_rows()).find(was_rewritten)
-    }
-}
-
-fn in_schema(table: &TableDescriptor, schema: Oid) -> Descriptor {
-    Descriptor::Relation(Arc::new(TableDescriptor { schema, ..table.clone() }))
-}
-
-fn is_used_by_queries(kind: DescriptorKind) -> bool {
-    !matches!(kind, DescriptorKind::Role | DescriptorKind::Database | DescriptorKind::Comment)
-}
-
-/// `now`, with the indexes that `old` does not have marked as newer: they lack entries for the rows as they were then.
-/// That does not apply if the rows have moved to other storage.
-fn with_indexes_of(old: &Table, now: &Table) -> Table {
-    let is_newer = |index: &IndexDescriptor| {
-        let existed = old.index(index.id).is_some_and(|old| old.state == IndexState::Public);
-        index.state == IndexState::Public && !existed
-    };
-    if old.storage() != now.storage() || !now.indexes.iter().any(is_newer) {
-        return now.clone();
-    }
-    let mut shown = TableDescriptor::clone(now);
-    shown.indexes.iter_mut().filter(|index| is_newer(index)).for_each(|index| index.state = IndexState::Newer);
-    Arc::new(shown)
 }

@@ -24,11 +24,12 @@ impl Catalog {
     /// This catalog with the roles, owners, ACLs and policies of the committed catalog `now`; `None` if it has them already.
     /// The transaction's own changes stay. `is_historic` is true for a read AS OF SYSTEM TIME.
     pub fn with_privileges_of(&self, now: &Catalog, is_historic: bool) -> Option<Catalog> {
-        if self.privileges_version.unwrap_or(self.version) == now.version {
+        if self.later.privileges_version.unwrap_or(self.version) == now.version {
             return None;
         }
-        let mut catalog = Catalog { privileges_version: Some(now.version), is_historic, ..self.clone() };
-        catalog.moved.clear();
+        let mut catalog = self.clone();
+        (catalog.later.privileges_version, catalog.later.is_historic) = (Some(now.version), is_historic);
+        catalog.later.moved.clear();
         let is_committed = |id: &DescriptorId| !self.own.contains_key(id);
         let mut outdated = self.relations_with_lost_data(now);
         let dropped = self.outdated_tables(now).filter(|table| table.stores_rows() && now.table(table.oid).is_none());
@@ -47,13 +48,13 @@ impl Catalog {
                         && old.descriptor.schema() != Some(schema)
                         && let Some((_, schema)) = now.get(DescriptorKind::Schema, schema)
                     {
-                        catalog.moved.insert(id.1, schema);
+                        catalog.later.moved.insert(id.1, schema);
                     }
                     if is_reassigned(&old.descriptor, &entry.descriptor) {
-                        catalog.reassigned.insert(id.1);
+                        catalog.later.reassigned.insert(id.1);
                     }
                     if is_redefined(&old.descriptor, &entry.descriptor) {
-                        catalog.redefined.insert(id.1);
+                        catalog.later.redefined.insert(id.1);
                     }
                     catalog.put(old.committed, descriptor);
                 }
@@ -87,34 +88,29 @@ impl Catalog {
         for (id, entry) in now.differences_from(then).filter(|(id, _)| id.0 == DescriptorKind::Routine) {
             let is_new = then.entry(*id).is_none_or(|old| is_reassigned(&old.descriptor, &entry.descriptor));
             if is_new && !now.own.contains_key(id) && !now.temporary.contains_key(id) {
-                self.reassigned.insert(id.1);
+                self.later.reassigned.insert(id.1);
             }
         }
     }
 
     /// True if [`Catalog::with_privileges_of`] has made this catalog.
     pub fn has_later_privileges(&self) -> bool {
-        self.privileges_version.is_some()
-    }
-
-    /// True if it has done so for the other kind of read, whose rules differ.
-    pub fn has_privileges_for_other_read(&self, is_historic: bool) -> bool {
-        self.has_later_privileges() && self.is_historic != is_historic
+        self.later.privileges_version.is_some()
     }
 
     /// True if the policies of the table, or those that it had in the snapshot, may restrict a role.
     pub fn has_row_security(&self, table: &TableDescriptor) -> bool {
-        table.row_security || self.earlier_policies.get(&table.oid).is_some_and(|then| then.row_security)
+        table.row_security || self.later.earlier_policies.get(&table.oid).is_some_and(|then| then.row_security)
     }
 
     /// Fails with 42501 if a read AS OF SYSTEM TIME cannot tell which rows the condition of a policy hid at that time, because
     /// a function or view in it has been replaced.
     pub fn check_earlier_policy(&self, table: &Table, condition: &Arc<StoredQuery>) -> SqlResult<()> {
-        let is_replaced = |object: &ObjectId| self.redefined.contains(&object.descriptor().1);
-        if !self.is_historic || !condition.depends_on.iter().any(is_replaced) {
+        let is_replaced = |object: &ObjectId| self.later.redefined.contains(&object.descriptor().1);
+        if !self.later.is_historic || !condition.depends_on.iter().any(is_replaced) {
             return Ok(());
         }
-        let then = self.earlier_policies.get(&table.oid).unwrap_or(table);
+        let then = self.later.earlier_policies.get(&table.oid).unwrap_or(table);
         if !then.row_security || then.policies.iter().all(|policy| policy.using.as_ref() != Some(condition)) {
             return Ok(());
         }
@@ -125,7 +121,7 @@ impl Catalog {
     /// Fails with 42703 if the condition of one of today's policies reads a column that the snapshot lacks. In a subquery,
     /// the name would otherwise mean a column of the outer query.
     pub fn check_policy_columns(&self, condition: &StoredQuery) -> SqlResult<()> {
-        if self.privileges_version.is_none() {
+        if self.later.privileges_version.is_none() {
             return Ok(());
         }
         for object in &condition.depends_on {
@@ -167,7 +163,7 @@ impl Catalog {
 
     /// The role as which a referential action runs the table's code. Fails with 40001 if that code is older than the owner.
     pub fn owner_of_code(&self, table: &TableDescriptor) -> SqlResult<Oid> {
-        if self.reassigned.contains(&table.oid) {
+        if self.later.reassigned.contains(&table.oid) {
             return Err(schema_changed(format!("Table \"{}\" has a new owner.", table.name)));
         }
         Ok(table.owner)
@@ -175,7 +171,7 @@ impl Catalog {
 
     /// The same for a SECURITY DEFINER routine, which could reach functions and triggers that were dropped since the snapshot.
     pub fn definer_of(&self, routine: &RoutineDescriptor) -> SqlResult<Oid> {
-        if self.reassigned.contains(&routine.oid) || self.newer.contains(&routine.oid) {
+        if self.later.reassigned.contains(&routine.oid) || self.later.definitions.contains(&routine.oid) {
             return Err(schema_changed(format!("Function \"{}\" has a new definer.", routine.name)));
         }
         Ok(routine.owner)
@@ -187,7 +183,7 @@ impl Catalog {
         use sqlstate::{UNDEFINED_COLUMN, UNDEFINED_FUNCTION, UNDEFINED_OBJECT, UNDEFINED_TABLE};
         let is_undefined =
             matches!(error.state(), UNDEFINED_COLUMN | UNDEFINED_FUNCTION | UNDEFINED_OBJECT | UNDEFINED_TABLE);
-        if is_undefined && self.redefined.contains(&routine) {
+        if is_undefined && self.later.redefined.contains(&routine) {
             return schema_changed(format!("In the transaction's snapshot, {}.", error.0.message));
         }
         error
@@ -221,8 +217,8 @@ impl Catalog {
             (Descriptor::Relation(shown), Descriptor::Relation(then)) => {
                 now.keep_common_grants(Arc::make_mut(shown), then);
                 // If an earlier statement has made an entry, `then` no longer has the snapshot's policies.
-                if !has_same_policies(then, shown) && !self.earlier_policies.contains_key(&then.oid) {
-                    self.earlier_policies.insert(then.oid, then.clone());
+                if !has_same_policies(then, shown) && !self.later.earlier_policies.contains_key(&then.oid) {
+                    self.later.earlier_policies.insert(then.oid, then.clone());
                 }
             }
             (Descriptor::Schema(shown), Descriptor::Schema(then)) => {

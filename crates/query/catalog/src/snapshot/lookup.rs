@@ -106,7 +106,7 @@ impl Catalog {
 
     /// False if the object has moved since the snapshot, to a schema in which the path's role could not find it.
     pub(super) fn is_found_by_old_name(&self, path: &SearchPath, object: Oid) -> bool {
-        self.moved.is_empty()
+        self.later.moved.is_empty()
             || path.role.is_none_or(|role| self.principal(path.database, role).may_use_new_schema_of(object))
     }
 

@@ -14,8 +14,10 @@ mod edges;
 mod inheritance;
 mod json_casts;
 mod key_limits;
+mod later;
 mod lookup;
 mod newer_constraints;
+mod newer_definitions;
 mod objects;
 mod principal;
 mod protection;
@@ -34,7 +36,7 @@ mod text_search;
 
 use std::sync::{Arc, LazyLock};
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 use types::Oid;
@@ -42,6 +44,7 @@ use types::Oid;
 pub use self::definitions::CatalogDefinitions;
 pub use self::json_casts::converts_to_json;
 pub use self::key_limits::KeyLimits;
+use self::later::Later;
 pub use self::lookup::Named;
 use self::objects::{Entry, Objects};
 pub use self::principal::Principal;
@@ -55,7 +58,7 @@ pub use self::row_tracer::RowTracer;
 pub use self::search_path::SearchPath;
 pub use self::size::{check_job_count, check_other_nodes};
 use crate::builtin;
-use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass, Table};
+use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
 
 /// Lookups by OID and name also find these. Listings do not.
 static BUILT_IN: LazyLock<Objects> = LazyLock::new(|| {
@@ -78,22 +81,7 @@ pub struct Catalog {
     /// The session's temporary schema and the objects in it.
     temporary: OrdMap<DescriptorId, Descriptor>,
     temporary_schema: Option<Oid>,
-    /// Objects that were taken from a later version by [`Catalog::extended_by`].
-    newer: OrdSet<Oid>,
-    /// The later version whose privileges [`Catalog::with_privileges_of`] has applied.
-    privileges_version: Option<Timestamp>,
-    /// It has applied them for a read AS OF SYSTEM TIME.
-    is_historic: bool,
-    /// The snapshot's own version of each table whose policies apply in addition to those of that later version.
-    earlier_policies: OrdMap<Oid, Table>,
-    /// The objects that are in another schema in that later version, each with that schema.
-    moved: OrdMap<Oid, Descriptor>,
-    /// The last version that was given to [`Catalog::with_sequence_names_of`].
-    sequence_names_version: Option<Timestamp>,
-    /// The routines and views to which [`Catalog::with_privileges_of`] has given a later body.
-    redefined: OrdSet<Oid>,
-    /// The tables and routines whose code runs as another role than at the snapshot.
-    reassigned: OrdSet<Oid>,
+    later: Later,
     recorder: Option<Arc<Mutex<Lookups>>>,
     row_tracer: Option<&'static dyn RowTracer>,
 }
@@ -102,7 +90,7 @@ impl Catalog {
     /// The commit timestamp of the last change, if the catalog has only committed descriptors of that version. It is `None`
     /// for a catalog that is private to a session or transaction.
     pub fn version(&self) -> Option<Timestamp> {
-        (self.own.is_empty() && self.newer.is_empty() && self.temporary.is_empty()).then_some(self.version)
+        (self.own.is_empty() && self.later.definitions.is_empty() && self.temporary.is_empty()).then_some(self.version)
     }
 
     /// The commit timestamp of the last committed change.

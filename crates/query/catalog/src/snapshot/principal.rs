@@ -167,7 +167,7 @@ impl<'a> Principal<'a> {
 
     /// False if the object has moved since the snapshot, to a schema on which the role has no USAGE.
     pub(super) fn may_use_new_schema_of(&self, object: Oid) -> bool {
-        let Some(schema) = self.catalog.moved.get(&object) else { return true };
+        let Some(schema) = self.catalog.later.moved.get(&object) else { return true };
         let granted = schema.protection().map_or(Privileges::NONE, |protection| self.granted_by(&protection.items()).0);
         let held = granted | self.implicit_privileges(&Securable::Schema(schema.oid()));
         self.is_superuser() || held.intersects(Privileges::USAGE)
@@ -204,7 +204,7 @@ impl<'a> Principal<'a> {
         'a: 't,
     {
         let catalog: &'t Catalog = self.catalog;
-        let earlier = catalog.earlier_policies.get(&table.oid).map(|then| &**then);
+        let earlier = catalog.later.earlier_policies.get(&table.oid).map(|then| &**then);
         [earlier, Some(table)].map(|version| version.filter(|version| self.is_restricted_by(version)))
     }
 

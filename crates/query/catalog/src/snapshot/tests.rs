@@ -175,7 +175,7 @@ fn temporary_objects_outlive_their_transaction_and_are_never_own_changes() {
     assert!(!reads_of(&base, "t").is_valid(&session));
     session.remove_own(DescriptorKind::Relation, Oid(16_403));
 
-    let next = Arc::new(session).after_commit().unwrap().rebase(&base);
+    let next = session.after_commit().rebase(&base);
     assert_eq!(found(&next, &["public"], None, "t"), Some(16_601));
     assert_eq!(found(&next, &["public", "pg_temp"], None, "t"), Some(16_401));
     assert_eq!(found(&next, &["public"], Some("pg_temp"), "t"), Some(16_601));

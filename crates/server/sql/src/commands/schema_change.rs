@@ -17,7 +17,7 @@ use keyspace::{IndexId, Key, NodeId};
 use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
-use sqlstate::{Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{Access, Ddl, ObjectKind, SetVariable};
 use txn::{Isolation, Transaction};
 use types::{Datum, EvalContext, Oid, Row, SqlType, Volatility};
@@ -177,10 +177,8 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
     let mut reads_latest = None;
     if open.txn.isolation() == Isolation::RepeatableRead && !statement.is_some_and(ddl::runs_query) {
         reads_latest = Some(cx.guard(open.txn.read_now(has_queried)).await?);
-        snapshot.catalog =
-            cx.guard(cx.server().catalogs.to_change(open.txn.timestamp(), Some(&snapshot.catalog))).await?;
+        snapshot.catalog = cx.guard(cx.session().catalog.reset_to(open.txn.timestamp())).await?;
         snapshot.reads = open.txn.snapshot();
-        cx.session().set_catalog(Some(snapshot.catalog.clone()));
     }
     let mut attempt = Execute { work, first: None };
     if let Some(statement) = statement {
@@ -202,11 +200,13 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await.map_err(|error| change.postponed(error))?;
     Box::pin(schema_locks::complete(cx, &open, &outcome)).await.map_err(|error| change.postponed(error))?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
-    let catalog = match reads_latest.take().is_some() && has_queried {
-        true => shown_at_snapshot(cx, open.txn.timestamp(), &before, &outcome.catalog, had_later_privileges).await?,
-        false => outcome.catalog,
-    };
-    cx.session().set_catalog(Some(catalog));
+    let catalog = &cx.session().catalog;
+    if reads_latest.take().is_some() && has_queried {
+        cx.guard(catalog.return_to_snapshot(open.txn.timestamp(), &before, &outcome.catalog, had_later_privileges))
+            .await?;
+    } else {
+        catalog.apply_changes(outcome.catalog);
+    }
     if let (Some(statement), Some(command)) = (statement, command) {
         audit::at_commit(cx, audit_event(statement), &ddl::command_tag(statement), command.prepared.text());
     }
@@ -232,33 +232,6 @@ fn audit_event(statement: &Ddl) -> audit::Event {
         ObjectKind::Policy => audit::Event::Privilege,
         _ => audit::Event::Ddl,
     }
-}
-
-/// The catalog for the queries of a REPEATABLE READ transaction, which continue at its snapshot after a schema change.
-///
-/// The rest of the enclosing statement runs under it too. If that statement had later privileges than the snapshot, it keeps them.
-async fn shown_at_snapshot(
-    cx: &StatementContext,
-    snapshot: txn::CatalogTimestamp,
-    before: &Catalog,
-    changed: &Catalog,
-    had_later_privileges: bool,
-) -> SqlResult<Arc<Catalog>> {
-    let then = cx.guard(cx.server().catalogs.at(snapshot, None)).await?;
-    let mut shown = changed.shown_at(&then);
-    let detail = match changed.rewritten_since(&then, before) {
-        Some(table) => format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name),
-        None if changed.own_changes_fit(&shown, &then) => {
-            let now = Box::pin(cx.guard(cx.server().catalogs.latest(None))).await?;
-            shown.withhold_newer_rights(&then, &now);
-            if had_later_privileges {
-                shown = shown.with_privileges_of(&now, false).unwrap_or(shown);
-            }
-            return Ok(Arc::new(shown));
-        }
-        None => "A related table or composite type was changed by a concurrent transaction.".to_owned(),
-    };
-    Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN))
 }
 
 /// A change, and how it is observed.
@@ -476,7 +449,7 @@ impl DdlHost for Host<'_> {
 
     fn set_session_catalog(&self, catalog: Arc<Catalog>) {
         snapshot::keep_restart_point(self.cx);
-        self.cx.session().set_catalog(Some(catalog));
+        self.cx.session().catalog.apply_changes(catalog);
     }
 
     fn is_in_use(&self, table: Oid) -> bool {

@@ -37,7 +37,8 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
         open.txn.adopt_snapshot(shared.timestamp)?;
     }
     // The snapshot is fixed, as after a query.
-    cx.session().block(|block| (block.has_queried, block.schema.ends_checked) = (true, None));
+    cx.session().block(|block| block.has_queried = true);
+    cx.session().catalog.note_snapshot(None);
     Ok(Execution::done("SET"))
 }
 

@@ -31,8 +31,10 @@ impl Server {
     }
 
     /// `catalog` is the one that the session held last. What fails here is freed at the node's next start.
-    pub(crate) fn release_temporary_tables(self: &Arc<Self>, session: u32, catalog: Option<Arc<Catalog>>) {
-        let Some(catalog) = catalog.filter(|catalog| catalog.temporary_schema().is_some()) else { return };
+    pub(crate) fn release_temporary_tables(self: &Arc<Self>, session: u32, catalog: Arc<Catalog>) {
+        if catalog.temporary_schema().is_none() {
+            return;
+        }
         let server = self.clone();
         self.config.env.spawn("release temporary tables", async move {
             if let Err(error) =

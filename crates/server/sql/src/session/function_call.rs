@@ -63,7 +63,7 @@ impl Session {
     async fn callee(&mut self, function: Oid) -> SqlResult<Callee> {
         let database = self.context.state.database.oid;
         // Only the session's catalog has the functions that its transaction has created.
-        let known = self.context.catalog().filter(|_| self.context.has_block());
+        let known = self.context.has_block().then(|| self.context.catalog.current());
         let mut found = Callee::built_in(function).or_else(|| Callee::of_user(known.as_deref()?, database, function));
         if found.is_none() {
             let cx = self.statement_context(Placement::default());

@@ -191,8 +191,9 @@ impl Drop for Session {
         portals.close_all();
         self.context.clear_caches();
         listener.stop();
-        // Temporary tables of an unfinished transaction were never committed.
-        let held = self.context.block(|block| block.catalog()).unwrap_or_else(|| self.context.catalog());
+        // The temporary tables of an open block were never committed. Those of an unfinished commit may have been.
+        let catalog = &self.context.catalog;
+        let held = if self.context.has_block() { catalog.before_transaction() } else { catalog.current() };
         server.release_temporary_tables(state.id, held);
         state.advisory.clone().close(server.clone());
         server.sessions.remove(state);

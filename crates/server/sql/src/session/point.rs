@@ -9,7 +9,6 @@ use bytes::Bytes;
 use catalog::Catalog;
 use env::FastPath;
 use keyspace::Key;
-use keyspace::cluster_version::V6;
 use sqlstate::{Retry, SqlResult};
 use txn::CatalogTimestamp;
 
@@ -57,9 +56,10 @@ enum Optimistic {
 /// Plans under the session's last catalog. The result is used only if that is still the catalog at the read timestamp.
 async fn read_ahead_of_the_timestamp(cx: &StatementContext, request: Request<'_>) -> SqlResult<Optimistic> {
     let client = &cx.server().config.txn;
-    let assumed = cx.session().catalog().filter(|_| client.cluster_version() >= V6);
-    let lookup = assumed.as_ref().and_then(|catalog| Lookup::plan(cx, request, catalog).ok()?);
-    let Some((assumed, lookup)) = assumed.zip(lookup) else { return Ok(Optimistic::ReadAt(client.timestamp().await?)) };
+    let assumed = cx.catalog();
+    let Ok(Some(lookup)) = Lookup::plan(cx, request, &assumed) else {
+        return Ok(Optimistic::ReadAt(client.timestamp().await?));
+    };
     let (timestamp, value) = client.read_fresh(&lookup.key).await?;
     match Arc::ptr_eq(&snapshot::catalog_at(cx, timestamp).await?, &assumed) {
         true => lookup.finish(cx, value).map(Optimistic::Done),

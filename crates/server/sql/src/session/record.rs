@@ -58,7 +58,7 @@ pub fn statement_end(
     if !is_tracked && !is_slow {
         return;
     }
-    let catalog = || cx.session().catalog().or_else(|| cx.server().catalogs.newest()).unwrap_or_default();
+    let catalog = || cx.catalog();
     let (query_id, plan) = identify(prepared, text, result.as_ref().ok(), &catalog);
     let outcome = match result {
         Ok(_) if is_call => Outcome::Succeeded,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use catalog::{Catalog, TableUse};
-use catalog_store::{TableModes, UsedTables};
+use catalog_store::{CatalogMark, TableModes, UsedTables};
 use ddl::AfterCommit;
 use env::Reservation;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
@@ -44,7 +44,9 @@ pub struct Block {
     pub has_queried: bool,
     /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the last timestamp was fetched.
     pub ends_seen: u64,
-    pub schema: LatestSchema,
+    /// The same counter when the transaction began.
+    ends_at_begin: u64,
+    pub outdated: OutdatedUses,
     /// `now()`, in microseconds since 2000.
     pub began_at: i64,
     pub after_commit: Vec<AfterCommit>,
@@ -58,23 +60,16 @@ pub struct Block {
     open: Option<Open>,
     /// The settings before the block began.
     settings: Layers,
-    /// The catalog before the block began, with the session's temporary objects as they were.
-    catalog: Option<Arc<Catalog>>,
     savepoints: Vec<SavepointState>,
 }
 
-/// What a transaction knows of the schema changes since it began ([`latest_schema`](super::latest_schema)).
+/// The definitions that a transaction has used although they were replaced ([`latest_schema`](super::latest_schema)).
 #[derive(Default)]
-pub struct LatestSchema {
-    /// [`Block::ends_seen`] when the transaction began.
-    ends_at_begin: u64,
-    /// The same counter before `latest` or the snapshot was fetched; `None` for an imported snapshot.
-    pub ends_checked: Option<u64>,
-    pub latest: Option<Arc<Catalog>>,
+pub struct OutdatedUses {
     /// Describes an outdated definition that a statement has used.
     pub missed: Option<String>,
     /// The current statement has written under outdated rules, indexes or partitions, which may refuse a valid row.
-    pub has_outdated_write: bool,
+    pub has_written: bool,
 }
 
 /// A transaction that has begun. Running statements and portals share it.
@@ -104,7 +99,7 @@ pub struct BlockMark {
 pub struct SessionMark {
     pub settings: Layers,
     pub advisory: AtSavepoint,
-    pub catalog: Option<Arc<Catalog>>,
+    pub catalog: CatalogMark,
 }
 
 struct SavepointState {
@@ -127,9 +122,9 @@ impl Open {
     }
 
     /// Takes the transaction out for its commit. `catalog` is the one under which it has written.
-    pub(super) fn for_commit(self, catalog: Option<&Catalog>) -> (SqlResult<Transaction>, Arc<Announcer>) {
+    pub(super) fn for_commit(self, catalog: &Catalog) -> (SqlResult<Transaction>, Arc<Announcer>) {
         // Rows written under a definition that is newer than the snapshot must commit after that definition.
-        if let Some(catalog) = catalog.filter(|catalog| catalog.has_newer())
+        if catalog.has_newer()
             && self.used.uses().iter().any(|(table, how)| {
                 let stores_newer_type = || catalog.types_stored_in(table).iter().any(|(_, ty)| catalog.is_newer(*ty));
                 *how > TableUse::Read && (catalog.is_newer(table.oid) || stores_newer_type())
@@ -144,7 +139,7 @@ impl Open {
 }
 
 impl Block {
-    pub fn new(explicit: bool, modes: Modes, settings: Layers, catalog: Option<Arc<Catalog>>, began_at: i64) -> Block {
+    pub fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64) -> Block {
         Block {
             explicit,
             failed: false,
@@ -155,7 +150,8 @@ impl Block {
             is_unused: false,
             has_queried: false,
             ends_seen: 0,
-            schema: LatestSchema::default(),
+            ends_at_begin: 0,
+            outdated: OutdatedUses::default(),
             began_at,
             after_commit: Vec::new(),
             audit: Vec::new(),
@@ -166,7 +162,6 @@ impl Block {
             statistics: Arc::default(),
             open: None,
             settings,
-            catalog,
             savepoints: Vec::new(),
         }
     }
@@ -181,7 +176,7 @@ impl Block {
             is_serializable,
             read_only: self.modes.read_only,
             has_savepoints: self.has_savepoints(),
-            lock_ends: self.schema.ends_at_begin,
+            lock_ends: self.ends_at_begin,
         }
     }
 
@@ -198,8 +193,7 @@ impl Block {
     pub(super) fn set_open(&mut self, open: Open) {
         assert!(self.open.is_none(), "a block has one transaction");
         self.has_begun = true;
-        let ends = self.ends_seen;
-        self.schema = LatestSchema { ends_at_begin: ends, ends_checked: Some(ends), ..LatestSchema::default() };
+        (self.ends_at_begin, self.outdated) = (self.ends_seen, OutdatedUses::default());
         self.open = Some(open);
     }
 
@@ -223,10 +217,6 @@ impl Block {
         self.deferred.begin_statement();
         self.large_objects.begin_statement();
         self.modes
-    }
-
-    pub fn catalog(&self) -> Option<Arc<Catalog>> {
-        self.catalog.clone()
     }
 
     pub(super) fn settings(&self) -> &Layers {

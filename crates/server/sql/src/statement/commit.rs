@@ -26,7 +26,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     session.portals.close_before_commit();
     let Some(mut block) = session.transaction().block.take() else { return Ok(()) };
     // The announcer withdraws the transaction's table locks when it is dropped, which must be after the commit.
-    let (txn, _announcer) = block.take_open().map(|open| open.for_commit(session.catalog().as_deref())).unzip();
+    let (txn, _announcer) = block.take_open().map(|open| open.for_commit(&session.catalog.current())).unzip();
     let committed = match txn.transpose() {
         Ok(txn) => commit_transaction(session, txn, &block).await,
         Err(error) => Err(error),
@@ -37,9 +37,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     }
     release_advisory_locks(session).await;
     if committed.is_ok() {
-        if let Some(private) = session.catalog().filter(|catalog| catalog.version().is_none()) {
-            session.set_catalog(private.after_commit());
-        }
+        session.catalog.commit();
         session.portals.keep_after_commit();
         session.state.settings(|settings| settings.end_transaction());
         let statistics = block.statistics.take();
@@ -50,7 +48,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
             Box::pin(after_commit::run(cx, block.after_commit)).await;
         }
     } else {
-        session.set_catalog(block.catalog());
+        session.catalog.rollback();
         session.portals.close_in_block();
         session.state.settings(|settings| settings.restore(block.settings().clone()));
     }
@@ -67,7 +65,7 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     latest_schema::check_commit(cx)?;
     let has_actions = |catalog: &catalog::Catalog| catalog.version().is_none() && ddl::has_commit_actions(catalog);
     let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());
-    if may_have_written && cx.session.transaction().catalog.as_deref().is_some_and(has_actions) {
+    if may_have_written && has_actions(&cx.catalog()) {
         cx.session.dispatch.end_temporary_tables(cx).await?;
     }
     complete_change_notes(cx).await?;
@@ -76,8 +74,9 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
 
 /// Call it after the block's last write. Only a transaction that has changed the catalog can have several phases.
 pub async fn complete_change_notes(cx: &StatementContext) -> SqlResult<()> {
-    let has_own_changes = cx.session.transaction().catalog.as_deref().is_some_and(catalog::Catalog::has_own_changes);
-    if has_own_changes && let Some(open) = cx.session.open() {
+    if cx.catalog().has_own_changes()
+        && let Some(open) = cx.session.open()
+    {
         Box::pin(cx.guard(change_notes::note_repeated_writes(&open.txn, cx.state().database.oid))).await?;
     }
     Ok(())

@@ -171,7 +171,7 @@ impl StatementContext {
 
     /// The catalog as the session's last statement saw or left it.
     pub fn catalog(&self) -> Arc<Catalog> {
-        self.session.catalog().unwrap_or_default()
+        self.session.catalog.current()
     }
 
     pub fn search_path(&self, catalog: &Catalog) -> SearchPath {

@@ -21,8 +21,8 @@ pub async fn describe(
         return Ok(None);
     }
     if let Some(open) = cx.session.open() {
-        let catalog = snapshot::catalog_of(cx, &open).await?;
-        latest_schema::include_names(cx, &open, catalog).await?;
+        snapshot::catalog_of(cx, &open).await?;
+        latest_schema::take_names(cx, &open).await?;
         let mut snapshot = snapshot::current(cx, open);
         return Ok(Some(newer_relations::plan(cx, Request::new(prepared, &[]), &mut snapshot).await?.planned));
     }
@@ -43,9 +43,9 @@ pub async fn current_catalog(cx: &StatementContext) -> SqlResult<Arc<catalog::Ca
 pub async fn refresh_labels(cx: &StatementContext) -> SqlResult<()> {
     // The statement must not run at a timestamp that was fetched before its labels existed.
     cx.session.transaction().prefetched = None;
-    let catalog = current_catalog(cx).await?;
+    current_catalog(cx).await?;
     if let Some(open) = cx.session.open() {
-        latest_schema::include_names(cx, &open, catalog).await?;
+        latest_schema::take_names(cx, &open).await?;
     }
     Ok(())
 }

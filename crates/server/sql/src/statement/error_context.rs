@@ -27,7 +27,7 @@ pub fn name_location(session: &SessionContext, error: SqlError) -> SqlError {
         return name_range(session, error, range);
     }
     let Some(key) = error.0.key.take() else { return error };
-    if let Some(table) = parse_table_lock_key(&key).and_then(|table| session.catalog()?.table(table).cloned()) {
+    if let Some(table) = parse_table_lock_key(&key).and_then(|table| session.catalog.current().table(table).cloned()) {
         return add_detail(error, format!("Lock of table \"{}\".", table.name));
     }
     let named = with_key(session, &key, |catalog, named| {
@@ -59,9 +59,8 @@ pub(super) fn suggest_isolation(session: &SessionContext, is_serializable: bool,
 
 /// Names the table only if the range holds no other.
 fn name_range(session: &SessionContext, error: SqlError, range: RangeId) -> SqlError {
-    let (Some(catalog), Some(span)) = (session.catalog(), session.server.config.txn.span_of(range)) else {
-        return error;
-    };
+    let Some(span) = session.server.config.txn.span_of(range) else { return error };
+    let catalog = session.catalog.current();
     let overlaps = |table: &&Table| match &table.kind {
         RelationKind::Table { storage } => table_span(*storage).overlaps(&span),
         _ => false,
@@ -73,7 +72,7 @@ fn name_range(session: &SessionContext, error: SqlError, range: RangeId) -> SqlE
 }
 
 fn with_key<T>(session: &SessionContext, key: &Key, describe: impl FnOnce(&Catalog, NamedKey<'_>) -> T) -> Option<T> {
-    let catalog = session.catalog()?;
+    let catalog = session.catalog.current();
     let functions = Functions::new(session.server.clone(), session.state.clone(), catalog.clone());
     let eval = EvalContext::new(functions.settings.eval(), &functions);
     let named = NamedKey::of(catalog.relations(session.state.database.oid), key, &eval)?;

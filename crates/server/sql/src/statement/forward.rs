@@ -58,7 +58,7 @@ pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlRe
 impl Expected {
     /// A session with temporary objects has a catalog of its own, which has no version.
     fn of(cx: &StatementContext, request: Request<'_>) -> Option<Expected> {
-        let catalog = cx.session.catalog().filter(|it| request.outdated_input(it).is_none())?;
+        let catalog = Some(cx.catalog()).filter(|it| request.outdated_input(it).is_none())?;
         let version = catalog.version()?;
         let invocation = request.plan(cx, &catalog).ok().filter(|it| it.planned.current_of.is_empty())?;
         let planned = invocation.planned;

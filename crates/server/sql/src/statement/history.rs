@@ -71,7 +71,7 @@ pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) ->
             return Ok(Some(stale.timestamp.at));
         }
         let now = cx.guard(cx.server().config.txn.timestamp()).await?;
-        let catalog = cx.guard(cx.server().catalogs.at(now, cx.session.catalog().as_ref())).await?;
+        let catalog = cx.guard(cx.server().catalogs.at(now, Some(&cx.catalog()))).await?;
         let (expr, ty) = bind_clause(cx, &catalog, clause)?;
         let (active, now_micros) = (cx.state().active(), from_unix_ms(now.at.unix_ms()));
         let eval = EvalContext::new(&active.eval, &NoEnvironment).with_times(now_micros, now_micros);

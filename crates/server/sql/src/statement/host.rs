@@ -173,7 +173,7 @@ impl Host for SessionHost {
     }
 
     fn session_catalog(&self) -> Option<Arc<Catalog>> {
-        self.cx.session.catalog()
+        Some(self.cx.catalog())
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {

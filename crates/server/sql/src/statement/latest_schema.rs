@@ -4,8 +4,7 @@
 //! honour the triggers, defaults and functions that were committed before it began. Every such change is announced to all
 //! nodes, like a table lock, so the latest catalog is fetched only if there was an announcement since the transaction began.
 //!
-//! * New enum labels become usable.
-//! * A name that has passed to another sequence means that one.
+//! * New enum labels and the new names of sequences become usable.
 //! * A SERIALIZABLE write moves its transaction past a change of indexes or partitions.
 //! * A transaction that has written under any other outdated definition fails its commit with 40001.
 //! * An error that an outdated definition may have caused becomes a 40001, so that the client retries.
@@ -13,6 +12,7 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, DescriptorKind, Table, TableUse, TableUses};
+use catalog_store::SchemaAnnouncements;
 use catalog_store::schema_diff::{changed_definition, is_unchanged, missed_by_use};
 use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Isolation, TxnError};
@@ -25,35 +25,23 @@ use super::{Planned, StatementContext};
 /// announced, which may have committed already.
 pub(super) async fn refresh(cx: &StatementContext, is_exact: bool) -> SqlResult<()> {
     let locks = &cx.server().table_locks;
-    let (is_announced, ends) = (is_exact && locks.were_announced(), locks.ends());
-    if is_announced || cx.session.block_is(|block| block.schema.ends_checked != Some(ends)) {
-        let latest = Box::pin(cx.guard(cx.server().catalogs.latest(None))).await?;
-        cx.session.block(|block| (block.schema.ends_checked, block.schema.latest) = (Some(ends), Some(latest)));
+    let announcements = SchemaAnnouncements { is_pending: is_exact && locks.were_announced(), ended: locks.ends() };
+    cx.guard(cx.session.catalog.refresh_latest(announcements)).await
+}
+
+/// Gives the session's catalog the enum labels and the names of sequences that exist now.
+pub(super) async fn take_names(cx: &StatementContext, open: &Open) -> SqlResult<()> {
+    if !open.txn.is_historic() {
+        refresh(cx, true).await?;
+        cx.session.catalog.take_names(!cx.session.block_is(Block::never_writes));
     }
     Ok(())
 }
 
-/// Gives the session's `catalog` the enum labels and the names of sequences that exist now.
-pub async fn include_names(cx: &StatementContext, open: &Open, catalog: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
-    if open.txn.is_historic() {
-        return Ok(catalog);
-    }
-    refresh(cx, true).await?;
-    let Some(latest) = cx.session.block(|block| block.schema.latest.clone()).flatten() else { return Ok(catalog) };
-    // A dump must print the names that it has seen in the schema.
-    let follows_renames = !cx.session.block_is(Block::never_writes);
-    let renamed = if follows_renames { catalog.with_sequence_names_of(&latest) } else { None };
-    let labelled = renamed.as_ref().unwrap_or(&*catalog).with_labels_of(&latest, follows_renames);
-    let Some(extended) = labelled.or(renamed).map(Arc::new) else { return Ok(catalog) };
-    cx.session.set_catalog(Some(extended.clone()));
-    Ok(extended)
-}
-
 /// The latest catalog, if it has been fetched and the transaction's statements do not move to it by themselves.
 pub(super) fn known(cx: &StatementContext) -> Option<Arc<Catalog>> {
-    let latest =
-        |block: &mut Block| block.schema.latest.clone().filter(|_| block.modes.level() != Isolation::ReadCommitted);
-    cx.session.block(latest).flatten()
+    let keeps_snapshot = |block: &Block| block.modes.level() != Isolation::ReadCommitted;
+    cx.session.catalog.known_latest().filter(|_| cx.session.block_is(keeps_snapshot))
 }
 
 /// True if a plan locks or writes a table that has other indexes or partitions in `latest`, or whose online rewrite
@@ -82,7 +70,7 @@ pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &C
 }
 
 pub(super) fn note_outdated_write(cx: &StatementContext) {
-    cx.session.block(|block| block.schema.has_outdated_write = true);
+    cx.session.block(|block| block.outdated.has_written = true);
 }
 
 /// Replaces the refusal of a row with 40001 if the statement has written under an outdated definition. The current schema may
@@ -93,21 +81,12 @@ pub(super) fn conflict_if_outdated(cx: &StatementContext, error: SqlError) -> Sq
     if !refuses_row
         || !matches!(error.0.retry, Retry::No)
         || cx.is_nested()
-        || !cx.session.block_is(|block| block.schema.has_outdated_write)
+        || !cx.session.block_is(|block| block.outdated.has_written)
     {
         return error;
     }
     TxnError::SchemaChanged { what: format!("Under the schema of the transaction's snapshot: {}.", error.0.message) }
         .into()
-}
-
-/// True if a transaction that may write keeps `catalog` although a schema change has been committed since.
-pub(super) async fn is_outdated(cx: &StatementContext, catalog: &Catalog) -> SqlResult<bool> {
-    if cx.session.block_is(|block| block.may_advance() || block.never_writes()) {
-        return Ok(false);
-    }
-    refresh(cx, false).await?;
-    Ok(known(cx).is_some_and(|latest| latest.base() != catalog.base()))
 }
 
 /// Notes it if one of the routines, which are about to run, is outdated.
@@ -126,14 +105,14 @@ pub fn check_routines(cx: &StatementContext, routines: &[Oid]) {
 /// The failure waits for the commit, where no exception handler can hide it.
 fn note(cx: &StatementContext, missed: Option<String>) {
     if missed.is_some() {
-        cx.session.block(|block| block.schema.missed = missed);
+        cx.session.block(|block| block.outdated.missed = missed);
     }
 }
 
 /// Fails with 40001 if the transaction writes, and has used an outdated definition.
 pub(super) fn check_commit(cx: &StatementContext) -> SqlResult<()> {
     let missed = |block: &mut Block| {
-        block.schema.missed.take().filter(|_| block.open().is_some_and(|open| open.txn.is_writer()))
+        block.outdated.missed.take().filter(|_| block.open().is_some_and(|open| open.txn.is_writer()))
     };
     cx.session.block(missed).flatten().map_or(Ok(()), |what| Err(TxnError::SchemaChanged { what }.into()))
 }

@@ -81,7 +81,7 @@ impl StatementContext {
 
     /// Runs a statement that may set the block's modes, and replaces the unused transaction by one that has them.
     async fn run_before_transaction(&self, request: Request<'_>) -> SqlResult<Execution> {
-        if let Some(open) = self.session.block(Block::reopen).flatten() {
+        if let Some(open) = transaction::reopen(&self.session) {
             open.rollback().await;
         }
         let started = runner::start(self, request, Consumer::Routine, None).await;

@@ -57,7 +57,7 @@ impl BoundParameters {
             let env = &session.server.config.env;
             session.state.cancel.set_deadline(env.now() + timeout, env);
         }
-        let catalog = session.catalog().unwrap_or_default();
+        let catalog = session.catalog.current();
         let (values, checks) = read_all(session, &catalog, types, params, formats)?;
         let needs_catalog = |ty: &SqlType| ty.user_id().is_some() || ty.element().unwrap_or(*ty).is_reg();
         let input = types.iter().any(needs_catalog).then(|| {

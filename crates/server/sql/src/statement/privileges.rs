@@ -1,15 +1,14 @@
-//! Decides under which role and which privileges a statement runs.
+//! Decides under which role a statement runs, and which values its errors may show.
 //!
-//! A plan holds the verdict on its own requirements, and is replaced when a role or an ACL that it consulted changes. What
-//! remains is to give each statement a catalog whose privileges are current, even if its snapshot is old.
+//! A plan holds the verdict on its own requirements, and is replaced when a role or an ACL that it consulted changes. The
+//! privileges in a statement's catalog are current even if its snapshot is old ([`catalog_store::TransactionCatalog`]).
 
 use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, Principal, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 
-use super::block::Open;
-use super::{SessionContext, StatementContext, latest_schema};
+use super::{SessionContext, StatementContext};
 
 impl SessionContext {
     /// The current role.
@@ -26,8 +25,7 @@ impl SessionContext {
         {
             return error;
         }
-        let catalog = self.catalog().or_else(|| self.server.catalogs.newest()).unwrap_or_default();
-        hide_values(&self.principal(&catalog), error)
+        hide_values(&self.principal(&self.catalog.current()), error)
     }
 }
 
@@ -47,57 +45,7 @@ impl StatementContext {
 
     /// The catalog as it is now, with the transaction's own changes. It does not begin a transaction.
     pub async fn latest_catalog(&self) -> SqlResult<Arc<Catalog>> {
-        let (server, held) = (self.server(), self.session.catalog());
-        self.guard(server.catalogs.latest(held.as_ref())).await
-    }
-}
-
-/// The session's `catalog` with the privileges and enum labels that hold now, if the transaction reads at an earlier timestamp.
-///
-/// That takes one request to the oracle for each statement. Superusers are spared it: they have nothing to be revoked.
-pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
-    let server = cx.server();
-    if open.txn.is_fresh(open.txn.snapshot()) {
-        return Ok(catalog);
-    }
-    // The session may still hold a copy of this version whose privileges an earlier transaction has adjusted.
-    let catalog = if catalog.has_privileges_for_other_read(open.txn.is_historic()) {
-        let stored = Box::pin(cx.guard(server.catalogs.to_change(open.txn.timestamp(), Some(&catalog)))).await?;
-        cx.session.set_catalog(Some(stored.clone()));
-        stored
-    } else {
-        catalog
-    };
-    let catalog = latest_schema::include_names(cx, open, catalog).await?;
-    let role = cx.state().role().oid;
-    if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
-        return Ok(catalog);
-    }
-    let now = Box::pin(cx.guard(catalog_of_privileges(cx, open))).await?;
-    let Some(mut current) = catalog.with_privileges_of(&now, open.txn.is_historic()).map(Arc::new) else {
-        return Ok(catalog);
-    };
-    // A historical read uses the privileges at its timestamp and the current ones, not any that the session has seen in
-    // between.
-    if open.txn.is_historic() && catalog.has_later_privileges() {
-        let stored = Box::pin(cx.guard(server.catalogs.to_change(open.txn.timestamp(), Some(&catalog)))).await?;
-        current = stored.with_privileges_of(&now, true).map_or(stored, Arc::new);
-    }
-    cx.session.set_catalog(Some(current.clone()));
-    Ok(current)
-}
-
-/// The latest catalog. For a read of bounded staleness it may be as stale as the rows, up to a limit.
-async fn catalog_of_privileges(cx: &StatementContext, open: &Open) -> txn::TxnResult<Arc<Catalog>> {
-    const STALENESS_MAX: std::time::Duration = std::time::Duration::from_secs(60);
-    let server = cx.server();
-    let stale = cx.session.transaction().stale;
-    match stale.filter(|stale| open.txn.is_historic() && stale.timestamp.at == open.txn.timestamp().at) {
-        Some(stale) => {
-            let recent = server.config.txn.stale_snapshot(stale.bound.min(STALENESS_MAX)).await?;
-            server.catalogs.at(recent.timestamp, None).await
-        }
-        None => server.catalogs.latest(None).await,
+        self.guard(self.session.catalog.fetch_latest()).await
     }
 }
 

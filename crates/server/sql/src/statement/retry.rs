@@ -71,7 +71,7 @@ impl Aborts {
 pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut A) -> SqlResult<A::Output> {
     let origin = Origin::of(cx, unit);
     if unit == Unit::Statement {
-        cx.session.block(|block| block.schema.has_outdated_write = false);
+        cx.session.block(|block| block.outdated.has_written = false);
     }
     let (mut aborts, mut duplicate, mut recovered) = (Aborts::default(), None, Ok(()));
     loop {
@@ -198,8 +198,7 @@ async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: &mut
     }
     if !origin.in_block {
         transaction::abort(session).await;
-    } else if let Some((Some(open), catalog)) = session.block(|block| (block.reopen(), block.catalog())) {
-        session.set_catalog(catalog);
+    } else if let Some(open) = transaction::reopen(session) {
         open.rollback().await;
     }
     // A commit waits only briefly, because it cannot be cancelled. A holder that outlasts two attempts may stay for days.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use catalog::Catalog;
+use catalog_store::{CatalogMark, TransactionCatalog};
 use env::sync::{Mutex, MutexGuard};
 use keyspace::TxnId;
 use tokio::sync::Semaphore;
@@ -25,6 +26,7 @@ use crate::session_functions::{EvalScope, Functions};
 pub struct SessionContext {
     pub server: Arc<Server>,
     pub state: Arc<SessionState>,
+    pub catalog: TransactionCatalog,
     pub portals: Portals,
     pub statements: NamedStatements,
     pub listener: Listener,
@@ -60,8 +62,6 @@ pub struct TransactionState {
     pub block: Option<Block>,
     /// The start of the current statement, if it began outside a block and has not opened one yet.
     pub(super) next_block_time: Option<i64>,
-    /// The snapshot that the last statement used, with the transaction's own changes.
-    pub catalog: Option<Arc<Catalog>>,
     pub prefetched: Option<Prefetched>,
     /// How the next transaction begins, if not with a request to the oracle.
     pub(super) beginning: Option<Beginning>,
@@ -122,6 +122,7 @@ impl SessionContext {
     ) -> SessionContext {
         SessionContext {
             listener: Listener::new(server.clone(), state.id, state.database.oid),
+            catalog: TransactionCatalog::new(server.catalogs.clone(), catalog),
             server,
             state,
             is_restricted: AtomicBool::new(false),
@@ -133,7 +134,7 @@ impl SessionContext {
             statements: NamedStatements::default(),
             dispatch,
             plan_settings: Mutex::default(),
-            transaction: Mutex::new(TransactionState { catalog: Some(catalog), ..TransactionState::default() }),
+            transaction: Mutex::default(),
             caches: Caches::default(),
             compiled_routines: CompiledRoutines::default(),
         }
@@ -167,24 +168,13 @@ impl SessionContext {
         self.block(|block| block.open().cloned()).flatten()
     }
 
-    pub fn catalog(&self) -> Option<Arc<Catalog>> {
-        self.transaction().catalog.clone()
-    }
-
-    pub fn set_catalog(&self, catalog: Option<Arc<Catalog>>) {
-        self.transaction().catalog = catalog;
-    }
-
     /// The settings and names under which values are converted to and from text now.
     pub fn eval_scope(&self) -> EvalScope {
         self.eval_scope_at(self.server.now_micros())
     }
 
     pub(super) fn eval_scope_at(&self, now: i64) -> EvalScope {
-        let (catalog, began_at) = {
-            let state = self.transaction();
-            (state.catalog.clone().unwrap_or_default(), state.block.as_ref().map(|block| block.began_at))
-        };
+        let (catalog, began_at) = (self.catalog.current(), self.block(|block| block.began_at));
         EvalScope::new(Functions::new(self.server.clone(), self.state.clone(), catalog), began_at.unwrap_or(now), now)
     }
 
@@ -201,7 +191,7 @@ impl SessionContext {
 
 /// The session state that nested statements may change, as it was before the first of them.
 pub struct RestartPoint {
-    pub(super) catalog: Option<Arc<Catalog>>,
+    pub(super) catalog: CatalogMark,
     pub(super) block: Option<BlockMark>,
     pub(super) portals: u64,
     /// What has happened to the portals that are older than `portals`.

@@ -10,7 +10,7 @@ use txn::{Isolation, LockMode, Snapshot, TxnOptions};
 use super::block::Open;
 use super::portal::PortalChanges;
 use super::session_context::{Beginning, RestartPoint};
-use super::{StatementContext, privileges, transaction};
+use super::{StatementContext, latest_schema, transaction};
 use crate::services::table_locks::Announcer;
 
 /// Everything that a statement sees.
@@ -60,7 +60,13 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
             Box::pin(cx.guard(open.txn.renew())).await?;
         }
     }
-    let catalog = privileges::make_current(cx, &open, catalog_of(cx, &open).await?).await?;
+    let mut catalog = catalog_of(cx, &open).await?;
+    if !open.txn.is_fresh(open.txn.snapshot()) {
+        latest_schema::take_names(cx, &open).await?;
+        let stale = session.transaction().stale;
+        cx.guard(session.catalog.take_privileges(&open.txn, cx.state().role().oid, stale)).await?;
+        catalog = cx.catalog();
+    }
     Ok(StatementSnapshot { reads: open.txn.snapshot(), open, catalog })
 }
 
@@ -124,6 +130,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     txn.depend_on_lease(cx.state().advisory.held_since());
     let announcer = Announcer::new(server.clone(), txn.id());
     let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), ctids: Arc::default(), announcer };
+    cx.session.catalog.note_snapshot(cx.session.block(|block| block.ends_seen));
     cx.session.block(|block| block.set_open(open.clone()));
     Ok(open)
 }
@@ -134,13 +141,9 @@ pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Cat
 }
 
 pub async fn catalog_at(cx: &StatementContext, timestamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {
-    let held = cx.session.catalog();
-    let catalog = cx.guard(cx.server().catalogs.at(timestamp, held.as_ref())).await?;
+    let catalog = cx.guard(cx.session.catalog.move_to(timestamp)).await?;
     if cx.state().is_job {
         cx.state().pinned_names.lock().check(&catalog, cx.state().database.oid)?;
-    }
-    if !held.is_some_and(|held| Arc::ptr_eq(&held, &catalog)) {
-        cx.session.set_catalog(Some(catalog.clone()));
     }
     Ok(catalog)
 }
@@ -162,7 +165,7 @@ pub fn keep_restart_point(cx: &StatementContext) {
     if state.retries.restart_point.is_none() {
         cx.state().keep_settings();
         state.retries.restart_point = Some(RestartPoint {
-            catalog: state.catalog.clone(),
+            catalog: cx.session.catalog.mark(),
             block: state.block.as_ref().map(|block| block.mark()),
             portals: cx.session.portals.mark(),
             portal_changes: PortalChanges::default(),
@@ -220,9 +223,7 @@ fn undo_nested_statements(cx: &StatementContext) {
     cx.state().undo_attempt(cx.session.has_block());
     let Some(point) = cx.session.transaction().retries.restart_point.take() else { return };
     cx.state().take_notices();
-    if cx.session.has_block() {
-        cx.session.set_catalog(point.catalog.clone());
-    }
+    cx.session.catalog.restore(point.catalog.clone());
     return_to(cx, point);
 }
 

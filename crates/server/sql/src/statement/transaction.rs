@@ -3,7 +3,7 @@
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::TransactionMode;
 
-use super::block::{Block, SessionMark};
+use super::block::{Block, Open, SessionMark};
 use super::execution::without_restart;
 use super::portal::{Portal, Progress};
 use super::{SessionContext, StatementContext};
@@ -20,10 +20,10 @@ pub fn ensure_block(session: &SessionContext) {
 pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     let (settings, defaults, timeout) =
         session.state.settings(|it| (it.mark(), Modes::of(it.active()), it.active().transaction_timeout));
+    session.catalog.begin();
     let state = &mut *session.transaction();
-    let (modes, catalog) = (modes.unwrap_or(defaults), state.catalog.clone());
     let began_at = state.next_block_time.take().unwrap_or_else(|| session.server.now_micros());
-    let block = state.block.insert(Block::new(explicit, modes, settings, catalog, began_at));
+    let block = state.block.insert(Block::new(explicit, modes.unwrap_or(defaults), settings, began_at));
     block.timer =
         timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
 }
@@ -61,11 +61,18 @@ pub async fn abort(session: &SessionContext) {
     session.portals.close_in_block();
     session.state.take_notifies();
     session.state.settings(|settings| settings.restore(block.settings().clone()));
-    session.set_catalog(block.catalog());
+    session.catalog.rollback();
     if let Some(open) = block.take_open() {
         open.rollback().await;
     }
     release_advisory_locks(session).await;
+}
+
+/// Takes the transaction out of the block, so that another one can begin in it. The caller rolls it back.
+pub(super) fn reopen(session: &SessionContext) -> Option<Open> {
+    let open = session.block(Block::reopen).flatten()?;
+    session.catalog.restart();
+    Some(open)
 }
 
 pub(super) async fn release_advisory_locks(session: &SessionContext) {
@@ -112,7 +119,7 @@ pub async fn savepoint(cx: &StatementContext, name: Option<&str>) -> SqlResult<u
     queue_notifications(session)?;
     let advisory = session.state.advisory.at_savepoint().await;
     let settings = session.state.settings(|settings| settings.mark());
-    let mark = SessionMark { settings, advisory, catalog: session.catalog() };
+    let mark = SessionMark { settings, advisory, catalog: session.catalog.mark() };
     session.block(|block| block.savepoint(name, mark, &session.state.memory)).unwrap_or(Ok(0))
 }
 
@@ -130,7 +137,7 @@ pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult
     session.portals.close_after_savepoint(position);
     session.state.take_notifies();
     session.state.settings(|settings| settings.restore(mark.settings));
-    session.set_catalog(mark.catalog);
+    session.catalog.restore(mark.catalog);
     if let Some((open, savepoint)) = undo {
         open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used)).await?;
     }

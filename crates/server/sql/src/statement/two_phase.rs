@@ -39,7 +39,7 @@ pub async fn prepare(cx: &StatementContext, name: &str) -> SqlResult<&'static st
     }
     let block = session.transaction().block.take().expect("only this statement ends the block");
     // As in PostgreSQL, the session keeps the settings of the transaction, and sees none of its changes.
-    session.set_catalog(block.catalog());
+    session.catalog.rollback();
     session.state.settings(|settings| settings.end_transaction());
     transaction::release_advisory_locks(session).await;
     // A split is harmless if the transaction is rolled back.
@@ -74,7 +74,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     };
     session.portals.close_in_block();
     drop(session.block(|block| block.take_open()));
-    let (txn, announcer) = open.for_commit(session.catalog().as_deref());
+    let (txn, announcer) = open.for_commit(&session.catalog.current());
     let prepared = send(cx, txn?, Preparation { row: row.clone(), locks, count_max }).await;
     if prepared.is_ok()
         && let Err(error) = announcer.keep_until_decided(&row).await
@@ -107,8 +107,7 @@ async fn send(cx: &StatementContext, txn: Transaction, preparation: Preparation)
 fn check_session_state(cx: &StatementContext, open: &Open) -> SqlResult<()> {
     let session = &cx.session;
     transaction::queue_notifications(session)?;
-    let before = session.block(|block| block.catalog()).flatten();
-    let keeps_temporary = session.catalog().is_none_or(|now| now.has_temporary_objects_of(before.as_deref()));
+    let keeps_temporary = cx.catalog().has_temporary_objects_of(&session.catalog.before_transaction());
     let what = if session.portals.has_new_holdable() {
         "created a cursor WITH HOLD"
     } else if open.used.has_temporary() || !keeps_temporary {

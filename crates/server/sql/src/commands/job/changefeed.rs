@@ -14,11 +14,13 @@ use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, Exp
 use types::{Oid, Volatility};
 
 use super::feed_options::{self, StatementOptions};
-use crate::statement::{StatementContext, history, transaction};
+use crate::statement::{StatementContext, history, snapshot, transaction};
 
 /// Returns the id of the job. `source` is the text of the statement.
 pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source: &str) -> SqlResult<u64> {
-    let (catalog, role) = (cx.latest_catalog().await?, cx.state().role());
+    // Literals of user-defined types are read under the session's catalog, so that moves to the latest version.
+    let now = cx.guard(cx.server().config.txn.timestamp()).await?;
+    let (catalog, role) = (snapshot::catalog_at(cx, now).await?, cx.state().role());
     require_privileges(cx, &catalog, "create", &statement.url)?;
     let service = cx.guard(cx.server().change_service()).await?;
     let start = match history::timestamp_of(cx, statement.system_time.as_ref()).await? {
@@ -27,8 +29,6 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     };
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "CREATE CHANGEFEED")?;
-    // Literals of user-defined types are read under the session's catalog.
-    cx.session().set_catalog(Some(catalog.clone()));
     let mut feed = Feed { owner: role.oid.0, start: start.0, ..Feed::default() };
     feed.destination.url.clone_from(&statement.url);
     let options = feed_options::of_create(&mut feed, &statement.options)?;
