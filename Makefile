@@ -39,11 +39,11 @@ test-long: ## the tests that are too slow for CI, or some: STEPS="hostile driver
 
 # With the features of scripts/test, so that the two share their build scripts.
 lint: lint-scripts ## formatting, clippy and lint-scripts
-	@cargo fmt --all --check
-	@scripts/cargo clippy --workspace --all-targets --no-default-features --features cairn/complete -- -D warnings
+	@scripts/timed rustfmt cargo fmt --all --check
+	@scripts/timed clippy scripts/cargo clippy --workspace --all-targets --no-default-features --features cairn/complete -- -D warnings
 
 lint-scripts: ## shellcheck, eslint and tsc
-	@scripts/lint
+	@scripts/timed "lint of the scripts" scripts/lint
 
 fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser or fast paths off: STATEMENTS=100000 SEED=1
 	@$(RELEASE) --bin cairn --bin sqlfuzz --bin testbed && scripts/fuzz-sql
