@@ -1,10 +1,9 @@
-//! `testbed measure`: runs groups of scenarios, stores their results in the docs, and generates the tables and the chart.
+//! `testbed measure`: runs groups of scenarios, stores their results in the docs, and generates the table of the page on performance.
 
-mod chart;
 mod groups;
 mod results;
 mod rounds;
-mod tables;
+mod table;
 
 use std::path::{Path, PathBuf};
 
@@ -19,9 +18,9 @@ use crate::scenarios::Options;
 use crate::system::{build_cache, job, wait};
 
 /// Relative to the directory of the docs.
-const PAGES: [&str; 2] = ["operations/performance.md", "internals/measurements.md"];
+const PAGE: &str = "operations/performance.md";
 
-/// Measure one commit, and rewrite the tables and the chart of the docs
+/// Measure one commit, and rewrite the figures of the docs
 ///
 /// Run it in a checkout. Without --binary it builds the profile `dist`. The docs are rewritten after each group, and
 /// the other groups keep their results.
@@ -40,7 +39,7 @@ pub struct Arguments {
     /// Accept a binary with uncommitted changes, or one that names no commit
     #[arg(long)]
     allow_dirty: bool,
-    /// Measure nothing, and only generate the tables and the chart from the stored results
+    /// Measure nothing, and only generate the table from the stored results
     #[arg(long, conflicts_with = "groups")]
     render: bool,
     /// Directory of the docs
@@ -104,15 +103,11 @@ fn build_dist() -> Result<PathBuf> {
 }
 
 /// Returns the path and the new text of each file that depends on the results.
-fn generate(docs: &Path, results: &Results) -> Result<Vec<(PathBuf, String)>> {
-    let mut files =
-        vec![(docs.join(results::FILE), results.to_json()?), (docs.join(chart::FILE), chart::draw(results)?)];
-    for path in PAGES.map(|page| docs.join(page)) {
-        let page = std::fs::read_to_string(&path).context(path.display())?;
-        let filled = tables::fill(&page, results).context(path.display())?;
-        files.push((path, filled));
-    }
-    Ok(files)
+fn generate(docs: &Path, results: &Results) -> Result<[(PathBuf, String); 2]> {
+    let path = docs.join(PAGE);
+    let page = std::fs::read_to_string(&path).context(path.display())?;
+    let filled = table::fill(&page, results).context(path.display())?;
+    Ok([(docs.join(results::FILE), results.to_json()?), (path, filled)])
 }
 
 fn publish(docs: &Path, results: &Results) -> Result<()> {
@@ -127,26 +122,17 @@ mod tests {
 
     use super::*;
 
-    const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs");
-
     #[test]
-    fn the_pages_and_the_chart_match_the_stored_results() {
-        let docs = Path::new(DOCS);
-        for (path, text) in generate(docs, &Results::read(docs).unwrap()).unwrap() {
+    fn the_page_matches_the_stored_results() {
+        for (path, text) in generate(Path::new(results::DOCS), &Results::stored()).unwrap() {
             let is_current = std::fs::read_to_string(&path).unwrap() == text;
             assert!(is_current, "{} is out of date: run `make measure ARGS=--render`", path.display());
         }
     }
 
     #[test]
-    fn the_docs_show_every_group_and_no_other_results() {
-        let (docs, mut shown) = (Path::new(DOCS), BTreeSet::new());
-        let pages = PAGES.map(|page| std::fs::read_to_string(docs.join(page)).unwrap());
-        let results = Results::read(docs).unwrap();
-        for (groups, _) in pages.iter().flat_map(|page| page.lines()).filter_map(tables::parse_marker) {
-            shown.extend(groups);
-        }
-        assert_eq!(shown, GROUPS.iter().map(|group| group.name).collect());
-        assert_eq!(shown, results.0.keys().map(String::as_str).collect());
+    fn the_results_have_every_group_and_no_other() {
+        let groups: BTreeSet<String> = GROUPS.iter().map(|group| group.name.to_owned()).collect();
+        assert_eq!(groups, Results::stored().0.into_keys().collect());
     }
 }

@@ -12,8 +12,11 @@ use crate::report::{Figure, Origin, Report};
 /// Relative to the directory of the docs.
 pub const FILE: &str = "internals/measurements.json";
 
+#[cfg(test)]
+pub const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs");
+
 /// By the name of the group.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct Results(pub BTreeMap<String, Measurement>);
 
 #[derive(Serialize, Deserialize)]
@@ -21,9 +24,8 @@ pub struct Measurement {
     pub origin: Origin,
     /// How the binary was built.
     pub build: String,
-    /// `None` if it is not known.
-    pub rounds: Option<usize>,
-    /// Failed checks, and anything else that a reader of the figures must know.
+    pub rounds: usize,
+    /// The checks that failed.
     pub notes: Vec<String>,
     pub figures: Vec<Series>,
 }
@@ -34,7 +36,7 @@ pub struct Series {
     pub row: String,
     pub column: String,
     pub unit: String,
-    /// One for each round, or only their median if the others are not known.
+    /// One for each round.
     pub values: Vec<f64>,
 }
 
@@ -49,7 +51,6 @@ impl Measurement {
             let Figure { row, column, unit, .. } = first.clone();
             Some(Series { row, column, unit, values: reports.iter().map(value_in).collect::<Option<_>>()? })
         };
-        let published = reports[0].figures.iter().filter(|figure| group.omitted_row != Some(&figure.row));
         let failures = (1..).zip(reports).flat_map(|(round, report): (u32, _)| {
             let first_lines = report.failures.iter().filter_map(|failure| failure.lines().next());
             first_lines.map(move |failure| format!("Round {round} FAILED: {failure:.200}."))
@@ -57,9 +58,9 @@ impl Measurement {
         Measurement {
             origin: Origin { command: group.command(), ..reports[0].origin.clone() },
             build: build.to_owned(),
-            rounds: Some(reports.len()),
+            rounds: reports.len(),
             notes: failures.collect(),
-            figures: published.filter_map(series).collect(),
+            figures: reports[0].figures.iter().filter_map(series).collect(),
         }
     }
 }
@@ -68,6 +69,12 @@ impl Results {
     pub fn read(docs: &Path) -> Result<Results> {
         let path = docs.join(FILE);
         serde_json::from_slice(&std::fs::read(&path).context(path.display())?).context(path.display())
+    }
+
+    /// The results of this checkout.
+    #[cfg(test)]
+    pub fn stored() -> Results {
+        Results::read(Path::new(DOCS)).unwrap()
     }
 
     pub fn get(&self, group: &str) -> Result<&Measurement> {
