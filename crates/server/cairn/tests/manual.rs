@@ -19,9 +19,8 @@ fn the_sql_of_the_pages_runs() {
         include_str!("../../../../docs/guide/concepts.md"),
         include_str!("../../../../docs/guide/frameworks.md"),
         include_str!("../../../../docs/reference/sql.md"),
-        include_str!("../../../../docs/operations/sizing.md"),
         include_str!("../../../../docs/operations/checklist.md"),
-        include_str!("../../../../docs/operations/troubleshooting.md"),
+        on_call_page().0,
     ];
     let operator = Operator::new();
     for page in pages {
@@ -60,10 +59,15 @@ fn the_quick_start_survives_a_lost_node() {
     Operator::new().prints(&format!("{defaults}\n{GUARDS}\n{script}"), "Ada   |      70\n Grace |      81\n");
 }
 
+/// The text before the rehearsal, and the rehearsal, which starts nodes of its own.
+fn on_call_page() -> (&'static str, &'static str) {
+    include_str!("../../../../docs/operations/on-call.md").split_once("## A rehearsal").unwrap()
+}
+
 #[test]
 #[ignore = "slow: scripts/test-long runs it"]
 fn a_volume_and_a_machine_are_replaced() {
-    let mut script = commands_of(include_str!("../../../../docs/operations/replacing.md"));
+    let mut script = commands_of(on_call_page().1);
     for port in [15432, 15442, 15452, 15462].into_iter().flat_map(|first| first..first + 3) {
         script = script.replace(&format!("{port}"), free_address().rsplit_once(':').unwrap().1);
     }
