@@ -54,7 +54,7 @@ fuzz-races: ## concurrent writes, routines and DDL, checked against a model: SEC
 bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 3 orm queue"
 	@$(RELEASE) --bin cairn --bin testbed && scripts/bench $(BENCH)
 
-measure: ## measure this commit, and rewrite the tables and the chart of the docs: ARGS="GROUP...", ARGS=--help
+measure: ## measure this commit, and rewrite the figures of the docs: ARGS="GROUP...", ARGS=--help
 	@$(RELEASE) --bin testbed && scripts/measure $(ARGS)
 
 pgbench: ## pgbench's scripts on one node and on three, checked: SECONDS_EACH=60 SCALE=10
