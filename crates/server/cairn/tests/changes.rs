@@ -14,7 +14,8 @@ use crate::subscription::wait_for;
 #[test]
 fn the_commands_of_the_guide_work_and_postgresql_follows() {
     let (operator, postgres) = (Operator::new(), Postgres::start(&["wal_retrieve_retry_interval=100ms"]));
-    let commands = commands_of(include_str!("../../../../docs/guide/change-streams.md"));
+    let commands = commands_of(include_str!("../../../../docs/guide/change-streams.md"))
+        + &commands_of(include_str!("../../../../docs/guide/change-feeds.md"));
     operator
         .prints(&format!("POSTGRES_URL={}\n{commands}", postgres.url), "table public.orders: UPDATE: id[integer]:1");
     wait_for(&postgres.url, "TABLE orders", "1|nail|0.20\n");

@@ -1,4 +1,4 @@
-//! Transactions that are long or large: their snapshot stays, and their memory is what docs/guide/isolation.md says.
+//! Transactions that are long or large: their snapshot stays, and their memory is bounded.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

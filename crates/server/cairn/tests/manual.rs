@@ -17,7 +17,6 @@ fn the_sql_of_the_pages_runs() {
         include_str!("../../../../docs/guide/vectors.md"),
         include_str!("../../../../docs/guide/connecting.md"),
         include_str!("../../../../docs/guide/concepts.md"),
-        include_str!("../../../../docs/guide/frameworks.md"),
         include_str!("../../../../docs/reference/sql.md"),
         include_str!("../../../../docs/operations/checklist.md"),
         on_call_page().0,

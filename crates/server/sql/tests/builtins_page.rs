@@ -1,11 +1,11 @@
-//! The guide's list of built-in types and functions is generated from the code. `CAIRN_UPDATE_DOCS=1` rewrites it.
+//! The reference's list of built-in types and functions is generated from the code. `CAIRN_UPDATE_DOCS=1` rewrites it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use functions::coverage;
 
-const PAGE: &str = "../../../docs/guide/builtins.md";
+const PAGE: &str = "../../../docs/reference/builtins.md";
 
 const INTRODUCTION: &str = "# Built-in types and functions
 
@@ -32,7 +32,7 @@ fn the_page_lists_what_is_implemented() {
         writeln!(page, "| {} | {kind} | {names} |", extension.unwrap_or("core")).expect("writing to a string works");
     }
     if std::env::var_os("CAIRN_UPDATE_DOCS").is_some() {
-        std::fs::write(PAGE, &page).expect("the guide is writable");
+        std::fs::write(PAGE, &page).expect("the page is writable");
     }
     assert!(std::fs::read_to_string(PAGE).is_ok_and(|old| old == page), "{PAGE} is outdated: set CAIRN_UPDATE_DOCS=1");
 }

@@ -1,4 +1,4 @@
-//! Which built-in types and functions this crate implements. The tables in the guide are generated from it.
+//! Which built-in types and functions this crate implements. docs/reference/builtins.md is generated from it.
 
 use types::{Datum, EvalContext, SqlType, TypeEntry, TypeKind};
 
