@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::cluster_version::V3;
 use catalog::locale::Locale;
 use catalog::{
     Catalog, CommentDescriptor, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, builtin, public_schema,
@@ -73,7 +72,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     }
     database.oid = editor.oid().await?;
     let public = public_schema(editor.oid().await?, &database);
-    save(editor, database).await?;
+    editor.save(Descriptor::Database(Arc::new(database)));
     for descriptor in public {
         editor.save(descriptor);
     }
@@ -113,7 +112,7 @@ async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: Databa
     if !texts.is_empty() {
         members.push(Descriptor::Comment(Arc::new(CommentDescriptor { object: new.oid, texts })));
     }
-    save(editor, new).await?;
+    editor.save(Descriptor::Database(Arc::new(new)));
     editor.save_copies(&members);
     notice_of_plain_oids(editor, &members);
     Ok(())
@@ -140,9 +139,9 @@ fn notice_of_plain_oids(editor: &Editor<'_>, members: &[Descriptor]) {
     editor.notice_error(notice);
 }
 
-pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
+pub fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
     let given = match change {
-        DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable).await,
+        DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable),
         DatabaseChange::Options(given) => given,
     };
     let mut database = DatabaseDescriptor::clone(&*named(editor, &name.text)?);
@@ -159,11 +158,12 @@ pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange
             "cannot disallow connections for current database",
         ));
     }
-    save(editor, database).await
+    editor.save(Descriptor::Database(Arc::new(database)));
+    Ok(())
 }
 
 /// `ALTER DATABASE … SET`, or with a role `ALTER ROLE … IN DATABASE … SET`.
-pub async fn set_variable(
+pub fn set_variable(
     editor: &mut Editor<'_>,
     name: &Name,
     of_role: Option<Oid>,
@@ -178,19 +178,6 @@ pub async fn set_variable(
             settings::assign(editor, &mut settings, variable)?;
             database.set_settings_of(oid, settings);
         }
-    }
-    save(editor, database).await
-}
-
-/// An older node would skip the fields that govern logins, and so admit sessions that it must refuse or configure.
-async fn save(editor: &mut Editor<'_>, database: DatabaseDescriptor) -> SqlResult<()> {
-    let needs_v3 = database.is_template
-        || database.refuses_connections
-        || database.connection_limit.is_some()
-        || !database.settings.is_empty()
-        || !database.role_settings.is_empty();
-    if needs_v3 {
-        editor.require_version(V3, "configuring a database").await?;
     }
     editor.save(Descriptor::Database(Arc::new(database)));
     Ok(())

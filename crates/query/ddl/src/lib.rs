@@ -84,11 +84,11 @@ use self::user_type::{composite, domain, enumeration};
 /// Runs a statement. The caller holds the table locks of [`locks_needed`].
 pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
     Box::pin(async move {
-        let mut editor = Editor::with_newest_format(context).await;
+        let mut editor = Editor::new(context);
         run(&mut editor, statement).await?;
         table::alter::rewrite_outdated_storage(&mut editor).await?;
-        options::ttl::check_tables(&editor).await?;
-        relation::incremental::check_relations(&editor).await?;
+        options::ttl::check_tables(&editor)?;
+        relation::incremental::check_relations(&editor)?;
         object::extension_member::record(&mut editor, statement)?;
         limits::check(&editor, statement).await?;
         editor.cx.host.check_cancellation()?;
@@ -101,7 +101,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
 /// Runs one step of a CONCURRENTLY statement. The caller holds the table locks of [`IndexStep::locks`].
 pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
     Box::pin(async move {
-        let mut editor = Editor::with_newest_format(context).await;
+        let mut editor = Editor::new(context);
         step.run(&mut editor).await?;
         editor.finish(String::new()).await
     })
@@ -110,7 +110,7 @@ pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, Sql
 /// Runs one step of ALTER TABLE CONCURRENTLY. The caller holds the table locks of [`RewriteStep::locks`].
 pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
     Box::pin(async move {
-        let mut editor = Editor::with_newest_format(context).await;
+        let mut editor = Editor::new(context);
         match step {
             RewriteStep::Check(statement) => drop(online_rewrite::dry_run(&editor, statement).await?),
             RewriteStep::Begin { statement, job, settings } => {
@@ -120,7 +120,7 @@ pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFu
                 let sequences = online_rewrite::prepare_finish(&mut editor, job)?;
                 run(&mut editor, statement).await?;
                 table::alter::rewrite_outdated_storage(&mut editor).await?;
-                options::ttl::check_tables(&editor).await?;
+                options::ttl::check_tables(&editor)?;
                 online_rewrite::complete_finish(&mut editor, &sequences)?;
             }
             RewriteStep::Abandon { job } => online_rewrite::abandon(&mut editor, job)?,
@@ -207,8 +207,8 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         }
         Ddl::AlterTable(alter) => table::alter::alter(editor, alter).await,
         Ddl::AlterSequence { name, if_exists, options } => sequence::alter(editor, name, *if_exists, options).await,
-        Ddl::AlterDatabase { name, change } => database::alter(editor, name, change).await,
-        Ddl::AlterRole(alter) => role::alter(editor, alter).await,
+        Ddl::AlterDatabase { name, change } => database::alter(editor, name, change),
+        Ddl::AlterRole(alter) => role::alter(editor, alter),
         Ddl::Rename(change) => object::rename::rename(editor, change),
         Ddl::SetSchema { object, if_exists, schema } => {
             object::set_schema::set_schema(editor, object, *if_exists, schema)

@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::cluster_version::V8;
 use catalog::{
     Catalog, ColumnId, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor, TableRewrite,
 };
@@ -64,16 +63,15 @@ pub async fn dry_run<'a>(editor: &Editor<'a>, statement: &Ddl) -> SqlResult<Edit
     let Ddl::AlterTable(change) = statement else {
         return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "only ALTER TABLE can rewrite a table online"));
     };
-    editor.require_version(V8, "ALTER TABLE CONCURRENTLY").await?;
     let cx = editor.cx;
     let (savepoint, modes) = (cx.txn.savepoint(), cx.used.modes_at_savepoint());
-    let mut trial = Editor::with_newest_format(cx).await;
+    let mut trial = Editor::new(cx);
     trial.online = Some(OnlineRewrite::Planning(Vec::new()));
     access::authorize(&trial, statement)?;
     Box::pin(alter::alter(&mut trial, change)).await?;
     access::complete(&mut trial, statement).await?;
     Box::pin(alter::rewrite_outdated_storage(&mut trial)).await?;
-    options::ttl::check_tables(&trial).await?;
+    options::ttl::check_tables(&trial)?;
     trial.check_running_rewrites()?;
     cx.used.rollback_modes_to(modes);
     cx.txn.rollback_to(savepoint).await?;

@@ -16,9 +16,6 @@ use crate::removal::remove;
 use crate::settings::assign;
 use crate::{Editor, database};
 
-/// A node of an earlier cluster version would admit a role without asking for its password.
-const PASSWORDS_SINCE: u32 = 4;
-
 /// Fails with `message` unless the current role has CREATEROLE.
 fn require_create_role(editor: &Editor<'_>, message: &str) -> SqlResult<()> {
     match editor.principal().has_attribute(|role| role.create_role) {
@@ -30,7 +27,7 @@ fn require_create_role(editor: &Editor<'_>, message: &str) -> SqlResult<()> {
 pub async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<()> {
     let name = &create.name.text;
     let mut role = RoleDescriptor { login: create.login, ..RoleDescriptor::new(editor.oid().await?, name) };
-    apply(editor, &mut role, &create.options).await?;
+    apply(editor, &mut role, &create.options)?;
     match role {
         RoleDescriptor { superuser: true, .. } => editor.require_superuser("create superusers")?,
         RoleDescriptor { replication: true, .. } => editor.require_superuser("create replication users")?,
@@ -51,7 +48,7 @@ fn check_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
 }
 
 /// Applies the options that set attributes.
-async fn apply(editor: &Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
+fn apply(editor: &Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
     for (position, option) in options.iter().enumerate() {
         if options[..position].iter().any(|earlier| discriminant(earlier) == discriminant(option)) {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
@@ -69,7 +66,7 @@ async fn apply(editor: &Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOp
                 let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid connection limit");
                 role.connection_limit = limit.ok_or_else(invalid)?;
             }
-            RoleOption::Password(password) => role.password = verifier(editor, password.as_deref()).await?,
+            RoleOption::Password(password) => role.password = verifier(editor, password.as_deref())?,
             RoleOption::ValidUntil(until) => role.valid_until = Some(absolute_time(editor, until)?),
             RoleOption::InRole(_) | RoleOption::Role(_) | RoleOption::Admin(_) => {}
         }
@@ -104,13 +101,12 @@ fn apply_memberships(editor: &mut Editor<'_>, role: &RoleDescriptor, options: &[
     Ok(())
 }
 
-async fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<String>> {
+fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<String>> {
     let Some(password) = password else { return Ok(None) };
     if password.is_empty() {
         editor.notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
         return Ok(None);
     }
-    editor.require_version(PASSWORDS_SINCE, "a password").await?;
     editor.cx.host.password_verifier(password).map(Some)
 }
 
@@ -120,18 +116,18 @@ fn absolute_time(editor: &Editor<'_>, text: &str) -> SqlResult<String> {
     editor.cx.host.to_text(&Datum::parse(text, SqlType::TIMESTAMPTZ, &session.eval())?, SqlType::TIMESTAMPTZ)
 }
 
-pub async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
+pub fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
     let is_all =
         matches!(&alter.name, RoleName::Named(name) if name.text == "all") && editor.catalog.role("all").is_none();
     if let (true, RoleChange::Set { database, variable }) = (is_all, &alter.change) {
-        return set_for_all(editor, database.as_ref(), variable).await;
+        return set_for_all(editor, database.as_ref(), variable);
     }
     let mut role = RoleDescriptor::clone(&*find(editor, &alter.name)?);
     check_not_predefined(&role, "Cannot alter reserved roles.")?;
     match &alter.change {
         RoleChange::Options(options) => {
             authorize_options(editor, &role, options)?;
-            apply(editor, &mut role, options).await?;
+            apply(editor, &mut role, options)?;
             if role.oid == builtin::ROOT && !role.superuser {
                 return Err(SqlError::permission_denied("permission denied to alter role")
                     .with_detail("The bootstrap user must have the SUPERUSER attribute."));
@@ -148,7 +144,7 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> 
                 membership::grant(editor, members, added, options)
             }
         }
-        RoleChange::Set { database, variable } => set(editor, role, database.as_ref(), variable).await,
+        RoleChange::Set { database, variable } => set(editor, role, database.as_ref(), variable),
     }
 }
 
@@ -168,7 +164,7 @@ fn authorize_options(editor: &Editor<'_>, role: &RoleDescriptor, options: &[Role
     }
 }
 
-async fn set(
+fn set(
     editor: &mut Editor<'_>,
     mut role: RoleDescriptor,
     database: Option<&Name>,
@@ -180,7 +176,7 @@ async fn set(
         require_create_role(editor, "permission denied")?;
     }
     if let Some(name) = database {
-        return database::set_variable(editor, name, Some(role.oid), variable).await;
+        return database::set_variable(editor, name, Some(role.oid), variable);
     }
     assign(editor, &mut role.settings, variable)?;
     editor.save(role);
@@ -188,12 +184,12 @@ async fn set(
 }
 
 /// `ALTER ROLE ALL IN DATABASE … SET` is `ALTER DATABASE … SET`.
-async fn set_for_all(editor: &mut Editor<'_>, database: Option<&Name>, variable: &SetVariable) -> SqlResult<()> {
+fn set_for_all(editor: &mut Editor<'_>, database: Option<&Name>, variable: &SetVariable) -> SqlResult<()> {
     let Some(name) = database else {
         return Err(SqlError::not_supported("ALTER ROLE ALL SET").with_hint("Use ALTER DATABASE … SET."));
     };
     editor.require_owner(database::named(editor, name.as_str())?.owner, || format!("database {name}"))?;
-    database::set_variable(editor, name, None, variable).await
+    database::set_variable(editor, name, None, variable)
 }
 
 pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {

@@ -1,6 +1,5 @@
 //! CREATE and ALTER SEQUENCE.
 
-use catalog::cluster_version::V3;
 use catalog::{ColumnId, RelationKind, SequenceDescriptor, Table, TableDescriptor};
 use catalog_store::sequence::{current_state, options, value_key};
 use sqlstate::{SqlError, SqlResult};
@@ -102,8 +101,7 @@ fn may_repeat_values(old: &SequenceDescriptor, new: &SequenceDescriptor) -> bool
 }
 
 async fn state_of(editor: &Editor<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
-    let leaders_count = editor.cx.host.is_version_active(V3).await;
-    Ok(current_state(sequence, editor.cx.used.cache().client(), leaders_count).await?)
+    Ok(current_state(sequence, editor.cx.used.cache().client(), true).await?)
 }
 
 /// Makes `at` the next value, under a new storage id.

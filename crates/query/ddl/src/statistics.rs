@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use catalog::cluster_version::V8;
 use catalog::{ColumnId, StatisticsDescriptor, StatisticsKind, StoredExpr, SystemColumn, TableDescriptor, Volatility};
 use functions::Expr;
 use planner::bind::Definition;
@@ -15,7 +14,6 @@ use crate::relation::generated;
 use crate::{Editor, names, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateStatistics) -> SqlResult<()> {
-    editor.require_version(V8, "CREATE STATISTICS").await?;
     let table = editor.user_relation(&create.table)?;
     if !table.is_table() && !table.stores_rows() {
         let message = format!("cannot define statistics for relation \"{}\"", table.name);

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::cluster_version::V5;
-use catalog::{Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, Table, TypeDefinition, builtin};
+use catalog::{CastConversion, Descriptor, Privileges, RelationKind, Securable, Table, TypeDefinition};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Ddl;
 use types::Oid;
 
 use crate::Editor;
 
-pub async fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+pub fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     let saved: Vec<Descriptor> =
         std::mem::take(&mut editor.saved).into_iter().filter_map(|id| editor.descriptor(id)).collect();
     for descriptor in saved {
@@ -20,7 +19,7 @@ pub async fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlR
             check_definition(editor, statement, before.as_ref(), &descriptor)?;
         }
         if before.is_none() && descriptor.protection().is_some() {
-            set_first_acl(editor, descriptor).await;
+            set_first_acl(editor, descriptor);
         }
     }
     editor.saved.clear();
@@ -111,30 +110,18 @@ fn uses(descriptor: &Descriptor) -> BTreeSet<Securable> {
     types.chain(functions.into_iter().map(Securable::Routine)).chain(language).collect()
 }
 
-/// Nodes of an older version enforce no privileges. Until the last one is gone, a new object is therefore as open as the
-/// old ones, so that all nodes treat it alike.
-async fn set_first_acl(editor: &mut Editor<'_>, mut descriptor: Descriptor) {
+/// Gives a new object its default privileges.
+fn set_first_acl(editor: &mut Editor<'_>, mut descriptor: Descriptor) {
     let Some((class, owner, is_untouched)) =
         descriptor.protection().map(|it| (it.class, it.owner, it.acl.items.is_none()))
     else {
         return;
     };
-    let is_open = class.public_default() == class.all() || editor.catalog.is_temporary(&descriptor);
-    let acl = if !is_open && !editor.cx.host.is_version_active(V5).await {
-        Some(Acl::LEGACY).filter(|_| is_untouched || owner == builtin::roles::DATABASE_OWNER)
-    } else {
-        editor.catalog.acl_of_new_object(editor.database(), class, owner, descriptor.schema()).filter(|_| is_untouched)
-    };
+    let acl =
+        editor.catalog.acl_of_new_object(editor.database(), class, owner, descriptor.schema()).filter(|_| is_untouched);
     let Some(acl) = acl else { return };
     match &mut descriptor {
         Descriptor::Relation(table) if table.kind == RelationKind::Composite => Arc::make_mut(table).row_type_acl = acl,
-        // Older nodes do not know the predefined role that owns `public`.
-        Descriptor::Schema(schema) if owner == builtin::roles::DATABASE_OWNER && acl.is_legacy => {
-            let schema = Arc::make_mut(schema);
-            schema.owner =
-                editor.catalog.database_by_oid(schema.database).map_or(builtin::ROOT, |database| database.owner);
-            schema.acl = acl;
-        }
         other => other.set_acl(acl),
     }
     editor.save(descriptor);

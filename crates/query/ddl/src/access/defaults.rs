@@ -1,7 +1,6 @@
 //! ALTER DEFAULT PRIVILEGES.
 
 use catalog::{AclClass, DatabaseDescriptor, DefaultAcl, DescriptorKind};
-use keyspace::cluster_version::{V5, V8};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectKind, PrivilegeChange, RoleName};
 use types::Oid;
@@ -31,10 +30,8 @@ pub async fn alter(
         if !schemas.is_empty() {
             return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON LARGE OBJECTS");
         }
-        editor.require_version(V8, "ALTER DEFAULT PRIVILEGES on large objects").await?;
     }
     let change = Change::resolve(editor, written, class)?;
-    editor.require_version(V5, "ALTER DEFAULT PRIVILEGES").await?;
     let mut scopes =
         schemas.iter().map(|name| editor.schema_named(name.as_str()).map(Some)).collect::<SqlResult<Vec<_>>>()?;
     scopes.extend(schemas.is_empty().then_some(None));

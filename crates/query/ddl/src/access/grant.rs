@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use catalog::cluster_version::V5;
 use catalog::{Acl, AclClass, AclItem, ColumnId, PUBLIC_ROLE, Privileges, Securable, SystemColumn, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{GrantObjects, Name, ObjectKind, ObjectName, PrivilegeChange, RoleName};
@@ -112,10 +111,6 @@ pub async fn run(
     }
     let (class, objects) = grant_target::resolve(editor, objects)?;
     let change = Change::resolve(editor, written, class)?;
-    // An older node permits everything, so it does no harm by ignoring a grant. It would by ignoring a revocation.
-    if written.revoke {
-        editor.require_version(V5, "REVOKE").await?;
-    }
     for object in &objects {
         editor.cx.host.check_cancellation()?;
         let privileges = change_object(editor, &change, object)?;

@@ -3,7 +3,6 @@
 
 use catalog::{DatabaseDescriptor, DescriptorKind, LargeObject};
 use executor::large_objects::{LargeObjects, LockedObject, parse_key};
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DropObjects, ObjectName, RoleName};
 use txn::ScanSpec;
@@ -64,9 +63,6 @@ fn latest_metadata(editor: &Editor<'_>, database: Oid) -> SqlResult<ScanSpec> {
 /// The objects that one of the roles owns or has in its ACL, each with its owner.
 pub(super) async fn mentioning(editor: &Editor<'_>, database: Oid, roles: &[Oid]) -> SqlResult<Vec<(Oid, Oid)>> {
     let mut found = Vec::new();
-    if !editor.cx.host.is_version_active(V8).await {
-        return Ok(found);
-    }
     let mut scan = editor.cx.txn.scan(latest_metadata(editor, database)?);
     while !scan.has_ended() {
         editor.cx.host.check_cancellation()?;

@@ -22,16 +22,6 @@ pub use self::authorize::{authorize, authorize_before_locking, authorize_subcomm
 use crate::{Editor, policy};
 
 pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {
-    // REVOKE ALL on an older node would leave the privilege in place.
-    if let Access::Grant { change, .. } | Access::DefaultPrivileges { change, .. } = statement
-        && change
-            .privileges
-            .iter()
-            .filter_map(|it| it.name.as_ref())
-            .any(|name| Privileges::named(name.as_str()) == Some(Privileges::MAINTAIN))
-    {
-        editor.require_version(catalog::cluster_version::V8, "the privilege MAINTAIN").await?;
-    }
     match statement {
         Access::Grant { change, objects, grantor } => grant::run(editor, change, objects, grantor.as_ref()).await,
         Access::Membership(change) => membership::run(editor, change),
@@ -49,7 +39,7 @@ pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {
 }
 
 pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
-    created::check_and_protect(editor, statement).await?;
+    created::check_and_protect(editor, statement)?;
     match statement {
         Ddl::Drop(drop) if drop.kind == ObjectKind::Role => owned::check_no_new_uses(editor, drop).await,
         Ddl::Drop(drop) if drop.kind == ObjectKind::Database => large_object::drop_with_databases(editor, drop).await,

@@ -107,12 +107,7 @@ impl Editor<'_> {
     }
 
     fn bind_definition(&self, source: &str, written: &ast::Expr, usage: Definition<'_>) -> SqlResult<Expr> {
-        let mut expr = self.bind_stored(source, |environment| bind::bind_definition(written, usage, environment))?;
-        // Older nodes cannot read a call that omits arguments.
-        if !self.has_version_8 {
-            expr.freeze_defaults();
-        }
-        Ok(expr)
+        self.bind_stored(source, |environment| bind::bind_definition(written, usage, environment))
     }
 
     /// `None` if the context allows no conversion.

@@ -3,15 +3,15 @@
 use catalog::{Catalog, TableDescriptor};
 use types::KeyFormat;
 
-/// An index keeps its format for as long as it keeps its entries. A new one gets `newest`. `before` is the previous descriptor.
-pub fn record(catalog: &Catalog, table: &mut TableDescriptor, before: Option<&TableDescriptor>, newest: KeyFormat) {
+/// An index keeps its format for as long as it keeps its entries. A new one is typed. `before` is the previous descriptor.
+pub fn record(catalog: &Catalog, table: &mut TableDescriptor, before: Option<&TableDescriptor>) {
     let unmoved = before.filter(|before| before.storage() == table.storage());
     for position in 0..table.indexes.len() {
         let index = &table.indexes[position];
         table.indexes[position].key_format = match unmoved.and_then(|before| before.index(index.id)) {
             Some(existing) => existing.key_format,
             None if position > 0 && may_repeat_primary_key(catalog, table, position) => KeyFormat::Untyped,
-            None => index.key_format.max(newest),
+            None => KeyFormat::Typed,
         };
     }
 }

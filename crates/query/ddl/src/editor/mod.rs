@@ -29,12 +29,11 @@ use catalog_store::rows::{descriptor_key, name_key, name_value};
 use catalog_store::{rows, schema_diff};
 use env::sync::Mutex;
 use functions::PostponedChecks;
-use keyspace::cluster_version::V8;
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::DropBehavior;
 use txn::{CommandId, LockMode, LockSpec, LockWait};
-use types::{KeyFormat, Oid};
+use types::Oid;
 
 use self::rewrites::OnlineRewrite;
 use crate::{AfterCommit, DdlContext, DdlOutcome, Report};
@@ -61,18 +60,12 @@ pub struct Editor<'a> {
     pub saved: BTreeSet<DescriptorId>,
     /// The permanent objects that DROP has removed, with its behaviour towards their dependents.
     pub dropped: BTreeMap<ObjectId, DropBehavior>,
-    /// The newest format that all nodes are known to support.
-    pub key_format: KeyFormat,
-    /// All nodes are known to support cluster version 8.
-    pub has_version_8: bool,
     /// Set in the steps of ALTER TABLE CONCURRENTLY.
     pub online: Option<OnlineRewrite>,
     locks: BTreeMap<Key, LockMode>,
     writes: BTreeMap<Key, Option<Bytes>>,
     /// See [`Editor::lock_with_dependents`].
     exclusive: BTreeSet<ObjectId>,
-    /// The highest cluster version that a saved descriptor needs.
-    required_version: Option<u32>,
     /// The storage ids that temporary relations have claimed (true) or released (false).
     temporary_storage: BTreeMap<TableId, bool>,
     after_commit: Vec<AfterCommit>,
@@ -110,13 +103,10 @@ impl<'a> Editor<'a> {
             outdated_storage: Vec::new(),
             saved: BTreeSet::new(),
             dropped: BTreeMap::new(),
-            key_format: KeyFormat::Untyped,
-            has_version_8: false,
             online: None,
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
-            required_version: None,
             temporary_storage: BTreeMap::new(),
             after_commit: Vec::new(),
             changed: BTreeSet::new(),
@@ -126,13 +116,6 @@ impl<'a> Editor<'a> {
             literal_checks: Mutex::default(),
             reserved: BTreeSet::new(),
         }
-    }
-
-    /// An editor for a statement that may define indexes or partitions.
-    pub async fn with_newest_format(cx: DdlContext<'a>) -> Editor<'a> {
-        let has_version_8 = cx.host.is_version_active(V8).await;
-        let key_format = if has_version_8 { KeyFormat::Typed } else { KeyFormat::Untyped };
-        Editor { key_format, has_version_8, ..Editor::new(cx) }
     }
 
     /// A shared copy of the catalog as changed so far.
@@ -236,14 +219,6 @@ impl<'a> Editor<'a> {
     pub fn save(&mut self, descriptor: impl Into<Descriptor>) {
         let descriptor = descriptor.into();
         let (id, old) = (descriptor.id(), self.descriptor(descriptor.id()));
-        let of_collations = collations::required_version(&self.catalog, &descriptor);
-        self.required_version = self.required_version.max(descriptor.required_version()).max(of_collations);
-        if self.cx.txn.cluster_version() < V8
-            && descriptor.uses_version_8()
-            && !old.as_ref().is_some_and(Descriptor::uses_version_8)
-        {
-            self.required_version = self.required_version.max(Some(V8));
-        }
         self.lock(id);
         self.catalog.put_own(descriptor.clone());
         self.saved.insert(id);
@@ -305,8 +280,7 @@ impl<'a> Editor<'a> {
 
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
         let before = self.catalog.table(table.oid).cloned();
-        key_formats::record(&self.catalog, &mut table, before.as_deref(), self.key_format);
-        table.record_min_version();
+        key_formats::record(&self.catalog, &mut table, before.as_deref());
         collations::record_versions(&mut table, before.as_deref());
         let table = Arc::new(table);
         self.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));
@@ -433,7 +407,6 @@ impl<'a> Editor<'a> {
             return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "the definition is too complex to be stored")
                 .with_hint("Nest its expressions less deeply, including the default arguments of their functions."));
         }
-        self.check_cluster_version().await?;
         if !self.cx.catalog.is_superuser(self.cx.user) {
             self.catalog.check_growth(self.cx.catalog)?;
         }
@@ -482,23 +455,6 @@ impl<'a> Editor<'a> {
         }
         let mut affected = rewrite_uses::redefined_by(before, &self.catalog, self.database()).into_iter();
         affected.find(|(_, job)| Some(*job) != own).map_or(Ok(()), |(table, job)| Err(rewrites::in_use(table, job)))
-    }
-
-    async fn check_cluster_version(&mut self) -> SqlResult<()> {
-        match self.required_version.take() {
-            Some(version) => self.require_version(version, "this statement").await,
-            None => Ok(()),
-        }
-    }
-
-    /// Fails with 0A000 unless every node supports the cluster version that `feature` needs.
-    pub async fn require_version(&self, version: u32, feature: &str) -> SqlResult<()> {
-        if self.cx.host.is_version_active(version).await {
-            return Ok(());
-        }
-        Err(SqlError::not_supported(format!("{feature} in a cluster with nodes of an older version"))
-            .with_detail(format!("It requires cluster version {version}."))
-            .with_hint("Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max."))
     }
 
     /// Other sessions could not resolve a reference to a temporary object.

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use catalog::{Catalog, ColumnId, PublishedAction, StoredExpr, Table};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
 use executor::change_notes::{DescriptorVersions, Kind, Phase, Truncation, visit_writes};
-use keyspace::cluster_version::V7;
 use keyspace::{IndexId, TableId, index_span, table_span};
 use sqlstate::SqlResult;
 use types::Oid;
@@ -21,11 +20,7 @@ use super::Editor;
 type Rule<'c> = (&'c [PublishedAction], Oid, &'c [ColumnId], Option<&'c StoredExpr>);
 
 impl Editor<'_> {
-    /// Nodes of cluster version 7 store the notes like any other keys. Those of the older release do not read them.
     pub(super) async fn write_change_notes(&self) -> SqlResult<()> {
-        if self.cx.txn.cluster_version() < V7 {
-            return Ok(());
-        }
         let mut altered = self.tables_with_new_appearance();
         let begins_phase = self.end_phase_if_needed(&altered).await?;
         self.note_truncation(begins_phase)?;

@@ -11,7 +11,7 @@ use catalog::{IndexDescriptor, IndexState, ObjectId, RelationKind, Table, TableD
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Reindex, ReindexKind};
-use types::Oid;
+use types::{KeyFormat, Oid};
 
 use crate::Editor;
 use crate::context::{ReportedCommand, Subject};
@@ -144,7 +144,7 @@ fn report(editor: &mut Editor<'_>, table: &Table, index: Oid) {
 fn rebuilds_primary(editor: &Editor<'_>, table: &Table, only: Option<Oid>) -> bool {
     let gains_format = |primary: &IndexDescriptor| {
         only.is_none_or(|only| only == primary.oid)
-            && primary.key_format < editor.key_format
+            && primary.key_format < KeyFormat::Typed
             && !editor.catalog.index_limits(table, primary).is_empty()
     };
     table.primary().is_some_and(|primary| table.is_outdated(primary) || gains_format(primary))

@@ -46,7 +46,7 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         }
         (_, Some(Descriptor::Type(old))) => {
             editor.check_type_free(old.schema, to)?;
-            let ty = range::keeping_constructor(editor, &old);
+            let ty = range::keeping_constructor(&old);
             editor.save(TypeDescriptor { name: to.to_owned(), ..ty });
             Ok(())
         }

@@ -38,7 +38,7 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
         return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
     let descriptor = match descriptor {
-        Descriptor::Type(ty) => range::leaving_companions(editor, &ty).into(),
+        Descriptor::Type(ty) => range::leaving_companions(&ty).into(),
         other => other,
     };
     move_object(editor, id, descriptor, schema, to)

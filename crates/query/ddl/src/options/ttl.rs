@@ -35,12 +35,9 @@ pub fn check(name: &str, value: &str) -> SqlResult<bool> {
 
 /// Validates the TTL of each table that the transaction has changed. The parameter holds the column's name, so this
 /// also keeps that column from being dropped, renamed or given another type.
-pub async fn check_tables(editor: &Editor<'_>) -> SqlResult<()> {
-    let mut has_ttl = false;
-    for table in editor.catalog.changed_relations().chain(editor.catalog.temporary_relations()) {
-        has_ttl |= RowTtl::of(table)?.is_some();
-    }
-    if has_ttl { editor.require_version(jobs::CLUSTER_VERSION, "row TTL").await } else { Ok(()) }
+pub fn check_tables(editor: &Editor<'_>) -> SqlResult<()> {
+    let mut tables = editor.catalog.changed_relations().chain(editor.catalog.temporary_relations());
+    tables.try_for_each(|table| RowTtl::of(table).map(drop))
 }
 
 impl<'t> RowTtl<'t> {

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::cluster_version::V8;
-use catalog::{CheckDescriptor, Descriptor, StoredExpr, SystemColumn, TableDescriptor};
+use catalog::{CheckDescriptor, Descriptor, StoredExpr, TableDescriptor};
 use functions::Expr;
 use planner::bind::{Definition, bind_definition, remove_own_casts_over};
 use sqlstate::{SqlError, SqlResult};
@@ -40,9 +39,6 @@ pub async fn add(
     let CheckSpec { name, no_inherit, validated, not_enforced } = spec;
     check_inheritable(table, no_inherit)?;
     let condition = StoredExpr::of_row(table, bind(editor, table, condition)?);
-    if condition.columns().contains(&SystemColumn::TableOid.id()) && !editor.cx.host.is_version_active(V8).await {
-        return Err(SqlError::not_supported("tableoid in a check constraint").with_hint("Upgrade all nodes first."));
-    }
     let name = match name {
         Some(name) => {
             if editor.catalog.table(table.oid).is_none() && names::has_constraint(table, name.as_str()) {

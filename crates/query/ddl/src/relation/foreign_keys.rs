@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::cluster_version::V5;
 use catalog::{
     Catalog, ColumnDescriptor, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId,
     Persistence, Privileges, Securable, Table, TableDescriptor,
@@ -28,9 +27,6 @@ pub async fn add<'t>(
     enforced: Option<bool>,
 ) -> SqlResult<&'t mut ForeignKeyDescriptor> {
     let target = referenced_table(editor, table, &references.table)?;
-    if target.partition_scheme().is_some() {
-        editor.require_version(V5, "a foreign key that references a partitioned table").await?;
-    }
     let own = find_key_columns(table, columns)?;
     let theirs = referenced_columns(&target, &references.columns)?;
     if target.oid != table.oid && !editor.principal().has_on_columns(&target, &theirs, Privileges::REFERENCES) {
@@ -96,12 +92,10 @@ pub fn install<'t>(
     table: &'t mut TableDescriptor,
     mut key: ForeignKeyDescriptor,
 ) -> &'t mut ForeignKeyDescriptor {
-    if editor.cx.txn.cluster_version() >= keyspace::cluster_version::V8 {
-        key.enabled_on_table = table.foreign_keys_disabled;
-        // A partition's copy shares the actions of its table's key.
-        if key.parent.is_none() || table.is_derived_key(&key) {
-            key.enabled_on_target = editor.catalog.table(key.target).is_some_and(|it| it.foreign_keys_disabled);
-        }
+    key.enabled_on_table = table.foreign_keys_disabled;
+    // A partition's copy shares the actions of its table's key.
+    if key.parent.is_none() || table.is_derived_key(&key) {
+        key.enabled_on_target = editor.catalog.table(key.target).is_some_and(|it| it.foreign_keys_disabled);
     }
     if key.target == table.oid {
         if !table.referenced_by.contains(&table.oid) {

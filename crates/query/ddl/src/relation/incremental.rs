@@ -1,6 +1,5 @@
 //! The parameter `refresh` of a materialized view, and the computation of a view for which it is `incremental`.
 
-use catalog::cluster_version::V8;
 use catalog::{RelationKind, Table, TableUse, TableUses};
 use keyspace::table_span;
 use planner::optimise::incremental::Circuit;
@@ -10,7 +9,7 @@ use crate::Editor;
 use crate::relation::rewrite;
 
 /// Validates the parameter in the relations that the transaction has changed, and the query of a view that has just got it.
-pub async fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
+pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
     let relations = editor.catalog.changed_relations().chain(editor.catalog.temporary_relations());
     let views: Vec<&Table> =
         relations.filter(|table| table.options.iter().any(|(name, _)| name == "refresh")).collect();
@@ -20,7 +19,6 @@ pub async fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         };
         if view.is_incremental() && !editor.cx.catalog.table(view.oid).is_some_and(|old| old.is_incremental()) {
-            editor.require_version(V8, "an incremental materialized view").await?;
             // A dump adds the keys on which the query may rely only later. The view's first REFRESH checks it then.
             if !view.is_maintained() && editor.cx.host.current_setting("check_function_bodies")? == "off" {
                 continue;

@@ -3,7 +3,6 @@
 //! These are checks with [`CheckDescriptor::not_null`]. The flag of the column stays the only thing that plans rely on, and is
 //! set once the constraint is valid and inheritable. Any other NOT NULL is only that flag, as in PostgreSQL 15.
 
-use catalog::cluster_version::V8;
 use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
@@ -53,7 +52,7 @@ pub async fn add_of_column(
         let ColumnConstraintKind::NotNull { no_inherit } = constraint.kind else { continue };
         let is_first = on_column(table, columns::named(table, column.as_str())?.id).is_none();
         let name = constraint.name.as_ref().filter(|name| is_first && !names::has_constraint(table, name.as_str()));
-        if no_inherit || name.is_some() && editor.cx.host.is_version_active(V8).await {
+        if no_inherit || name.is_some() {
             add(editor, table, column.as_str(), CheckSpec { name, no_inherit, validated: true, not_enforced: false })
                 .await?;
         }

@@ -171,9 +171,11 @@ fn remove_column(editor: &mut Editor<'_>, table: &mut TableDescriptor, id: Colum
     let column = columns::column_mut(table, id);
     comments::put(editor, (oid, column.attnum), None);
     let name = format!("........pg.dropped.{}........", column.attnum);
-    let drop_version = editor.has_version_8.then_some(V8);
-    *column =
-        ColumnDescriptor { dropped: true, drop_version, ..ColumnDescriptor::new(id, column.attnum, &name, column.ty) };
+    *column = ColumnDescriptor {
+        dropped: true,
+        drop_version: Some(V8),
+        ..ColumnDescriptor::new(id, column.attnum, &name, column.ty)
+    };
 }
 
 fn domain_constraints(editor: &mut Editor<'_>, old: &TypeDescriptor, parts: &BTreeSet<ObjectId>) {

@@ -5,7 +5,6 @@ use catalog::{
 };
 use functions::resolve::{CallShape, Coercion, Resolver, is_polymorphic};
 use functions::{Expr, Function, FunctionKind};
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateAggregate, ObjectName};
 use types::casts::CastContext;
@@ -62,11 +61,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateAggregate) -> SqlRes
         ..RoutineDescriptor::new(editor.oid().await?, editor.database(), schema, create.name.name.as_str(), Oid(0))
     };
     let (mut definition, result) = definition(editor, &list, &routine.signature())?;
-    let moving = moving_aggregate(editor, &list, &routine.signature(), result)?;
-    // An older node would not know that the aggregate depends on these functions.
-    if editor.cx.host.is_version_active(V8).await {
-        definition.moving = moving;
-    }
+    definition.moving = moving_aggregate(editor, &list, &routine.signature(), result)?;
     (routine.kind, routine.result) = (RoutineKind::Aggregate(definition), result);
     parameters::check_polymorphism(editor, &routine)?;
     routine::create::replace_existing(editor, &mut routine, create.or_replace)?;

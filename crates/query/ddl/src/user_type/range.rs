@@ -56,24 +56,19 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     Ok(())
 }
 
-/// A copy of a type that is about to be renamed, whose constructor keeps its name. Nodes before cluster version 8 cannot tell
-/// the two apart, so the constructor is renamed too while there may be one.
-pub fn keeping_constructor(editor: &Editor<'_>, old: &TypeDescriptor) -> TypeDescriptor {
+/// A copy of a type that is about to be renamed, whose constructor keeps its name.
+pub fn keeping_constructor(old: &TypeDescriptor) -> TypeDescriptor {
     let mut ty = old.clone();
-    if editor.has_version_8
-        && let Some(companions) = companions_mut(&mut ty)
-    {
+    if let Some(companions) = companions_mut(&mut ty) {
         companions.constructor_name.get_or_insert_with(|| old.name.clone());
     }
     ty
 }
 
 /// The same for a type that is about to be moved, whose constructors and multirange type stay in their schema.
-pub fn leaving_companions(editor: &Editor<'_>, old: &TypeDescriptor) -> TypeDescriptor {
+pub fn leaving_companions(old: &TypeDescriptor) -> TypeDescriptor {
     let mut ty = old.clone();
-    if editor.has_version_8
-        && let Some(companions) = companions_mut(&mut ty)
-    {
+    if let Some(companions) = companions_mut(&mut ty) {
         companions.multirange_schema.get_or_insert(old.schema);
         companions.constructor_schema.get_or_insert(old.schema);
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, SHARDED_SINCE, StoredExpr,
-    SystemColumn, TableDescriptor,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, StoredExpr, SystemColumn,
+    TableDescriptor,
 };
 use functions::Expr;
 use functions::resolve::Resolver;
@@ -288,7 +288,6 @@ pub async fn install<'t>(
         if index.deferrable || !index.exclusion.is_empty() {
             return Err(SqlError::not_supported("hash_shards on a deferrable or exclusion constraint"));
         }
-        editor.require_version(SHARDED_SINCE, options::index::HASH_SHARDS).await?;
     }
     index.name = match name {
         Some(name) => check_name(editor, table, &index, name.as_str()).map(|()| name.text.clone())?,

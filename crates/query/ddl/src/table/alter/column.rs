@@ -1,6 +1,5 @@
 //! ADD COLUMN, DROP COLUMN and ALTER COLUMN.
 
-use catalog::cluster_version::V8;
 use catalog::{ColumnDescriptor, ColumnId, ObjectId, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility};
 use functions::Expr;
 use planner::bind;
@@ -68,9 +67,7 @@ impl Alteration {
         let value = editor.evaluate(default).await?;
         // A table that is empty now may have rows at an older snapshot.
         if self.original.stores_rows() && !value.is_null() {
-            if let Datum::Enum(label) = &value
-                && editor.cx.host.is_version_active(V8).await
-            {
+            if let Datum::Enum(label) = &value {
                 column.missing =
                     Some(editor.cx.host.to_text(&Datum::Bytea(label.key().to_vec().into()), SqlType::BYTEA)?);
             } else if column.ty.capabilities().needs_catalog {
@@ -150,7 +147,7 @@ impl Alteration {
                     columns::check_identity_type(to.declared)?;
                     sequence::change(editor, &editor.table(sequence), &[SequenceOption::As(ty.clone())]).await?;
                 }
-                self.set_type(editor, &mut table, &column, to, using.as_ref()).await?;
+                self.set_type(editor, &mut table, &column, to, using.as_ref())?;
             }
             ColumnChange::AddIdentity { always, options } => {
                 columns::check_identity_type(column.declared_type())?;

@@ -1,6 +1,5 @@
 //! ALTER COLUMN … TYPE.
 
-use catalog::cluster_version::V8;
 use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
 use functions::Expr;
@@ -18,7 +17,7 @@ use crate::user_type::composite;
 use crate::{Editor, options, statistics};
 
 impl Alteration {
-    pub(super) async fn set_type(
+    pub(super) fn set_type(
         &mut self,
         editor: &mut Editor<'_>,
         table: &mut TableDescriptor,
@@ -66,7 +65,7 @@ impl Alteration {
         }
         options::column::reset_storage(changed);
         self.retyped.insert(id);
-        if using.is_none() && gains_time_zone(column, changed) && reads_as_utc(editor, &before, id).await? {
+        if using.is_none() && gains_time_zone(column, changed) && reads_as_utc(editor, &before, id)? {
             changed.was_timestamp = true;
             // Another subcommand may rewrite the table.
             self.values.insert(id, value);
@@ -183,12 +182,12 @@ fn gains_time_zone(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
 
 /// True if the stored values of a `timestamp` column can be converted when they are read. Keys need no conversion, but the
 /// value of an index entry must stay equal to the one that its row would get.
-async fn reads_as_utc(editor: &Editor<'_>, table: &TableDescriptor, column: ColumnId) -> SqlResult<bool> {
+fn reads_as_utc(editor: &Editor<'_>, table: &TableDescriptor, column: ColumnId) -> SqlResult<bool> {
     let is_in_primary_key = table.primary().is_some_and(|primary| primary.used_columns().contains(&column));
     let is_copied =
         table.indexes.iter().skip(1).any(|index| index.include.contains(&column) || is_in_primary_key && index.unique);
     let is_utc = editor.cx.host.executor_context(editor.cx.catalog)?.shared.host.settings().time_zone.is_utc();
-    Ok(is_utc && !is_copied && editor.cx.host.is_version_active(V8).await)
+    Ok(is_utc && !is_copied)
 }
 
 fn is_wider_numeric(from: SqlType, to: SqlType) -> bool {

@@ -7,7 +7,7 @@ use catalog::{
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, IndexExpr, PartitionBy};
-use types::{SqlType, TypeCategory};
+use types::{KeyFormat, SqlType, TypeCategory};
 
 use crate::Editor;
 use crate::relation::index::{define, method};
@@ -91,7 +91,7 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "cannot use generated column in partition key")
             .with_detail(format!("Column \"{}\" is a generated column.", column.name)));
     }
-    scheme.key_format = editor.key_format;
+    scheme.key_format = KeyFormat::Typed;
     table.kind = RelationKind::Partitioned(scheme);
     Ok(())
 }
