@@ -35,11 +35,11 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
         }
         ObjectKind::Index => index(editor, name),
         ObjectKind::Column | ObjectKind::Attribute => {
-            let table = editor.user_relation(name)?;
+            let table = editor.lookup().user_relation(name)?;
             Ok(ObjectId::Column { table: table.oid, column: columns::named(&table, member)?.id })
         }
         ObjectKind::Constraint => {
-            let table = editor.user_relation(name)?;
+            let table = editor.lookup().user_relation(name)?;
             let Some((constraint, _)) = table.constraints().find(|(_, name)| *name == member) else {
                 let message = format!("constraint \"{member}\" for table \"{}\" does not exist", table.name);
                 return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
@@ -47,11 +47,11 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
             Ok(ObjectId::Constraint { table: table.oid, constraint })
         }
         ObjectKind::Trigger => {
-            let table = editor.user_relation(name)?;
+            let table = editor.lookup().user_relation(name)?;
             Ok(ObjectId::Trigger { table: table.oid, trigger: triggers::named(&table, member)?.oid })
         }
         ObjectKind::Policy => policy::resolve(editor, name, member),
-        ObjectKind::Schema => editor.schema_named(name.name.as_str()).map(ObjectId::Schema),
+        ObjectKind::Schema => editor.lookup().schema_named(name.name.as_str()).map(ObjectId::Schema),
         ObjectKind::Extension => {
             extension::named(editor, name.name.as_str()).map(|found| ObjectId::Extension(found.oid))
         }
@@ -60,7 +60,8 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
             let ty = domain::named(editor, name)?;
             let Some(check) = ty.domain().and_then(|domain| domain.checks.iter().find(|check| check.name == member))
             else {
-                let message = format!("constraint \"{member}\" for domain {} does not exist", editor.type_name(ty.oid));
+                let message =
+                    format!("constraint \"{member}\" for domain {} does not exist", editor.lookup().type_name(ty.oid));
                 return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
             };
             Ok(ObjectId::DomainConstraint { domain: ty.oid, constraint: check.oid })
@@ -105,11 +106,11 @@ pub fn resolve_for_alter(
     if_exists: bool,
 ) -> SqlResult<Option<ObjectId>> {
     let is_lenient = matches!(object.kind, ObjectKind::Table | ObjectKind::Index);
-    if is_lenient && let Some((table, index)) = editor.find_index(&object.name)? {
+    if is_lenient && let Some((table, index)) = editor.lookup().find_index(&object.name)? {
         return Ok(Some(ObjectId::Index { table: table.oid, index }));
     }
     if is_lenient || if_exists {
-        let Some(table) = editor.relation_or_skip(&object.name, if_exists)? else { return Ok(None) };
+        let Some(table) = kinds::relation_or_skip(editor, &object.name, if_exists)? else { return Ok(None) };
         if is_lenient {
             return check_not_composite(&table).map(|()| Some(ObjectId::Relation(table.oid)));
         }
@@ -126,9 +127,9 @@ fn check_not_composite(relation: &TableDescriptor) -> SqlResult<()> {
 }
 
 fn index(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<ObjectId> {
-    match editor.find_index(name)? {
+    match editor.lookup().find_index(name)? {
         Some((table, index)) => Ok(ObjectId::Index { table: table.oid, index }),
-        None => Err(kinds::is_not(&editor.relation(name)?.name, ObjectKind::Index)),
+        None => Err(kinds::is_not(&editor.lookup().relation(name)?.name, ObjectKind::Index)),
     }
 }
 
@@ -138,7 +139,7 @@ fn user_type(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlRes
     if kind == ObjectKind::Domain && !ty.is_domain() {
         return Err(kinds::is_not(&lookup::shown(name), kind));
     }
-    let shown = editor.type_name(ty.oid);
+    let shown = editor.lookup().type_name(ty.oid);
     let is_created =
         |object: &ObjectId| !matches!(*object, ObjectId::Type(oid) if kinds::created_type(editor, oid).is_none());
     let Some(object) = ObjectId::of_type(ty.oid).filter(is_created) else {
@@ -149,5 +150,9 @@ fn user_type(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlRes
         ObjectId::Relation(oid) => ty.is_composite() && editor.table(oid).kind == RelationKind::Composite,
         _ => object.oid() == ty.oid,
     };
-    if is_its_own { Ok(object) } else { Err(cascade::required_by(&format!("type {shown}"), &editor.describe(object))) }
+    if is_its_own {
+        Ok(object)
+    } else {
+        Err(cascade::required_by(&format!("type {shown}"), &editor.lookup().describe(object)))
+    }
 }

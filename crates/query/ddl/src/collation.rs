@@ -9,7 +9,7 @@ use syntax::ast::{CollationSource, CreateCollation, Name, ObjectName};
 use types::{Collation, CollationRules, Oid};
 
 use crate::Editor;
-use crate::editor::lookup;
+use crate::editor::{creation, lookup};
 use crate::options::definition::DefinitionList;
 
 const ATTRIBUTES: &[&str] = &["from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version"];
@@ -24,7 +24,7 @@ struct Definition {
 }
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateCollation) -> SqlResult<()> {
-    let schema = editor.creation_schema(&create.name).await?;
+    let schema = creation::schema(editor, &create.name).await?;
     if Some(schema) == editor.catalog.temporary_schema() {
         return Err(SqlError::not_supported("a temporary collation"));
     }
@@ -36,11 +36,11 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCollation) -> SqlRes
         if is_icu { Some(CollationRules::icu(&locale, deterministic)?) } else { CollationRules::libc(&locale)? };
     let name = create.name.name.text.clone();
     if let Err(error) = check_free(editor, schema, &name) {
-        return editor.skip_or_fail(create.if_not_exists, error);
+        return editor.notices().skip_or_fail(create.if_not_exists, error);
     }
     let oid = match rules {
         Some(rules) => free_oid(editor, rules)?,
-        None => editor.oid().await?,
+        None => editor.cx.new_oid().await?,
     };
     let version = version.or_else(|| Collation::from_oid(oid).version().map(str::to_owned));
     let (database, owner) = (editor.database(), editor.cx.user);
@@ -57,7 +57,7 @@ fn free_oid(editor: &Editor<'_>, rules: CollationRules) -> SqlResult<Oid> {
 }
 
 fn copy(editor: &Editor<'_>, name: &[Name]) -> SqlResult<Definition> {
-    let source = bind::bind_collation(name, editor.environment())?;
+    let source = bind::bind_collation(name, editor.binder().environment())?;
     if source == Collation::UNICODE_FAST {
         return Err(SqlError::not_supported("a copy of collation \"pg_unicode_fast\""));
     }
@@ -126,14 +126,14 @@ fn invalid(message: impl Into<String>) -> SqlError {
 pub fn named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Arc<CollationDescriptor>> {
     let oid = any_named(editor, name)?.oid();
     editor.catalog.collation(oid).cloned().ok_or_else(|| {
-        let name = editor.deparser().collation_name(oid).unwrap_or_default();
+        let name = editor.lookup().deparser().collation_name(oid).unwrap_or_default();
         let message = format!("cannot drop collation {name} because it is required by the database system");
         SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
     })
 }
 
 fn any_named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Collation> {
-    let found = bind::bind_collation(&lookup::dotted_names(name.clone()), editor.environment());
+    let found = bind::bind_collation(&lookup::dotted_names(name.clone()), editor.binder().environment());
     found.map_err(|mut error| {
         error.0.position = None;
         error
@@ -145,13 +145,13 @@ pub fn refresh_version(editor: &mut Editor<'_>, name: &ObjectName) -> SqlResult<
     let collation = any_named(editor, name)?;
     let stored = editor.catalog.collation(collation.oid()).cloned();
     let Some(old) = stored.filter(|stored| stored.version.as_deref() != collation.version()) else {
-        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, "version has not changed");
+        editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, "version has not changed");
         return Ok(());
     };
     let Some((from, to)) = old.version.as_deref().zip(collation.version()) else {
         return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "invalid collation version change"));
     };
-    editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("changing version from {from} to {to}"));
+    editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, format!("changing version from {from} to {to}"));
     editor.save(CollationDescriptor { version: Some(to.to_owned()), ..Arc::unwrap_or_clone(old) });
     Ok(())
 }
@@ -159,13 +159,13 @@ pub fn refresh_version(editor: &mut Editor<'_>, name: &ObjectName) -> SqlResult<
 /// Saves a collation under its new name or in its new schema.
 pub fn save_moved(editor: &mut Editor<'_>, collation: CollationDescriptor) -> SqlResult<()> {
     check_free(editor, collation.schema, &collation.name)
-        .map_err(|error| lookup::in_schema(error, editor.schema_name(collation.schema)))?;
+        .map_err(|error| lookup::in_schema(error, editor.catalog.schema_name(collation.schema)))?;
     editor.save(collation);
     Ok(())
 }
 
 fn check_free(editor: &Editor<'_>, schema: Oid, name: &str) -> SqlResult<()> {
-    match editor.catalog.resolve_collation(&editor.path, Some(editor.schema_name(schema)), name) {
+    match editor.catalog.resolve_collation(&editor.path, Some(editor.catalog.schema_name(schema)), name) {
         Some(_) => Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("collation \"{name}\" already exists"))),
         None => Ok(()),
     }

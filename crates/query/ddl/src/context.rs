@@ -12,7 +12,7 @@ use keyspace::{IndexId, Key, NodeId};
 use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
-use sqlstate::{Notice, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::SetVariable;
 use txn::{LockMode, Transaction};
 use types::{Datum, Oid, Row, SqlType};
@@ -44,6 +44,17 @@ pub struct DdlContext<'a> {
     pub used: &'a UsedTables,
     pub host: &'a dyn DdlHost,
     pub subscriber: &'a dyn Subscriber,
+}
+
+impl DdlContext<'_> {
+    /// Allocates the OID of a new object.
+    pub(crate) async fn new_oid(&self) -> SqlResult<Oid> {
+        let oid = self.ids.oid_for(self.catalog).await?;
+        if oid > types::OBJECT_OID_MAX {
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
+        }
+        Ok(oid)
+    }
 }
 
 /// The services that DDL needs from the executor and the session.

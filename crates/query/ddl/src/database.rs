@@ -70,8 +70,8 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     if create.system_time.is_some() {
         return Err(SqlError::not_supported("AS OF SYSTEM TIME for a template of an earlier release"));
     }
-    database.oid = editor.oid().await?;
-    let public = public_schema(editor.oid().await?, &database);
+    database.oid = editor.cx.new_oid().await?;
+    let public = public_schema(editor.cx.new_oid().await?, &database);
     editor.save(Descriptor::Database(Arc::new(database)));
     for descriptor in public {
         editor.save(descriptor);
@@ -136,7 +136,7 @@ fn notice_of_plain_oids(editor: &Editor<'_>, members: &[Descriptor]) {
     let notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message)
         .with_detail("Large objects and roles keep their OIDs, but the other objects of the new database get new ones.")
         .with_hint("Use regclass or a similar type for values that must follow their objects.");
-    editor.notice_error(notice);
+    editor.notices().notice_error(notice);
 }
 
 pub fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
@@ -238,7 +238,7 @@ fn stored_locale(editor: &Editor<'_>, name: Option<&str>) -> SqlResult<Option<St
 }
 
 fn warn_of_locale(editor: &Editor<'_>, name: &str) {
-    editor.warning(
+    editor.notices().warning(
         sqlstate::WARNING,
         format!("locale \"{name}\" is not supported; the database sorts text by code point"),
     );
@@ -293,7 +293,7 @@ pub fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<
         let Some(database) = editor.catalog.database(name).cloned() else {
             let message = format!("database \"{name}\" does not exist");
             if drop.if_exists {
-                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
+                editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
                 continue;
             }
             return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));

@@ -61,7 +61,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateEventTrigger) -> Sql
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
     let (function, firing) = (Oid(function.id().0), TriggerFiring::Origin);
-    let (oid, database, owner) = (editor.oid().await?, editor.database(), editor.cx.user);
+    let (oid, database, owner) = (editor.cx.new_oid().await?, editor.database(), editor.cx.user);
     editor.rely_on((DescriptorKind::Database, database));
     editor.save(EventTriggerDescriptor { oid, database, name, owner, event, function, firing, tags });
     Ok(())

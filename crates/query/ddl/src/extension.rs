@@ -36,7 +36,7 @@ impl ExtensionStep {
         }
         if self.previous.is_none() {
             check_names_free(editor, &extension.name, extension.schema)?;
-            extension.oid = editor.oid().await?;
+            extension.oid = editor.cx.new_oid().await?;
         }
         extension.dumped.retain(|(relation, _)| extension.members.contains(&ObjectId::Relation(*relation)));
         let oid = extension.oid;
@@ -57,7 +57,7 @@ pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<ExtensionDescript
 pub fn check_names_free(editor: &Editor<'_>, extension: &str, schema: Oid) -> SqlResult<()> {
     let catalog = &editor.catalog;
     for entry in types::all().iter().filter(|entry| entry.extension == Some(extension) && !entry.is_array()) {
-        editor.check_type_free(schema, entry.name)?;
+        editor.lookup().check_type_free(schema, entry.name)?;
     }
     for entry in functions::all().iter().filter(|entry| entry.extension == Some(extension)) {
         if catalog.routines_in(schema, entry.name).iter().any(|own| own.signature()[..] == entry.args[..]) {

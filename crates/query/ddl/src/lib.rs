@@ -15,7 +15,7 @@
 //!
 //! The modules form three layers:
 //!
-//! * `editor` and `options` look up names and check clauses.
+//! * `editor` stages the changes and looks up names, and `options` checks clauses.
 //! * `relation` edits the parts of a relation's descriptor, and `removal` drops objects with their dependents.
 //! * The others implement statements. [`DdlHost`] and [`Subscriber`] lead them to the session that runs them.
 
@@ -66,7 +66,8 @@ pub use self::context::{
     AfterCommit, DatabaseCopy, DdlContext, DdlHost, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
     Subscriber,
 };
-use self::editor::Editor;
+use self::editor::finish::finish;
+use self::editor::{Editor, enclosing};
 pub use self::event_trigger::event_tag;
 pub use self::extension::{ExtensionStep, PLPGSQL};
 pub use self::ids::IdPool;
@@ -92,9 +93,9 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
         object::extension_member::record(&mut editor, statement)?;
         limits::check(&editor, statement).await?;
         editor.cx.host.check_cancellation()?;
-        editor.check_enclosing_statements(&command_tag(statement))?;
-        let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
-        editor.finish(tag).await
+        enclosing::check(editor.changes(), &command_tag(statement))?;
+        let tag = editor.effects.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
+        finish(editor, tag).await
     })
 }
 
@@ -103,7 +104,7 @@ pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, Sql
     Box::pin(async move {
         let mut editor = Editor::new(context);
         step.run(&mut editor).await?;
-        editor.finish(String::new()).await
+        finish(editor, String::new()).await
     })
 }
 
@@ -125,7 +126,7 @@ pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFu
             }
             RewriteStep::Abandon { job } => online_rewrite::abandon(&mut editor, job)?,
         }
-        editor.finish(String::new()).await
+        finish(editor, String::new()).await
     })
 }
 
@@ -134,7 +135,7 @@ pub fn extension_step<'a>(context: DdlContext<'a>, step: &'a ExtensionStep) -> B
     Box::pin(async move {
         let mut editor = Editor::new(context);
         step.run(&mut editor).await?;
-        editor.finish(String::new()).await
+        finish(editor, String::new()).await
     })
 }
 
@@ -143,7 +144,7 @@ pub fn end_transaction(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<DdlOu
     Box::pin(async move {
         let mut editor = Editor::new(context);
         table::temporary::run_commit_actions(&mut editor).await?;
-        editor.finish(String::new()).await
+        finish(editor, String::new()).await
     })
 }
 
@@ -152,7 +153,7 @@ pub fn discard_temporary(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<Ddl
     Box::pin(async move {
         let mut editor = Editor::new(context);
         table::temporary::discard(&mut editor)?;
-        editor.finish(String::new()).await
+        finish(editor, String::new()).await
     })
 }
 

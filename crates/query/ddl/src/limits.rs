@@ -9,19 +9,25 @@ use crate::options::ttl::RowTtl;
 
 /// Fails with 53200 if a node has no room for the statement's descriptors or jobs. Objects can always be dropped.
 pub async fn check(editor: &Editor<'_>, statement: &Ddl) -> SqlResult<()> {
-    if editor.edited().is_empty() || editor.principal().is_superuser() {
+    if editor.changes().edited.is_empty() || editor.principal().is_superuser() {
         return Ok(());
     }
     let (before, after) = (editor.cx.catalog, &editor.catalog);
-    if !matches!(statement, Ddl::Drop(_) | Ddl::DropRoutines(_)) && editor.dropped.is_empty() {
+    if !matches!(statement, Ddl::Drop(_) | Ddl::DropRoutines(_)) && editor.effects.dropped.is_empty() {
         after.check_other_versions()?;
-        let mut edited = editor.edited().iter().filter_map(|id| after.get(id.0, id.1));
+        let mut edited = editor.changes().edited.iter().filter_map(|id| after.get(id.0, id.1));
         if edited.any(|(_, descriptor)| !after.is_temporary(&descriptor)) {
             catalog::check_other_nodes(editor.cx.host.node_with_full_catalog()).await?;
         }
     }
     let edited_jobs = |catalog: &Catalog| -> usize {
-        editor.edited().iter().filter_map(|id| catalog.get(id.0, id.1)).map(|(_, it)| jobs_of(catalog, &it)).sum()
+        editor
+            .changes()
+            .edited
+            .iter()
+            .filter_map(|id| catalog.get(id.0, id.1))
+            .map(|(_, it)| jobs_of(catalog, &it))
+            .sum()
     };
     if edited_jobs(after) <= edited_jobs(before) {
         return Ok(());

@@ -19,8 +19,8 @@ use syntax::ast::Ddl;
 use txn::LockMode;
 use types::Oid;
 
-use crate::editor::rewrite_uses;
 use crate::editor::rewrites::{self, OnlineRewrite};
+use crate::editor::{presplit, rewrite_uses, storage};
 use crate::locks::locks_needed;
 use crate::removal::cascade;
 use crate::table::alter;
@@ -72,7 +72,7 @@ pub async fn dry_run<'a>(editor: &Editor<'a>, statement: &Ddl) -> SqlResult<Edit
     access::complete(&mut trial, statement).await?;
     Box::pin(alter::rewrite_outdated_storage(&mut trial)).await?;
     options::ttl::check_tables(&trial)?;
-    trial.check_running_rewrites()?;
+    rewrites::check_running(trial.changes())?;
     cx.used.rollback_modes_to(modes);
     cx.txn.rollback_to(savepoint).await?;
     cx.txn.release_savepoint(savepoint);
@@ -99,7 +99,7 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
     }
     for plan in planned {
         let source = editor.table(plan.target.oid);
-        editor.presplit_target(&source, &plan.target);
+        editor.effects.after_commit.extend(presplit::of_table(&editor.cx, &plan.target, Some(&source)));
         let (settings, sequences) = (settings.to_vec(), sequences.clone());
         let (target, values) = (plan.target, plan.values);
         let mut rewrite =
@@ -151,7 +151,7 @@ pub fn complete_finish(editor: &mut Editor<'_>, stand_ins: &BTreeMap<ColumnId, T
 
 pub fn abandon(editor: &mut Editor<'_>, job: u64) -> SqlResult<()> {
     let tables = rewritten_tables(&editor.catalog, editor.database(), job);
-    tables.iter().filter_map(|table| table.next_storage()).for_each(|storage| editor.drop_storage(storage));
+    tables.iter().filter_map(|table| table.next_storage()).for_each(|storage| storage::drop_rows(editor, storage));
     for sequence in detach(editor, job).into_values() {
         let object = [ObjectId::Relation(sequence.oid)];
         // It stays if another object has come to depend on it.
@@ -179,6 +179,6 @@ fn detach(editor: &mut Editor<'_>, job: u64) -> BTreeMap<ColumnId, Table> {
 }
 
 fn created_relations(editor: &Editor<'_>) -> Vec<TableDescriptor> {
-    let created = editor.created_since(editor.cx.catalog).into_iter();
+    let created = editor.changes().created_since(editor.cx.catalog).into_iter();
     created.filter_map(|object| editor.catalog.table(object.oid())).map(|table| TableDescriptor::clone(table)).collect()
 }

@@ -26,7 +26,7 @@ pub async fn create(
     };
     check_clauses(clauses, command, "WITH CHECK cannot be applied to SELECT or DELETE")?;
     let table = owned_table(editor, &clauses.table)?;
-    let (oid, name, roles) = (editor.oid().await?, clauses.name.text.clone(), vec![PUBLIC_ROLE]);
+    let (oid, name, roles) = (editor.cx.new_oid().await?, clauses.name.text.clone(), vec![PUBLIC_ROLE]);
     let mut policy = PolicyDescriptor { oid, name, command, permissive, roles, using: None, with_check: None };
     apply(editor, &table, &mut policy, clauses)?;
     save(editor, &table, policy)
@@ -50,7 +50,7 @@ pub fn rename(editor: &mut Editor<'_>, table: &ObjectName, name: &str, to: &str)
 
 /// The policy that a DROP or COMMENT names.
 pub fn resolve(editor: &Editor<'_>, table: &ObjectName, name: &str) -> SqlResult<ObjectId> {
-    let table = editor.user_relation(table)?;
+    let table = editor.lookup().user_relation(table)?;
     Ok(ObjectId::Policy { table: table.oid, policy: named(&table, name)?.oid })
 }
 
@@ -68,8 +68,8 @@ fn duplicate(table: &TableDescriptor, name: &str) -> SqlError {
 }
 
 fn owned_table(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Table> {
-    let table = editor.user_relation(name)?;
-    editor.require_owner(table.owner, || format!("{} {}", table.kind_name(), table.name))?;
+    let table = editor.lookup().user_relation(name)?;
+    editor.current_role().require_owner(table.owner, || format!("{} {}", table.kind_name(), table.name))?;
     if table.is_table() { Ok(table) } else { Err(kinds::is_not(&table.name, ObjectKind::Table)) }
 }
 
@@ -102,14 +102,15 @@ fn apply(
 fn roles(editor: &mut Editor<'_>, names: &[RoleName]) -> SqlResult<Vec<Oid>> {
     let roles = names.iter().map(|name| grantee_oid(editor, name)).collect::<SqlResult<Vec<Oid>>>()?;
     if roles.len() > 1 && roles.contains(&PUBLIC_ROLE) {
-        editor.warning(sqlstate::INVALID_PARAMETER_VALUE, "ignoring specified roles other than PUBLIC");
+        editor.notices().warning(sqlstate::INVALID_PARAMETER_VALUE, "ignoring specified roles other than PUBLIC");
         return Ok(vec![PUBLIC_ROLE]);
     }
     Ok(roles)
 }
 
 fn condition(editor: &Editor<'_>, table: &Table, written: &SourceExpr) -> SqlResult<Arc<StoredQuery>> {
-    let bound = editor.bind_stored(&written.text, |environment| planner::bind::bind_policy(table, environment));
+    let bound =
+        editor.binder().bind_stored(&written.text, |environment| planner::bind::bind_policy(table, environment));
     // The position counts from the start of the condition, not of the statement.
     bound.map(Arc::new).map_err(|mut error| {
         error.0.position = None;

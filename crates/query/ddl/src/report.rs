@@ -7,6 +7,7 @@ use catalog::{Catalog, IndexDescriptor, ObjectId, RelationKind, SequenceDescript
 use syntax::ast::{Access, AlterEnum, Ddl, GrantObjects, Name, ObjectKind, ObjectName, ObjectReference};
 
 use crate::context::{DroppedObject, ReportedCommand, Subject};
+use crate::editor::changes;
 use crate::{Editor, address, command, event_trigger};
 
 /// The state before a statement, or before an element of CREATE SCHEMA.
@@ -22,7 +23,7 @@ impl Baseline {
         Baseline {
             catalog: editor.catalog.clone(),
             named: named(editor, statement),
-            position: editor.report.commands.len(),
+            position: editor.effects.report.commands.len(),
         }
     }
 
@@ -38,18 +39,18 @@ impl Baseline {
             Ddl::Access(Access::DefaultPrivileges { kind, .. }) => on_kind(format!("{}S", command::keywords(*kind))),
             _ => self.commands(editor, statement, &tag),
         };
-        let of_elements = editor.report.commands.split_off(self.position);
-        editor.report.commands.extend(commands.into_iter().chain(of_elements));
+        let of_elements = editor.effects.report.commands.split_off(self.position);
+        editor.effects.report.commands.extend(commands.into_iter().chain(of_elements));
         for object in self.removed_parts(editor, statement) {
-            if editor.report.dropped.iter().all(|known| known.object != object) {
-                editor.report.dropped.push(DroppedObject { object, is_original: true, is_normal: false });
+            if editor.effects.report.dropped.iter().all(|known| known.object != object) {
+                editor.effects.report.dropped.push(DroppedObject { object, is_original: true, is_normal: false });
             }
         }
     }
 
     /// PostgreSQL creates a table's sequences, indexes and foreign keys by commands of their own, and lists those too.
     fn commands(&self, editor: &Editor<'_>, statement: &Ddl, tag: &str) -> Vec<ReportedCommand> {
-        let mut created = editor.created_since(&self.catalog);
+        let mut created = editor.changes().created_since(&self.catalog);
         if let Ddl::CreateSchema(_) = statement {
             created.retain(|object| matches!(object, ObjectId::Schema(_)));
         }
@@ -60,8 +61,13 @@ impl Baseline {
         };
         let (sequences, created): (Vec<ObjectId>, Vec<ObjectId>) = created.into_iter().partition(is_implied);
         let indexes = self.new_indexes(editor);
-        let changed =
-            || created.first().or(indexes.first()).copied().or_else(|| editor.saved_objects().first().copied());
+        let changed = || {
+            created
+                .first()
+                .or(indexes.first())
+                .copied()
+                .or_else(|| editor.pending.saved.iter().find_map(|id| changes::object_of(&editor.catalog, *id)))
+        };
         let Some(subject) = self.named.or_else(|| named(editor, statement)).or_else(changed) else { return Vec::new() };
 
         let mut commands: Vec<(&str, ObjectId)> = sequences.iter().map(|it| ("CREATE SEQUENCE", *it)).collect();
@@ -86,7 +92,7 @@ impl Baseline {
     fn new_indexes(&self, editor: &Editor<'_>) -> Vec<ObjectId> {
         let is_new = |index: &&IndexDescriptor| index.parent.is_none() && self.catalog.index(index.oid).is_none();
         let mut indexes = Vec::new();
-        for table in editor.saved.iter().filter_map(|(_, oid)| editor.catalog.table(*oid)) {
+        for table in editor.pending.saved.iter().filter_map(|(_, oid)| editor.catalog.table(*oid)) {
             indexes.extend(
                 table.named_indexes().filter(is_new).map(|it| ObjectId::Index { table: table.oid, index: it.oid }),
             );
@@ -97,10 +103,11 @@ impl Baseline {
     /// The objects that are dropped without a search for dependents: defaults, and the index of DROP INDEX CONCURRENTLY.
     fn removed_parts(&self, editor: &Editor<'_>, statement: &Ddl) -> Vec<ObjectId> {
         if let Ddl::Drop(_) = statement {
-            return editor.unfinished.iter().filter_map(|index| self.catalog.object(*index)).collect();
+            return editor.effects.unfinished.iter().filter_map(|index| self.catalog.object(*index)).collect();
         }
         let mut removed = Vec::new();
-        for (old, new) in editor.saved.iter().filter_map(|id| self.catalog.table(id.1).zip(editor.catalog.table(id.1)))
+        for (old, new) in
+            editor.pending.saved.iter().filter_map(|id| self.catalog.table(id.1).zip(editor.catalog.table(id.1)))
         {
             let had_default = old.visible_columns().filter(|it| it.default.is_some() && it.identity.is_none());
             let lost = had_default.filter(|it| new.column(it.id).is_some_and(|now| now.default.is_none()));

@@ -26,12 +26,14 @@ fn require_create_role(editor: &Editor<'_>, message: &str) -> SqlResult<()> {
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<()> {
     let name = &create.name.text;
-    let mut role = RoleDescriptor { login: create.login, ..RoleDescriptor::new(editor.oid().await?, name) };
+    let mut role = RoleDescriptor { login: create.login, ..RoleDescriptor::new(editor.cx.new_oid().await?, name) };
     apply(editor, &mut role, &create.options)?;
     match role {
-        RoleDescriptor { superuser: true, .. } => editor.require_superuser("create superusers")?,
-        RoleDescriptor { replication: true, .. } => editor.require_superuser("create replication users")?,
-        RoleDescriptor { bypass_rls: true, .. } => editor.require_superuser("create bypassrls users")?,
+        RoleDescriptor { superuser: true, .. } => editor.current_role().require_superuser("create superusers")?,
+        RoleDescriptor { replication: true, .. } => {
+            editor.current_role().require_superuser("create replication users")?
+        }
+        RoleDescriptor { bypass_rls: true, .. } => editor.current_role().require_superuser("create bypassrls users")?,
         _ => require_create_role(editor, "permission denied to create role")?,
     }
     check_name(name)?;
@@ -104,7 +106,9 @@ fn apply_memberships(editor: &mut Editor<'_>, role: &RoleDescriptor, options: &[
 fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<String>> {
     let Some(password) = password else { return Ok(None) };
     if password.is_empty() {
-        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
+        editor
+            .notices()
+            .notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
         return Ok(None);
     }
     editor.cx.host.password_verifier(password).map(Some)
@@ -152,11 +156,11 @@ pub fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
 fn authorize_options(editor: &Editor<'_>, role: &RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
     let names = |option: RoleOption| options.iter().any(|named| discriminant(named) == discriminant(&option));
     if role.superuser || names(RoleOption::Superuser(true)) {
-        editor.require_superuser("alter superuser roles or change superuser attribute")
+        editor.current_role().require_superuser("alter superuser roles or change superuser attribute")
     } else if role.replication || names(RoleOption::Replication(true)) {
-        editor.require_superuser("alter replication roles or change replication attribute")
+        editor.current_role().require_superuser("alter replication roles or change replication attribute")
     } else if names(RoleOption::BypassRls(true)) {
-        editor.require_superuser("change bypassrls attribute")
+        editor.current_role().require_superuser("change bypassrls attribute")
     } else if role.oid == editor.cx.user && matches!(options, [RoleOption::Password(_)]) {
         Ok(())
     } else {
@@ -171,7 +175,7 @@ fn set(
     variable: &SetVariable,
 ) -> SqlResult<()> {
     if role.superuser {
-        editor.require_superuser("alter superusers")?;
+        editor.current_role().require_superuser("alter superusers")?;
     } else if role.oid != editor.cx.user {
         require_create_role(editor, "permission denied")?;
     }
@@ -188,7 +192,9 @@ fn set_for_all(editor: &mut Editor<'_>, database: Option<&Name>, variable: &SetV
     let Some(name) = database else {
         return Err(SqlError::not_supported("ALTER ROLE ALL SET").with_hint("Use ALTER DATABASE … SET."));
     };
-    editor.require_owner(database::named(editor, name.as_str())?.owner, || format!("database {name}"))?;
+    editor
+        .current_role()
+        .require_owner(database::named(editor, name.as_str())?.owner, || format!("database {name}"))?;
     database::set_variable(editor, name, None, variable)
 }
 
@@ -199,7 +205,7 @@ pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> 
         let Some(role) = editor.catalog.role(name).cloned() else {
             let message = format!("role \"{name}\" does not exist");
             if drop.if_exists {
-                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
+                editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
                 continue;
             }
             return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
@@ -211,7 +217,7 @@ pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> 
             return Err(SqlError::new(sqlstate::OBJECT_IN_USE, "session user cannot be dropped"));
         }
         if role.superuser {
-            editor.require_superuser("drop superusers")?;
+            editor.current_role().require_superuser("drop superusers")?;
         }
         owned::check_unused(editor, &role)?;
         forget_member_of(editor, role.oid);
@@ -248,7 +254,7 @@ pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
     }
     check_name(&role.name).and_then(|()| check_name(to)).and_then(|()| check_free(editor, to))?;
     if role.superuser {
-        editor.require_superuser("rename superusers")?;
+        editor.current_role().require_superuser("rename superusers")?;
     }
     require_create_role(editor, "permission denied to rename role")?;
     editor.save(RoleDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(role) });

@@ -16,9 +16,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult
     let name = create.name.as_ref().map_or(owner.name.as_str(), Name::as_str);
     check_not_reserved(name)?;
     if let Err(error) = check_free(editor, name) {
-        return editor.skip_or_fail(create.if_not_exists, error).map(|()| None);
+        return editor.notices().skip_or_fail(create.if_not_exists, error).map(|()| None);
     }
-    let (oid, database) = (editor.oid().await?, editor.database());
+    let (oid, database) = (editor.cx.new_oid().await?, editor.database());
     editor.rely_on((DescriptorKind::Database, database));
     let schema = Arc::new(SchemaDescriptor::new(oid, database, name, owner.oid));
     editor.save(Descriptor::Schema(schema.clone()));
@@ -64,7 +64,7 @@ pub fn rename(editor: &mut Editor<'_>, oid: Oid, to: &str) -> SqlResult<()> {
     let Some(Descriptor::Schema(old)) =
         editor.descriptor((DescriptorKind::Schema, oid)).filter(|it| !editor.catalog.is_temporary(it))
     else {
-        let message = format!("must be owner of schema {}", editor.schema_name(oid));
+        let message = format!("must be owner of schema {}", editor.catalog.schema_name(oid));
         return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     };
     check_free(editor, to)?;

@@ -7,15 +7,16 @@ use syntax::ast::{CreateSequence, ObjectKind, ObjectName, ObjectReference, Seque
 use txn::{SequenceState, TxnError};
 use types::{Oid, SqlType};
 
+use crate::editor::{creation, storage};
 use crate::relation::sequences::{
     Owner, SequenceSpec, allocate, begin, check_in_range, persistence, save, write_ahead,
 };
 use crate::{Editor, address};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
-    let destination = editor.destination(&create.name, create.persistence).await?;
+    let destination = creation::destination(editor, &create.name, create.persistence).await?;
     let (schema, name) = (destination.schema, create.name.name.as_str());
-    if editor.skips_existing(schema, name, create.if_not_exists)? {
+    if creation::skips_existing(editor, schema, name, create.if_not_exists)? {
         return Ok(());
     }
     let mut sequence = spec(editor, SequenceSpec::new(SqlType::INT8), &create.options)?;
@@ -24,7 +25,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResu
     if let Some(owner) = owner {
         descriptor.owned_by = find_owner(editor, &owner, schema, editor.cx.user)?;
     }
-    let relation = editor.new_relation(&destination, name, RelationKind::Sequence(descriptor)).await?;
+    let relation = creation::new_relation(editor, &destination, name, RelationKind::Sequence(descriptor)).await?;
     save(editor, relation);
     Ok(())
 }
@@ -77,8 +78,8 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     }
     if restart.is_none() && may_repeat_values(old, &descriptor) {
         let state = state_of(editor, old).await?;
-        editor.drop_storage(old.storage);
-        descriptor.storage = editor.storage().await?;
+        storage::drop_rows(editor, old.storage);
+        descriptor.storage = editor.cx.ids.storage().await?;
         write_ahead(editor, descriptor.storage, state).await?;
     }
     let mut changed = TableDescriptor::clone(table);
@@ -106,8 +107,8 @@ async fn state_of(editor: &Editor<'_>, sequence: &SequenceDescriptor) -> SqlResu
 
 /// Makes `at` the next value, under a new storage id.
 async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
-    editor.drop_storage(descriptor.storage);
-    descriptor.storage = editor.storage().await?;
+    storage::drop_rows(editor, descriptor.storage);
+    descriptor.storage = editor.cx.ids.storage().await?;
     // A sequence without a stored state is at its start value.
     if at != descriptor.start {
         write_ahead(editor, descriptor.storage, SequenceState { last_value: at, is_called: false }).await?;
@@ -135,7 +136,7 @@ async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &Sequ
 /// `schema` and `role` are the sequence's.
 fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid, role: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
     let Some((table_name, column_name)) = owner else { return Ok(None) };
-    let table = editor.relation(table_name)?;
+    let table = editor.lookup().relation(table_name)?;
     if !table.is_table() {
         return Err(SqlError::new(
             sqlstate::WRONG_OBJECT_TYPE,

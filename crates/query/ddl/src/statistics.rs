@@ -9,29 +9,29 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateStatistics, IndexExpr, Name, ObjectName};
 use types::{Oid, SqlType, keys};
 
-use crate::editor::lookup;
+use crate::editor::{creation, lookup};
 use crate::relation::generated;
 use crate::{Editor, names, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateStatistics) -> SqlResult<()> {
-    let table = editor.user_relation(&create.table)?;
+    let table = editor.lookup().user_relation(&create.table)?;
     if !table.is_table() && !table.stores_rows() {
         let message = format!("cannot define statistics for relation \"{}\"", table.name);
         return Err(lookup::wrong_relation_kind(message, &table));
     }
     let schema = match &create.name {
-        Some(name) => editor.creation_schema(name).await?,
-        None => editor.require_create(table.schema).map(|()| table.schema)?,
+        Some(name) => creation::schema(editor, name).await?,
+        None => editor.current_role().require_create(table.schema).map(|()| table.schema)?,
     };
     if let Some(name) = &create.name
         && let Err(error) = check_free(editor, schema, name.name.as_str())
     {
-        return editor.skip_or_fail(create.if_not_exists, error);
+        return editor.notices().skip_or_fail(create.if_not_exists, error);
     }
     let (columns, expressions) = bind_keys(editor, &table, &create.keys)?;
     let mut object = StatisticsDescriptor {
         kinds: bind_kinds(create)?,
-        oid: editor.oid().await?,
+        oid: editor.cx.new_oid().await?,
         database: editor.database(),
         schema,
         name: String::new(),
@@ -49,7 +49,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateStatistics) -> SqlRe
 
 /// Gives a new table a copy of another table's object. Returns its OID.
 pub async fn copy(editor: &mut Editor<'_>, object: &StatisticsDescriptor, to: &TableDescriptor) -> SqlResult<Oid> {
-    let (oid, owner) = (editor.oid().await?, editor.cx.user);
+    let (oid, owner) = (editor.cx.new_oid().await?, editor.cx.user);
     let mapped = object.mapped(&editor.table(object.table), to);
     let mut copy = StatisticsDescriptor { oid, owner, schema: to.schema, target: None, ..mapped };
     copy.name = choose_name(editor, to, &copy);
@@ -58,7 +58,7 @@ pub async fn copy(editor: &mut Editor<'_>, object: &StatisticsDescriptor, to: &T
 }
 
 pub fn named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Arc<StatisticsDescriptor>> {
-    let found = editor.catalog.resolve_statistics(&editor.path, editor.qualifier(name)?, name.name.as_str());
+    let found = editor.catalog.resolve_statistics(&editor.path, editor.lookup().qualifier(name)?, name.name.as_str());
     found.cloned().ok_or_else(|| {
         SqlError::new(
             sqlstate::UNDEFINED_OBJECT,
@@ -71,7 +71,7 @@ pub fn set_target(editor: &mut Editor<'_>, name: &ObjectName, if_exists: bool, t
     let target = options::column::statistics_target(target)?;
     match named(editor, name) {
         Ok(old) => editor.save(StatisticsDescriptor { target, ..Arc::unwrap_or_clone(old) }),
-        Err(error) => editor.skip_or_fail(if_exists && lookup::is_missing(&error), error)?,
+        Err(error) => editor.notices().skip_or_fail(if_exists && lookup::is_missing(&error), error)?,
     }
     Ok(())
 }
@@ -79,7 +79,7 @@ pub fn set_target(editor: &mut Editor<'_>, name: &ObjectName, if_exists: bool, t
 /// Saves an object under its new name or in its new schema.
 pub fn save_moved(editor: &mut Editor<'_>, object: StatisticsDescriptor) -> SqlResult<()> {
     check_free(editor, object.schema, &object.name)
-        .map_err(|error| lookup::in_schema(error, editor.schema_name(object.schema)))?;
+        .map_err(|error| lookup::in_schema(error, editor.catalog.schema_name(object.schema)))?;
     editor.save(object);
     Ok(())
 }
@@ -95,7 +95,7 @@ pub fn retype(
     for mut object in objects.map(|it| StatisticsDescriptor::clone(it)).collect::<Vec<_>>() {
         object.columns.iter().try_for_each(|column| check_column(editor, after, *column))?;
         for stored in &mut object.expressions {
-            let bound = editor.rebind(stored, before, Definition::IndexKey(after))?;
+            let bound = editor.binder().rebind(stored, before, Definition::IndexKey(after))?;
             check_expression(&bound)?;
             *stored = StoredExpr::of_row(after, bound);
         }
@@ -117,7 +117,7 @@ fn bind_keys(
     for key in keys {
         match key {
             IndexExpr::Column(name) => columns.push(column_named(table, name)?),
-            IndexExpr::Expr(written) => match editor.bind_expr(&written.expr, Definition::IndexKey(table))? {
+            IndexExpr::Expr(written) => match editor.binder().bind_expr(&written.expr, Definition::IndexKey(table))? {
                 column @ Expr::Column { .. } => columns.extend(StoredExpr::of_row(table, column).columns()),
                 bound => {
                     check_expression(&bound)?;
@@ -193,7 +193,7 @@ fn check_sortable(editor: &Editor<'_>, ty: SqlType, problem: &str) -> SqlResult<
         return Ok(());
     }
     let message =
-        format!("{problem} because its type {} has no default btree operator class", editor.type_name(ty.oid));
+        format!("{problem} because its type {} has no default btree operator class", editor.lookup().type_name(ty.oid));
     Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }
 

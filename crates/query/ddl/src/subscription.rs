@@ -43,17 +43,18 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSubscription) -> Sql
     if editor.principal().inherited().contains(&catalog::builtin::roles::CREATE_SUBSCRIPTION) {
         return Err(SqlError::not_supported("a subscription whose owner is not a superuser"));
     }
-    editor.require_superuser("create subscriptions")?;
+    editor.current_role().require_superuser("create subscriptions")?;
     if editor.catalog.subscription(editor.database(), name).is_some() {
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("subscription \"{name}\" already exists")));
     }
     editor.cx.subscriber.check_connection(&create.connection)?;
     if given.asks_for_streaming {
         editor
+            .notices()
             .warning(sqlstate::WARNING, "streaming = parallel is not supported; the subscription has streaming = off");
     }
     let subscription = SubscriptionDescriptor {
-        oid: editor.oid().await?,
+        oid: editor.cx.new_oid().await?,
         database: editor.database(),
         name: name.to_owned(),
         owner: editor.cx.user,
@@ -75,11 +76,11 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterSubscription) -> SqlRes
     let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("subscription \"{name}\" does not exist"));
     let mut subscription =
         SubscriptionDescriptor::clone(editor.catalog.subscription(editor.database(), name).ok_or_else(missing)?);
-    editor.require_owner(subscription.owner, || format!("subscription {name}"))?;
+    editor.current_role().require_owner(subscription.owner, || format!("subscription {name}"))?;
     match &alter.change {
         SubscriptionChange::Connection(connection) => {
             // An owner may have lost the attribute, and this statement chooses where the nodes connect.
-            editor.require_superuser("change the connection of a subscription")?;
+            editor.current_role().require_superuser("change the connection of a subscription")?;
             editor.cx.subscriber.check_connection(connection)?;
             subscription.connection.clone_from(connection);
         }
@@ -121,7 +122,7 @@ fn set(subscription: &mut SubscriptionDescriptor, given: Options) -> SqlResult<(
 }
 
 async fn check_skip(editor: &Editor<'_>, subscription: &SubscriptionDescriptor, lsn: Option<Lsn>) -> SqlResult<()> {
-    editor.require_superuser("skip transaction")?;
+    editor.current_role().require_superuser("skip transaction")?;
     let applied = editor.cx.subscriber.applied_lsn(subscription.oid).await?;
     let Some(lsn) = lsn.filter(|lsn| *lsn < applied) else { return Ok(()) };
     let message = format!("skip WAL location (LSN {lsn}) must be greater than origin LSN {applied}");
@@ -162,7 +163,7 @@ fn set_tables(
 ) -> SqlResult<()> {
     let before = std::mem::take(&mut subscription.tables);
     for name in names {
-        let table = editor.relation(name)?;
+        let table = editor.lookup().relation(name)?;
         editor.cx.subscriber.check_target(&editor.catalog, &table)?;
         let known = before.iter().find(|subscribed| subscribed.table == table.oid).copied();
         if known.is_none() {

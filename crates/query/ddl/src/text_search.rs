@@ -9,7 +9,7 @@ use syntax::ast::{self, Name, ObjectKind, ObjectName, ObjectReference, TextSearc
 use types::text_search::{Definition, Template};
 
 use crate::Editor;
-use crate::editor::lookup;
+use crate::editor::{creation, lookup};
 use crate::options::definition::DefinitionList;
 
 pub async fn create(
@@ -17,7 +17,7 @@ pub async fn create(
     object: &ObjectReference,
     definitions: &[ast::Definition],
 ) -> SqlResult<()> {
-    let schema = editor.creation_schema(&object.name).await?;
+    let schema = creation::schema(editor, &object.name).await?;
     let definition = match kind_of(object) {
         TextSearchKind::Configuration => new_configuration(editor, &DefinitionList(definitions))?,
         TextSearchKind::Dictionary => {
@@ -27,7 +27,7 @@ pub async fn create(
             dictionary(template, options.collect::<SqlResult<_>>()?)?
         }
     };
-    let (oid, database, owner) = (editor.oid().await?, editor.database(), editor.cx.user);
+    let (oid, database, owner) = (editor.cx.new_oid().await?, editor.database(), editor.cx.user);
     let name = object.name.name.text.clone();
     // PostgreSQL leaves this check to the unique index of its catalog, and migrations catch that SQLSTATE.
     save_under_name(
@@ -44,7 +44,7 @@ fn new_configuration(editor: &Editor<'_>, list: &DefinitionList<'_>) -> SqlResul
     }
     match (list.name("parser")?, list.name("copy")?) {
         (None, Some(source)) => Ok(named(editor, TextSearchKind::Configuration, &source)?.definition.clone()),
-        (Some(parser), None) => match (editor.qualifier(&parser)?, parser.name.as_str()) {
+        (Some(parser), None) => match (editor.lookup().qualifier(&parser)?, parser.name.as_str()) {
             (None | Some("pg_catalog"), "default") => Ok(Arc::new(Definition::Configuration(Vec::new()))),
             _ => Err(missing("text search parser", &parser)),
         },
@@ -57,8 +57,8 @@ fn template(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Template> {
         return Err(SqlError::not_supported(format!("text search template \"{}\"", name.name))
             .with_detail("Its dictionaries are files, which could differ between nodes."));
     }
-    let schemas = match editor.qualifier(name)? {
-        Some(schema) => vec![editor.schema_named(schema)?],
+    let schemas = match editor.lookup().qualifier(name)? {
+        Some(schema) => vec![editor.lookup().schema_named(schema)?],
         None => editor.path.schemas.clone(),
     };
     let is_named = |template: &Template| {
@@ -123,7 +123,7 @@ fn change_mappings(editor: &Editor<'_>, old: &Definition, change: &TextSearchCha
             for (token, alias) in token_types(tokens)? {
                 if mappings.remove(&token).is_none() {
                     let message = format!("mapping for token type \"{alias}\" does not exist");
-                    editor.skip_or_fail(*if_exists, SqlError::new(sqlstate::UNDEFINED_OBJECT, message))?;
+                    editor.notices().skip_or_fail(*if_exists, SqlError::new(sqlstate::UNDEFINED_OBJECT, message))?;
                 }
             }
         }
@@ -161,14 +161,15 @@ pub fn save_moved(editor: &mut Editor<'_>, object: TextSearchDescriptor) -> SqlR
 fn save_under_name(editor: &mut Editor<'_>, object: TextSearchDescriptor, if_taken: &'static str) -> SqlResult<()> {
     if editor.catalog.text_search_in(object.database, object.kind(), object.schema, &object.name).is_some() {
         let error = SqlError::new(if_taken, format!("{} \"{}\" already exists", object.kind().name(), object.name));
-        return Err(lookup::in_schema(error, editor.schema_name(object.schema)));
+        return Err(lookup::in_schema(error, editor.catalog.schema_name(object.schema)));
     }
     editor.save(object);
     Ok(())
 }
 
 fn named(editor: &Editor<'_>, kind: TextSearchKind, name: &ObjectName) -> SqlResult<Arc<TextSearchDescriptor>> {
-    let found = editor.catalog.resolve_text_search(&editor.path, kind, editor.qualifier(name)?, name.name.as_str());
+    let found =
+        editor.catalog.resolve_text_search(&editor.path, kind, editor.lookup().qualifier(name)?, name.name.as_str());
     found.ok_or_else(|| missing(kind.name(), name))
 }
 

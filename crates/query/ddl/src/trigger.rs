@@ -21,12 +21,12 @@ use crate::routine::signature::TRIGGER_TYPE;
 use crate::{Editor, table};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResult<()> {
-    let old = editor.user_relation(&create.table)?;
+    let old = editor.lookup().user_relation(&create.table)?;
     let mut trigger = TriggerDescriptor {
         for_each_row: create.for_each_row,
         arguments: create.arguments.clone(),
         ..TriggerDescriptor::new(
-            editor.oid().await?,
+            editor.cx.new_oid().await?,
             create.name.as_str(),
             timing(create.timing),
             events(&create.events),
@@ -40,9 +40,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResul
     trigger.function = function(editor, &create.function)?;
     trigger.columns = update_columns(&old, &create.events.update_columns)?;
     if let Some(constraint) = &create.constraint {
-        trigger.constraint = Some(editor.oid().await?);
+        trigger.constraint = Some(editor.cx.new_oid().await?);
         trigger.referenced_table =
-            constraint.referenced.as_ref().map(|name| editor.relation(name)).transpose()?.map(|it| it.oid);
+            constraint.referenced.as_ref().map(|name| editor.lookup().relation(name)).transpose()?.map(|it| it.oid);
         (trigger.deferrable, trigger.initially_deferred) =
             (constraint.deferral.deferrable, constraint.deferral.initially_deferred);
     }
@@ -177,7 +177,7 @@ fn bind_condition(
     trigger: &TriggerDescriptor,
     when: &SourceExpr,
 ) -> SqlResult<StoredExpr> {
-    let condition = editor.bind_expr(&when.expr, Definition::TriggerWhen(table))?;
+    let condition = editor.binder().bind_expr(&when.expr, Definition::TriggerWhen(table))?;
     let columns: Vec<&ColumnDescriptor> = table.row_columns().collect();
     let reads = |matches: &dyn Fn(Option<usize>) -> bool| {
         condition

@@ -55,7 +55,7 @@ impl Check<'_, '_> {
         match statement {
             Ddl::CreateTable(create) => self.create_table(create),
             Ddl::CreateIndex(create) => {
-                self.own_relation(&create.table)?.map_or(Ok(()), |it| editor.require_create(it.schema))
+                self.own_relation(&create.table)?.map_or(Ok(()), |it| editor.current_role().require_create(it.schema))
             }
             Ddl::CreateSequence(create) => self.sequence_options(&create.options),
             Ddl::CreateSchema(create) => self.create_schema(create),
@@ -91,10 +91,12 @@ impl Check<'_, '_> {
             Ddl::RefreshCollationVersion(name) => self.own_named(ObjectKind::Collation, name),
             Ddl::RefreshMaterializedView { name, .. } => self.maintain(name),
             Ddl::Rename(rename) => self.rename(&rename.object),
-            Ddl::SetSchema { object, schema, .. } => match (self.own(object)?, editor.schema_named(schema.as_str())) {
-                (Some(_), Ok(schema)) => editor.require_create(schema),
-                _ => Ok(()),
-            },
+            Ddl::SetSchema { object, schema, .. } => {
+                match (self.own(object)?, editor.lookup().schema_named(schema.as_str())) {
+                    (Some(_), Ok(schema)) => editor.current_role().require_create(schema),
+                    _ => Ok(()),
+                }
+            }
             Ddl::OwnerTo { object, .. } => self.own(object).map(drop),
             Ddl::Comment { object, .. } => self.comment(object),
             Ddl::Drop(drop) => drop.names.iter().try_for_each(|name| {
@@ -145,14 +147,14 @@ impl Check<'_, '_> {
 
     /// The relation with this name, or the table of the index with this name.
     fn table_behind(self, name: &ObjectName) -> SqlResult<Option<Table>> {
-        let of_index = found(self.0.find_index(name))?.flatten().map(|(table, _)| table);
-        Ok(found(self.0.relation(name))?.or(of_index))
+        let of_index = found(self.0.lookup().find_index(name))?.flatten().map(|(table, _)| table);
+        Ok(found(self.0.lookup().relation(name))?.or(of_index))
     }
 
     fn own_relation(self, name: &ObjectName) -> SqlResult<Option<Table>> {
         let Some(table) = self.table_behind(name)? else { return Ok(None) };
         let kind = if table.name == name.name.text { table.kind_name() } else { "index" };
-        self.0.require_owner(table.owner, || format!("{kind} {}", name.name))?;
+        self.0.current_role().require_owner(table.owner, || format!("{kind} {}", name.name))?;
         Ok(Some(table))
     }
 
@@ -166,7 +168,7 @@ impl Check<'_, '_> {
 
     fn own_database(self, name: &str) -> SqlResult<()> {
         let owner = self.0.catalog.database(name).map(|database| database.owner);
-        owner.map_or(Ok(()), |owner| self.0.require_owner(owner, || format!("database {name}")))
+        owner.map_or(Ok(()), |owner| self.0.current_role().require_owner(owner, || format!("database {name}")))
     }
 
     fn type_owner(self, ty: Oid) -> Oid {
@@ -175,19 +177,26 @@ impl Check<'_, '_> {
 
     fn own_type(self, name: &ObjectName) -> SqlResult<Option<Oid>> {
         let Some(ty) = found(kinds::type_named(self.0, name))? else { return Ok(None) };
-        self.0.require_owner(self.type_owner(ty), || format!("type {}", self.0.type_name(ty))).map(|()| Some(ty))
+        self.0
+            .current_role()
+            .require_owner(self.type_owner(ty), || format!("type {}", self.0.lookup().type_name(ty)))
+            .map(|()| Some(ty))
     }
 
     fn own_cast(self, source: &TypeName, target: &TypeName) -> SqlResult<()> {
         let editor = self.0;
-        let (Some(source), Some(target)) = (found(editor.bind_type(source))?, found(editor.bind_type(target))?) else {
+        let (Some(source), Some(target)) =
+            (found(editor.binder().bind_type(source))?, found(editor.binder().bind_type(target))?)
+        else {
             return Ok(());
         };
         if editor.principal().has_privileges_of(self.type_owner(source.oid)) {
             return Ok(());
         }
-        let types = || format!("type {} or type {}", editor.type_name(source.oid), editor.type_name(target.oid));
-        editor.require_owner(self.type_owner(target.oid), types)
+        let types = || {
+            format!("type {} or type {}", editor.lookup().type_name(source.oid), editor.lookup().type_name(target.oid))
+        };
+        editor.current_role().require_owner(self.type_owner(target.oid), types)
     }
 
     fn own_named(self, kind: ObjectKind, name: &ObjectName) -> SqlResult<()> {
@@ -227,7 +236,9 @@ impl Check<'_, '_> {
         } else {
             crate::command::keywords(object.kind).to_lowercase()
         };
-        editor.require_owner(owner.unwrap_or(builtin::ROOT), || format!("{kind} {}", lookup::shown(name)))?;
+        editor
+            .current_role()
+            .require_owner(owner.unwrap_or(builtin::ROOT), || format!("{kind} {}", lookup::shown(name)))?;
         Ok(descriptor)
     }
 
@@ -251,11 +262,13 @@ impl Check<'_, '_> {
         let editor = self.0;
         let descriptor = self.own(object)?;
         match object.kind {
-            ObjectKind::Database => editor.require_create_db("rename database"),
+            ObjectKind::Database => editor.current_role().require_create_db("rename database"),
             ObjectKind::Schema | ObjectKind::Publication if descriptor.is_some() => self.require_create_in_database(),
             ObjectKind::Type | ObjectKind::Domain => Ok(()),
             _ if object.member.is_some() => Ok(()),
-            _ => descriptor.and_then(|it| it.schema()).map_or(Ok(()), |schema| editor.require_create(schema)),
+            _ => descriptor
+                .and_then(|it| it.schema())
+                .map_or(Ok(()), |schema| editor.current_role().require_create(schema)),
         }
     }
 
@@ -271,7 +284,7 @@ impl Check<'_, '_> {
             },
             kind if address::built_in(object).is_some() => {
                 let kind = crate::command::keywords(kind).to_lowercase();
-                editor.require_owner(builtin::ROOT, || format!("{kind} {name}"))
+                editor.current_role().require_owner(builtin::ROOT, || format!("{kind} {name}"))
             }
             _ => self.own(object).map(drop),
         }
@@ -280,7 +293,7 @@ impl Check<'_, '_> {
     // ---- relations ----
 
     fn on_relation(self, name: &ObjectName, privileges: Privileges) -> SqlResult<Option<Table>> {
-        let Some(table) = found(self.0.relation(name))? else { return Ok(None) };
+        let Some(table) = found(self.0.lookup().relation(name))? else { return Ok(None) };
         match table.row_type().filter(|_| table.kind == RelationKind::Composite) {
             Some(ty) => self.0.principal().require(&Securable::Type(ty), Privileges::USAGE)?,
             None => self.0.principal().require(&Securable::Relation(table.oid), privileges)?,
@@ -330,7 +343,7 @@ impl Check<'_, '_> {
     }
 
     fn references(self, references: &References) -> SqlResult<()> {
-        let Some(table) = found(self.0.relation(&references.table))? else { return Ok(()) };
+        let Some(table) = found(self.0.lookup().relation(&references.table))? else { return Ok(()) };
         let columns: Vec<ColumnId> = match &references.columns[..] {
             [] => table
                 .indexes
@@ -369,8 +382,8 @@ impl Check<'_, '_> {
         }
         let mut known: std::collections::BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
         while let Some(table) = tables.pop() {
-            for sequence in editor.owned_sequences(&table).iter().filter(|_| truncate.restart_identity) {
-                editor.require_owner(sequence.owner, || format!("sequence {}", sequence.name))?;
+            for sequence in editor.lookup().owned_sequences(&table).iter().filter(|_| truncate.restart_identity) {
+                editor.current_role().require_owner(sequence.owner, || format!("sequence {}", sequence.name))?;
             }
             let cascades = truncate.behavior == DropBehavior::Cascade;
             for child in table.referenced_by.iter().filter(|child| cascades && known.insert(**child)) {
@@ -390,7 +403,7 @@ impl Check<'_, '_> {
     fn create_schema(self, create: &CreateSchema) -> SqlResult<()> {
         let owner = create.owner.as_ref().map(|owner| roles::find(self.0, owner)).transpose()?;
         self.require_create_in_database()?;
-        owner.map_or(Ok(()), |owner| self.0.require_member(owner.oid))
+        owner.map_or(Ok(()), |owner| self.0.current_role().require_member(owner.oid))
     }
 
     fn create_database(self, create: &CreateDatabase) -> SqlResult<()> {
@@ -398,9 +411,9 @@ impl Check<'_, '_> {
         let option = |wanted: &str| {
             create.options.iter().find(|(name, _)| name == wanted)?.1.as_ref().map(SettingValue::to_text)
         };
-        editor.require_create_db("create database")?;
+        editor.current_role().require_create_db("create database")?;
         if let Some(owner) = option("owner").and_then(|name| catalog.role(&name)) {
-            editor.require_member(owner.oid)?;
+            editor.current_role().require_member(owner.oid)?;
         }
         // The past of a template may have rows and privileges that its owner has since removed.
         let is_past = create.system_time.is_some();

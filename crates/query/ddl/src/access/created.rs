@@ -12,7 +12,7 @@ use crate::Editor;
 
 pub fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     let saved: Vec<Descriptor> =
-        std::mem::take(&mut editor.saved).into_iter().filter_map(|id| editor.descriptor(id)).collect();
+        std::mem::take(&mut editor.pending.saved).into_iter().filter_map(|id| editor.descriptor(id)).collect();
     for descriptor in saved {
         let before = editor.cx.catalog.get(descriptor.kind(), descriptor.oid()).map(|(_, before)| before);
         if !editor.principal().is_superuser() {
@@ -22,7 +22,7 @@ pub fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<
             set_first_acl(editor, descriptor);
         }
     }
-    editor.saved.clear();
+    editor.pending.saved.clear();
     Ok(())
 }
 
@@ -42,10 +42,10 @@ fn check_definition(
     // OR REPLACE has found an object that exists.
     match (statement, before) {
         (Ddl::CreateView(_), Some(Descriptor::Relation(view))) => {
-            editor.require_owner(view.owner, || format!("view {}", view.name))?
+            editor.current_role().require_owner(view.owner, || format!("view {}", view.name))?
         }
         (Ddl::CreateRoutine(_) | Ddl::CreateAggregate(_), Some(Descriptor::Routine(routine))) => {
-            editor.require_owner(routine.owner, || format!("function {}", routine.name))?;
+            editor.current_role().require_owner(routine.owner, || format!("function {}", routine.name))?;
         }
         _ => {}
     }
@@ -70,7 +70,7 @@ fn check_partition(editor: &Editor<'_>, statement: &Ddl, before: &Table, after: 
         Ddl::AlterTable(_) | Ddl::Rename(_)
             if before.visible_columns().ne(after.visible_columns()) || before.checks != after.checks =>
         {
-            editor.require_owner(before.owner, || format!("table {}", before.name))
+            editor.current_role().require_owner(before.owner, || format!("table {}", before.name))
         }
         _ => Ok(()),
     }

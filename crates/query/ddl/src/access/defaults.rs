@@ -32,13 +32,15 @@ pub async fn alter(
         }
     }
     let change = Change::resolve(editor, written, class)?;
-    let mut scopes =
-        schemas.iter().map(|name| editor.schema_named(name.as_str()).map(Some)).collect::<SqlResult<Vec<_>>>()?;
+    let mut scopes = schemas
+        .iter()
+        .map(|name| editor.lookup().schema_named(name.as_str()).map(Some))
+        .collect::<SqlResult<Vec<_>>>()?;
     scopes.extend(schemas.is_empty().then_some(None));
     for name in if roles.is_empty() { &[RoleName::CurrentUser][..] } else { roles } {
         let role = roles::find(editor, name)?.oid;
         if !editor.principal().has_privileges_of(role) {
-            editor.require_member(role)?;
+            editor.current_role().require_member(role)?;
         }
         editor.rely_on((DescriptorKind::Role, role));
         for schema in &scopes {
@@ -58,7 +60,7 @@ async fn change_entry(
     let mut changed = match editor.catalog.default_acl(editor.database(), class, role, schema) {
         Some(old) => old.clone(),
         None => {
-            let new = DefaultAcl { oid: editor.oid().await?, role, schema, class, items: Vec::new() };
+            let new = DefaultAcl { oid: editor.cx.new_oid().await?, role, schema, class, items: Vec::new() };
             DefaultAcl { items: new.initial_items(), ..new }
         }
     };

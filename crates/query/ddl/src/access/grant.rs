@@ -128,7 +128,7 @@ fn change_object(editor: &mut Editor<'_>, change: &Change<'_>, object: &Securabl
     let wanted = match change.on_object {
         Some(named) if class == AclClass::Sequence && !class.all().contains(named) => {
             let message = format!("sequence \"{name}\" only supports USAGE, SELECT, and UPDATE privileges");
-            editor.warning(sqlstate::INVALID_GRANT_OPERATION, message);
+            editor.notices().warning(sqlstate::INVALID_GRANT_OPERATION, message);
             named & class.all()
         }
         _ => change.on_object(class, "table")?,
@@ -193,7 +193,7 @@ fn warn_of_shortfall(
         true => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
         false => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
     };
-    editor.warning(state, format!("{amount} privileges {verb} for {object}"));
+    editor.notices().warning(state, format!("{amount} privileges {verb} for {object}"));
 }
 
 /// Revoking `on_table` from a relation revokes it from all of its columns too.

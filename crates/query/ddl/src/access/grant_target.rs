@@ -51,7 +51,7 @@ fn named(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<
         ObjectKind::Table | ObjectKind::Sequence => return relation(editor, kind, name),
         ObjectKind::Type | ObjectKind::Domain => return user_type(editor, kind, name),
         ObjectKind::Database => return Ok(Securable::Database(database::named(editor, bare)?.oid)),
-        ObjectKind::Schema => return editor.schema_named(bare).map(Securable::Schema),
+        ObjectKind::Schema => return editor.lookup().schema_named(bare).map(Securable::Schema),
         ObjectKind::Language if matches!(bare, "c" | "internal") => {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("language \"{bare}\" is not trusted")).with_detail(
                 "GRANT and REVOKE are not allowed on untrusted languages, because only superusers can use untrusted languages.",
@@ -69,10 +69,10 @@ fn named(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<
 
 fn relation(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<Securable> {
     let is = |what: &str| Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is {what}", name.name)));
-    if editor.find_index(name)?.is_some() {
+    if editor.lookup().find_index(name)?.is_some() {
         return is("an index");
     }
-    let table = editor.relation(name)?;
+    let table = editor.lookup().relation(name)?;
     match table.acl_class() {
         AclClass::Type => is("a composite type"),
         AclClass::Table if kind == ObjectKind::Sequence => is("not a sequence"),
@@ -103,7 +103,7 @@ fn parameter(editor: &Editor<'_>, name: &str) -> SqlResult<Securable> {
 fn all_in(editor: &Editor<'_>, kind: ObjectKind, schema: &str) -> SqlResult<Vec<Securable>> {
     let catalog = &editor.catalog;
     catalog.check_schema_usage(&editor.path, Some(schema))?;
-    let schema = editor.schema_named(schema)?;
+    let schema = editor.lookup().schema_named(schema)?;
     if matches!(kind, ObjectKind::Table | ObjectKind::Sequence) {
         let of_kind = catalog.relations_in(schema).into_iter().filter(|table| table.acl_class() == class_of(kind));
         return Ok(of_kind.map(|it| Securable::Relation(it.oid)).collect());

@@ -9,7 +9,7 @@ use txn::ScanSpec;
 use types::Oid;
 
 use crate::Editor;
-use crate::editor::roles;
+use crate::editor::{roles, storage};
 
 /// PostgreSQL's limit on the dependent objects that an error lists.
 const LISTED_MAX: usize = 100;
@@ -27,7 +27,7 @@ pub(super) async fn lock<'a>(editor: &Editor<'a>, name: &ObjectName) -> SqlResul
 }
 
 fn require_owner(editor: &Editor<'_>, object: &LockedObject<'_>) -> SqlResult<()> {
-    editor.require_owner(object.metadata.owner, || format!("large object {}", object.oid.0))
+    editor.current_role().require_owner(object.metadata.owner, || format!("large object {}", object.oid.0))
 }
 
 pub async fn set_owner(editor: &mut Editor<'_>, name: &ObjectName, owner: &RoleName) -> SqlResult<()> {
@@ -37,7 +37,7 @@ pub async fn set_owner(editor: &mut Editor<'_>, name: &ObjectName, owner: &RoleN
         return Ok(());
     }
     require_owner(editor, &object)?;
-    editor.require_member(owner)?;
+    editor.current_role().require_member(owner)?;
     editor.rely_on((DescriptorKind::Role, owner));
     object.metadata.set_owner(owner);
     object.save()
@@ -107,7 +107,7 @@ pub(super) async fn drop_with_databases(editor: &mut Editor<'_>, drop: &DropObje
         let Some(database) = editor.cx.catalog.database(name.name.as_str()).cloned() else { continue };
         let mut scan = editor.cx.txn.scan(ScanSpec { rows_max: 1, ..latest_metadata(editor, database.oid)? });
         if database.large_object_storage().may_have_base() || !scan.next_page().await?.is_empty() {
-            editor.drop_storage(database.large_object_storage());
+            storage::drop_rows(editor, database.large_object_storage());
         }
     }
     Ok(())

@@ -6,6 +6,7 @@ use syntax::ast::{MembershipChange, MembershipOptions, RoleName};
 use types::Oid;
 
 use crate::Editor;
+use crate::editor::current_role::name_of_role;
 use crate::editor::roles;
 
 pub fn run(editor: &mut Editor<'_>, change: &MembershipChange) -> SqlResult<()> {
@@ -18,7 +19,7 @@ pub fn run(editor: &mut Editor<'_>, change: &MembershipChange) -> SqlResult<()> 
             continue;
         }
         if grantor != editor.cx.user {
-            editor.require_superuser("set grantor")?;
+            editor.current_role().require_superuser("set grantor")?;
         }
         grant(editor, &change.members, Membership::new(group.oid, grantor), change.options)?;
     }
@@ -28,7 +29,7 @@ pub fn run(editor: &mut Editor<'_>, change: &MembershipChange) -> SqlResult<()> 
 /// Fails unless the current role may change the members of `group`.
 pub fn require_admin(editor: &Editor<'_>, group: &RoleDescriptor) -> SqlResult<()> {
     if group.superuser {
-        return editor.require_superuser("alter superusers");
+        return editor.current_role().require_superuser("alter superusers");
     }
     let principal = editor.principal();
     if principal.has_attribute(|role| role.create_role) || principal.is_admin_of(group.oid) {
@@ -50,9 +51,9 @@ pub fn grant(
         check_may_join(editor, &member, membership.role)?;
         match member.member_of.iter_mut().find(|known| known.role == membership.role) {
             Some(known) if with_options(*known, options) == *known => {
-                let group = editor.role_name(membership.role);
+                let group = name_of_role(&editor.catalog, membership.role);
                 let message = format!("role \"{}\" is already a member of role \"{group}\"", member.name);
-                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
+                editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, message);
                 continue;
             }
             Some(known) => *known = Membership { grantor: membership.grantor, ..with_options(*known, options) },
@@ -73,7 +74,7 @@ fn with_options(old: Membership, options: MembershipOptions) -> Membership {
 }
 
 fn check_may_join(editor: &Editor<'_>, member: &RoleDescriptor, group: Oid) -> SqlResult<()> {
-    let (name, group_name) = (&member.name, editor.role_name(group));
+    let (name, group_name) = (&member.name, name_of_role(&editor.catalog, group));
     let message = if group == builtin::roles::DATABASE_OWNER {
         format!("role \"{group_name}\" cannot have explicit members")
     } else if builtin::roles::by_oid(member.oid).is_some() {
@@ -97,7 +98,7 @@ pub fn revoke(
         let mut member = RoleDescriptor::clone(&*roles::find(editor, member)?);
         let Some(position) = member.member_of.iter().position(|membership| membership.role == group.oid) else {
             let message = format!("role \"{}\" is not a member of role \"{}\"", member.name, group.name);
-            editor.warning(sqlstate::WARNING, message);
+            editor.notices().warning(sqlstate::WARNING, message);
             continue;
         };
         roles::check_not_predefined(&member, "Cannot alter reserved roles.")?;

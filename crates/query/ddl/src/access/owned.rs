@@ -15,6 +15,7 @@ use super::defaults;
 use super::grant::class_name;
 use super::{large_object, ownership};
 use crate::Editor;
+use crate::editor::current_role::name_of_role;
 use crate::editor::roles;
 use crate::removal::cascade;
 
@@ -25,13 +26,13 @@ pub async fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName
         return Err(SqlError::permission_denied("permission denied to reassign objects"));
     }
     // Code will run as the new owner, with attributes that no member inherits.
-    editor.require_member(new_owner)?;
+    editor.current_role().require_member(new_owner)?;
     for (_, used) in uses_here(editor, &roles) {
         editor.cx.host.check_cancellation()?;
         let RoleUse::Owner(id) = used else { continue };
         let Some(mut descriptor) = editor.descriptor(id) else { continue };
         if id.0 == DescriptorKind::Database {
-            editor.require_create_db("change owner of database")?;
+            editor.current_role().require_create_db("change owner of database")?;
         }
         ownership::check_needs_no_superuser(editor, &descriptor, new_owner)?;
         descriptor.set_owner(new_owner);
@@ -163,16 +164,21 @@ fn without(editor: &Editor<'_>, owner: Oid, items: &[AclItem], role: Oid) -> Sql
 }
 
 fn warn_of_remainder(editor: &Editor<'_>, object: &str) {
-    editor.warning(sqlstate::PRIVILEGE_NOT_REVOKED, format!("not all privileges could be revoked for \"{object}\""));
+    editor
+        .notices()
+        .warning(sqlstate::PRIVILEGE_NOT_REVOKED, format!("not all privileges could be revoked for \"{object}\""));
 }
 
 /// Removes a role from a policy. Returns the policy if it has no role left, and must be dropped.
 fn leave_policy(editor: &mut Editor<'_>, table: Oid, oid: Oid, role: Oid) -> Option<ObjectId> {
     let mut table = editor.edit_table(table);
     if !editor.principal().has_privileges_of(table.owner) {
-        let message =
-            format!("role \"{}\" could not be removed from a policy on \"{}\"", editor.role_name(role), table.name);
-        editor.warning(sqlstate::PRIVILEGE_NOT_REVOKED, message);
+        let message = format!(
+            "role \"{}\" could not be removed from a policy on \"{}\"",
+            name_of_role(&editor.catalog, role),
+            table.name
+        );
+        editor.notices().warning(sqlstate::PRIVILEGE_NOT_REVOKED, message);
         return None;
     }
     let roles = &mut table.policies.iter_mut().find(|policy| policy.oid == oid)?.roles;
@@ -236,30 +242,33 @@ pub(super) async fn check_no_new_uses(editor: &mut Editor<'_>, drop: &DropObject
 fn describe(editor: &Editor<'_>, used: &RoleUse) -> String {
     let of_default = |entry: &catalog::DefaultAcl| {
         let schema =
-            entry.schema.map(|schema| format!(" in schema {}", editor.schema_name(schema))).unwrap_or_default();
+            entry.schema.map(|schema| format!(" in schema {}", editor.catalog.schema_name(schema))).unwrap_or_default();
         format!(
             "default privileges on new {}s belonging to role {}{schema}",
             class_name(entry.class),
-            editor.role_name(entry.role)
+            name_of_role(&editor.catalog, entry.role)
         )
     };
     match used {
         RoleUse::Owner(id) => match editor.descriptor(*id) {
             Some(Descriptor::Database(database)) => format!("owner of database {}", database.name),
-            _ => format!("owner of {}", editor.catalog.object(id.1).map(|it| editor.describe(it)).unwrap_or_default()),
+            _ => format!(
+                "owner of {}",
+                editor.catalog.object(id.1).map(|it| editor.lookup().describe(it)).unwrap_or_default()
+            ),
         },
         RoleUse::Privileges(object) => match object.descriptor().and_then(|(_, oid)| editor.catalog.object(oid)) {
-            Some(stored) => format!("privileges for {}", editor.describe(stored)),
+            Some(stored) => format!("privileges for {}", editor.lookup().describe(stored)),
             None => {
                 let (kind, name) = editor.catalog.securable_name(editor.database(), object);
                 format!("privileges for {kind} {name}")
             }
         },
         &RoleUse::ColumnPrivileges { table, column } => {
-            format!("privileges for {}", editor.describe(ObjectId::Column { table, column }))
+            format!("privileges for {}", editor.lookup().describe(ObjectId::Column { table, column }))
         }
         &RoleUse::Policy { table, policy } => {
-            format!("target of {}", editor.describe(ObjectId::Policy { table, policy }))
+            format!("target of {}", editor.lookup().describe(ObjectId::Policy { table, policy }))
         }
         RoleUse::DefaultOwner(entry) => format!("owner of {}", of_default(entry)),
         RoleUse::DefaultPrivileges(entry) => format!("privileges for {}", of_default(entry)),

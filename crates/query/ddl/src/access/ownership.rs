@@ -15,7 +15,7 @@ pub fn of_relation(editor: &mut Editor<'_>, table: &Table, owner: Oid) -> SqlRes
         let message = format!("cannot change owner of sequence \"{}\"", table.name);
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
     }
-    let relations = editor.owned_sequences(table).into_iter().chain([table.clone()]);
+    let relations = editor.lookup().owned_sequences(table).into_iter().chain([table.clone()]);
     relations.into_iter().try_for_each(|relation| transfer(editor, Descriptor::Relation(relation), owner))
 }
 
@@ -51,9 +51,9 @@ pub fn check_needs_no_superuser(editor: &Editor<'_>, descriptor: &Descriptor, ow
 
 /// A transfer may only achieve what dropping the object and creating it as the new owner would.
 fn check_could_create(editor: &Editor<'_>, descriptor: &Descriptor, owner: Oid) -> SqlResult<()> {
-    editor.require_member(owner)?;
+    editor.current_role().require_member(owner)?;
     match (descriptor, descriptor.schema()) {
-        (Descriptor::Database(_), _) => editor.require_create_db("change owner of database"),
+        (Descriptor::Database(_), _) => editor.current_role().require_create_db("change owner of database"),
         (_, Some(schema)) => {
             editor.catalog.principal(editor.database(), owner).require(&Securable::Schema(schema), Privileges::CREATE)
         }

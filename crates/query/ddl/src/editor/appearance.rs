@@ -6,39 +6,33 @@ use std::collections::BTreeSet;
 use catalog::{Catalog, ColumnDescriptor, Descriptor, DescriptorId, DescriptorKind, Table, TypeDefinition};
 use types::Oid;
 
-use super::Editor;
+use super::changes::Changes;
 
-impl Editor<'_> {
-    /// The logged tables that remain, as the statement found them.
-    pub(super) fn tables_with_new_appearance(&self) -> Vec<&Table> {
-        let (before, mut oids) = (self.cx.catalog, BTreeSet::<Oid>::new());
-        for id @ (kind, oid) in &self.edited {
-            let Some(((_, old), (_, new))) = before.get(*kind, *oid).zip(self.catalog.get(*kind, *oid)) else {
-                continue;
-            };
-            if looks_alike(&old, &new) {
-                continue;
-            }
-            if let Descriptor::Relation(table) = &old {
-                oids.extend(
-                    before.partition_tree(table).into_iter().chain(before.tables_storing(*oid)).map(|it| it.oid),
-                );
-            } else {
-                let tables = before.relations(self.database()).into_iter();
-                oids.extend(tables.filter(|table| shows(before, table, *id)).map(|it| it.oid));
-            }
+/// The logged tables that remain, as the statement found them.
+pub fn tables_with_new_appearance(changes: Changes<'_>) -> Vec<&Table> {
+    let (before, mut oids) = (changes.before, BTreeSet::<Oid>::new());
+    for id @ (kind, oid) in changes.edited {
+        let Some(((_, old), (_, new))) = before.get(*kind, *oid).zip(changes.after.get(*kind, *oid)) else {
+            continue;
+        };
+        if looks_alike(&old, &new) {
+            continue;
         }
-        let tables =
-            oids.into_iter().filter(|oid| self.catalog.table(*oid).is_some()).filter_map(|oid| before.table(oid));
-        tables.filter(|table| table.is_publishable()).collect()
+        if let Descriptor::Relation(table) = &old {
+            oids.extend(before.partition_tree(table).into_iter().chain(before.tables_storing(*oid)).map(|it| it.oid));
+        } else {
+            let tables = before.relations(changes.database()).into_iter();
+            oids.extend(tables.filter(|table| shows(before, table, *id)).map(|it| it.oid));
+        }
     }
+    let tables = oids.into_iter().filter(|oid| changes.after.table(*oid).is_some()).filter_map(|oid| before.table(oid));
+    tables.filter(|table| table.is_publishable()).collect()
+}
 
-    pub(super) fn renames(&self, table: &Table) -> bool {
-        self.catalog.table(table.oid).is_some_and(|later| {
-            later.name != table.name
-                || self.catalog.schema_name(later.schema) != self.cx.catalog.schema_name(table.schema)
-        })
-    }
+pub fn renames(changes: Changes<'_>, table: &Table) -> bool {
+    changes.after.table(table.oid).is_some_and(|later| {
+        later.name != table.name || changes.after.schema_name(later.schema) != changes.before.schema_name(table.schema)
+    })
 }
 
 fn looks_alike(old: &Descriptor, new: &Descriptor) -> bool {

@@ -12,84 +12,87 @@ use keyspace::{IndexId, index_span, table_span};
 use sqlstate::SqlResult;
 use types::Oid;
 
-use super::Editor;
+use super::changes::Changes;
 
-impl Editor<'_> {
-    /// The phase has not written the `renamed` tables so far. They may leave a stream that selects tables by name.
-    pub(super) async fn note_departures(&self, renamed: &[&Table]) -> SqlResult<()> {
-        let (txn, before, database) = (self.cx.txn, self.cx.catalog, self.database());
-        let mut tables = self.tables_with_edited_membership();
-        let unlogged = tables.iter().filter(|it| self.makes_unlogged(it)).map(|it| it.oid.0);
-        let unwritten: Vec<u32> = unlogged.chain(renamed.iter().map(|it| it.oid.0)).collect();
-        if !unwritten.is_empty() {
-            self.note_departure(Departure { unwritten, ..Departure::default() })?;
+/// The phase has not written the `renamed` tables so far. They may leave a stream that selects tables by name.
+pub async fn note_departures(changes: Changes<'_>, renamed: &[&Table]) -> SqlResult<()> {
+    let (txn, before, database) = (changes.cx.txn, changes.before, changes.database());
+    let mut tables = tables_with_edited_membership(changes);
+    let unlogged = tables.iter().filter(|it| makes_unlogged(changes, it)).map(|it| it.oid.0);
+    let unwritten: Vec<u32> = unlogged.chain(renamed.iter().map(|it| it.oid.0)).collect();
+    if !unwritten.is_empty() {
+        note_departure(changes, Departure { unwritten, ..Departure::default() })?;
+    }
+    tables.retain(|table| {
+        changes.after.table(table.oid).is_none() && needs_note(changes, table) && has_written(changes, table)
+    });
+    if !tables.is_empty() && Phase::current(txn, database)?.number == 0 {
+        // No consumer knows a table that the phase has created.
+        let committed = changes.cx.used.cache().at(txn.timestamp(), None).await?;
+        tables.retain(|table| committed.table(table.oid).is_some());
+    }
+    if tables.is_empty() {
+        return Ok(());
+    }
+    tables.iter().filter_map(|table| table.storage()).for_each(|storage| txn.keep(table_span(storage)));
+    let needed = definitions_of(before, database, &tables);
+    let mut departure = Departure { tables: tables.iter().map(|table| table.oid.0).collect(), ..Departure::default() };
+    for (kind, oid) in before.changed_since(&Catalog::default()) {
+        if needed.contains(&(kind, oid)) {
+            departure.descriptors.extend(before.get(kind, oid).map(|(_, descriptor)| before.encode(&descriptor)));
+        } else if kind == DescriptorKind::Publication {
+            departure.dropped_publications.push(oid.0);
         }
-        tables.retain(|table| {
-            self.catalog.table(table.oid).is_none() && self.needs_note(table) && self.has_written(table)
-        });
-        if !tables.is_empty() && Phase::current(txn, database)?.number == 0 {
-            // No consumer knows a table that the phase has created.
-            let committed = self.cx.used.cache().at(txn.timestamp(), None).await?;
-            tables.retain(|table| committed.table(table.oid).is_some());
-        }
-        if tables.is_empty() {
-            return Ok(());
-        }
-        tables.iter().filter_map(|table| table.storage()).for_each(|storage| txn.keep(table_span(storage)));
-        let needed = definitions_of(before, database, &tables);
-        let mut departure =
-            Departure { tables: tables.iter().map(|table| table.oid.0).collect(), ..Departure::default() };
-        for (kind, oid) in before.changed_since(&Catalog::default()) {
-            if needed.contains(&(kind, oid)) {
-                departure.descriptors.extend(before.get(kind, oid).map(|(_, descriptor)| before.encode(&descriptor)));
-            } else if kind == DescriptorKind::Publication {
-                departure.dropped_publications.push(oid.0);
-            }
-        }
-        self.note_departure(departure)
     }
+    note_departure(changes, departure)
+}
 
-    fn note_departure(&self, departure: Departure) -> SqlResult<()> {
-        // A stream gives the noted catalog a timestamp just below the commit.
-        self.cx.txn.reserve_positions(1);
-        self.write_note(Kind::Departure(departure))
-    }
+fn note_departure(changes: Changes<'_>, departure: Departure) -> SqlResult<()> {
+    // A stream gives the noted catalog a timestamp just below the commit.
+    changes.cx.txn.reserve_positions(1);
+    write_note(changes, Kind::Departure(departure))
+}
 
-    pub(super) fn write_note(&self, note: Kind) -> SqlResult<()> {
-        change_notes::write(self.cx.txn, self.database(), self.next_note()?, self.cx.txn.snapshot().command, note)
-    }
+pub fn write_note(changes: Changes<'_>, note: Kind) -> SqlResult<()> {
+    change_notes::write(
+        changes.cx.txn,
+        changes.database(),
+        next_note(changes)?,
+        changes.cx.txn.snapshot().command,
+        note,
+    )
+}
 
-    pub(super) fn next_note(&self) -> SqlResult<u64> {
-        Ok(self.cx.host.executor_context(self.cx.catalog)?.shared.row_ids.fetch_add(1, Ordering::Relaxed))
-    }
+pub fn next_note(changes: Changes<'_>) -> SqlResult<u64> {
+    Ok(changes.cx.host.executor_context(changes.before)?.shared.row_ids.fetch_add(1, Ordering::Relaxed))
+}
 
-    /// The tables, as the statement found them, that it may have moved into or out of a stream.
-    pub(super) fn tables_with_edited_membership(&self) -> Vec<&Table> {
-        let before = self.cx.catalog;
-        if self.edited.iter().any(|(kind, _)| *kind == DescriptorKind::Publication) {
-            return before.relations(self.database());
-        }
-        let edited = self.edited.iter().filter_map(|(_, oid)| before.table(*oid));
-        let oids: BTreeSet<Oid> = edited.flat_map(|table| before.partition_tree(table)).map(|it| it.oid).collect();
-        oids.into_iter().filter_map(|oid| before.table(oid)).filter(|it| it.database == self.database()).collect()
+/// The tables, as the statement found them, that it may have moved into or out of a stream.
+pub fn tables_with_edited_membership(changes: Changes<'_>) -> Vec<&Table> {
+    let before = changes.before;
+    if changes.edited.iter().any(|(kind, _)| *kind == DescriptorKind::Publication) {
+        return before.relations(changes.database());
     }
+    let edited = changes.edited.iter().filter_map(|(_, oid)| before.table(*oid));
+    let oids: BTreeSet<Oid> = edited.flat_map(|table| before.partition_tree(table)).map(|it| it.oid).collect();
+    oids.into_iter().filter_map(|oid| before.table(oid)).filter(|it| it.database == changes.database()).collect()
+}
 
-    fn makes_unlogged(&self, table: &Table) -> bool {
-        table.is_publishable() && self.catalog.table(table.oid).is_some_and(|later| !later.is_publishable())
-    }
+fn makes_unlogged(changes: Changes<'_>, table: &Table) -> bool {
+    table.is_publishable() && changes.after.table(table.oid).is_some_and(|later| !later.is_publishable())
+}
 
-    /// The consumers that need no publication read a dropped table without a note as the transaction found it.
-    fn needs_note(&self, table: &Table) -> bool {
-        let before = self.cx.catalog;
-        before.has_own_changes() && table.is_publishable()
-            || before.publications(table.database).into_iter().any(|it| before.published(it, table).is_some())
-    }
+/// The consumers that need no publication read a dropped table without a note as the transaction found it.
+fn needs_note(changes: Changes<'_>, table: &Table) -> bool {
+    let before = changes.before;
+    before.has_own_changes() && table.is_publishable()
+        || before.publications(table.database).into_iter().any(|it| before.published(it, table).is_some())
+}
 
-    /// A truncation or a rewrite counts, and leaves the transaction as the owner of the storage.
-    pub(super) fn has_written(&self, table: &Table) -> bool {
-        let (txn, rows) = (self.cx.txn, table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)));
-        rows.is_some_and(|rows| txn.owns(&rows) || txn.has_own_writes(txn.snapshot().with_own_writes(), &rows))
-    }
+/// A truncation or a rewrite counts, and leaves the transaction as the owner of the storage.
+pub fn has_written(changes: Changes<'_>, table: &Table) -> bool {
+    let (txn, rows) = (changes.cx.txn, table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)));
+    rows.is_some_and(|rows| txn.owns(&rows) || txn.has_own_writes(txn.snapshot().with_own_writes(), &rows))
 }
 
 /// The descriptors that decide how the rows of the tables are decoded, and under which names they are published.

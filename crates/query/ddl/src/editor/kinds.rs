@@ -34,16 +34,26 @@ pub fn is_not(name: &str, wanted: ObjectKind) -> SqlError {
 }
 
 pub fn relation(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<Table> {
-    if editor.find_index(name)?.is_some() {
+    if editor.lookup().find_index(name)?.is_some() {
         return Err(is_not(name.name.as_str(), kind));
     }
-    let table = editor.user_relation(name)?;
+    let table = editor.lookup().user_relation(name)?;
     if kind_of(&table) == kind { Ok(table) } else { Err(is_not(&table.name, kind)) }
+}
+
+/// [`lookup::Lookup::user_relation`] for a statement that can have IF EXISTS.
+pub fn relation_or_skip(editor: &Editor<'_>, name: &ObjectName, if_exists: bool) -> SqlResult<Option<Table>> {
+    match editor.lookup().user_relation(name) {
+        Err(error) if if_exists && lookup::is_missing(&error) => {
+            editor.notices().skip_or_fail(true, lookup::no_relation(name)).map(|()| None)
+        }
+        found => found.map(Some),
+    }
 }
 
 /// The OID of any type.
 pub fn type_named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Oid> {
-    let found = editor.catalog.resolve_type(&editor.path, editor.qualifier(name)?, name.name.as_str());
+    let found = editor.catalog.resolve_type(&editor.path, editor.lookup().qualifier(name)?, name.name.as_str());
     found.ok_or_else(|| {
         SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", lookup::shown(name)))
     })

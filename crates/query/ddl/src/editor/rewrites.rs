@@ -6,8 +6,11 @@ use catalog::{
     Catalog, ColumnId, Dependency, DependencyKind, DescriptorId, DescriptorKind, ObjectId, StoredExpr, Table,
     TableDescriptor,
 };
-use sqlstate::SqlError;
+use sqlstate::{SqlError, SqlResult};
 use types::Oid;
+
+use super::changes::Changes;
+use super::rewrite_uses;
 
 /// ALTER TABLE reads and writes no rows in either state.
 pub enum OnlineRewrite {
@@ -32,8 +35,25 @@ impl OnlineRewrite {
     }
 }
 
+/// Fails with 55006 if a change that is not flushed yet would invalidate the work of an online rewrite.
+pub fn check_running(changes: Changes<'_>) -> SqlResult<()> {
+    if changes.unwritten.is_empty() {
+        return Ok(());
+    }
+    let (before, own) = (changes.before, changes.own_job);
+    for id in changes.unwritten {
+        let mut affected = invalidated_by(before, changes.after, *id).into_iter();
+        // Only DROP DATABASE changes the tables of another database.
+        if let Some((table, job)) = affected.find(|(it, job)| it.database == changes.database() && Some(*job) != own) {
+            return Err(in_use(table, job));
+        }
+    }
+    let mut affected = rewrite_uses::redefined_by(before, changes.after, changes.database()).into_iter();
+    affected.find(|(_, job)| Some(*job) != own).map_or(Ok(()), |(table, job)| Err(in_use(table, job)))
+}
+
 /// The tables, each with its job, whose rewrites would fail because a descriptor has been created, changed or dropped.
-pub fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): DescriptorId) -> Vec<(&'c Table, u64)> {
+fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): DescriptorId) -> Vec<(&'c Table, u64)> {
     let mut tables: Vec<&Table> = Vec::new();
     if let Some(old) = before.table(oid).filter(|_| kind == DescriptorKind::Relation)
         && after.table(oid).is_none_or(|new| !keeps_definition(old, new))

@@ -1,16 +1,14 @@
 //! Protects the temporary objects of other sessions, which the dependency graph does not show and no statement can alter.
 
-use std::collections::BTreeSet;
-
 use catalog::{
-    Catalog, Deparser, Descriptor, DescriptorId, DescriptorKind, DomainDefinition, FIRST_USER_OID, ObjectId, Referent,
-    StoredExpr, Table, TableDescriptor,
+    Catalog, Deparser, Descriptor, DescriptorId, DescriptorKind, DomainDefinition, ObjectId, Referent, StoredExpr,
+    Table, TableDescriptor,
 };
-use catalog_store::temporary::{Dependent, dependent_key, dependents};
+use catalog_store::temporary::{Dependent, dependents};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
 
-use super::Editor;
+use super::changes::Changes;
 
 /// What a change of a type requires of the tables that use it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,92 +19,82 @@ enum Impact {
     Expressions,
 }
 
-impl Editor<'_> {
-    /// Keeps the stored copy of a temporary descriptor in step, and locks the objects on which it has come to depend.
-    pub(super) fn record_dependent(&mut self, id: DescriptorId, old: Option<&Descriptor>, new: Option<&Descriptor>) {
-        let [before, after] = [old, new].map(|it| it.map(|it| self.permanent_references(it)).unwrap_or_default());
-        after.difference(&before).for_each(|referenced| self.rely_on(*referenced));
-        if !before.is_empty() || !after.is_empty() {
-            let copy = new.filter(|_| !after.is_empty()).map(|new| new.encode().into());
-            self.writes.insert(dependent_key(self.cx.host.node(), self.cx.host.session(), id), copy);
-        }
+/// Fails if a permanent object depends on a temporary one, which other sessions could not resolve.
+pub fn check_references(changes: Changes<'_>) -> SqlResult<()> {
+    if changes.after.temporary_schema().is_none() {
+        return Ok(());
     }
+    let mut edges = changes.unwritten.iter().filter_map(|id| changes.descriptor(*id)).flat_map(|it| it.dependencies());
+    let is_temporary = |id| changes.descriptor(id).is_some_and(|it| changes.after.is_temporary(&it));
+    let Some(edge) = edges.find(|edge| is_temporary(edge.referenced.descriptor())) else { return Ok(()) };
+    let [dependent, referenced] =
+        [edge.dependent, edge.referenced].map(|object| Deparser::new(changes.after, changes.path).describe(object));
+    Err(SqlError::new(
+        sqlstate::FEATURE_NOT_SUPPORTED,
+        format!("permanent {dependent} cannot depend on temporary {referenced}"),
+    ))
+}
 
-    fn permanent_references(&self, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
-        let mut ids: BTreeSet<_> = descriptor.dependencies().iter().map(|edge| edge.referenced.descriptor()).collect();
-        if let Descriptor::Relation(table) = descriptor {
-            ids.extend(self.catalog.types_stored_in(table));
-        }
-        let is_temporary = |id| self.descriptor(id).is_some_and(|it| self.catalog.is_temporary(&it));
-        ids.retain(|id| {
-            id.0 != DescriptorKind::Schema
-                && id.1.0 >= FIRST_USER_OID
-                && !id.1.is_extension_type()
-                && !is_temporary(*id)
-        });
-        ids
+/// Fails if the statement's changes would break a temporary object of another session. The changed descriptors must be locked.
+pub async fn check_other_sessions(changes: Changes<'_>) -> SqlResult<()> {
+    let changed: Vec<_> =
+        changes.replaced().filter_map(|old| Some((old.id(), impact_on_users(changes, &old)?))).collect();
+    if changed.is_empty() && changes.effects.dropped.is_empty() {
+        return Ok(());
     }
-
-    /// Fails if the statement's changes would break such an object. The changed descriptors must be locked.
-    pub(super) async fn check_other_sessions(&self) -> SqlResult<()> {
-        let changed: Vec<_> = self.replaced().filter_map(|old| Some((old.id(), self.impact_on_users(&old)?))).collect();
-        if changed.is_empty() && self.dropped.is_empty() {
-            return Ok(());
-        }
-        let host = self.cx.host;
-        for Dependent { node, session, descriptor } in dependents(self.cx.used.cache().client()).await? {
-            if (node, session) != (host.node(), host.session())
-                && let Some(error) = self.refusal(&descriptor, &changed)
-                && host.is_session_open(node, session).await?
-            {
-                return Err(error.with_hint(format!("Drop it in the session with PID {session}, or end that session.")));
-            }
-        }
-        Ok(())
-    }
-
-    fn refusal(&self, dependent: &Descriptor, changed: &[(DescriptorId, Impact)]) -> Option<SqlError> {
-        let describe = |object| Deparser::new(self.cx.catalog, &self.path).describe(object);
-        let name = dependent.names().into_iter().next()?.name;
-        let detail = format!("Temporary object \"{name}\" of another session depends on it.");
-        let edges = dependent.dependencies();
-        if let Some(edge) =
-            edges.iter().find(|edge| self.dropped.get(&edge.referenced) == Some(&DropBehavior::Restrict))
+    let host = changes.cx.host;
+    for Dependent { node, session, descriptor } in dependents(changes.cx.used.cache().client()).await? {
+        if (node, session) != (host.node(), host.session())
+            && let Some(error) = refusal(changes, &descriptor, &changed)
+            && host.is_session_open(node, session).await?
         {
-            let message = format!("cannot drop {} because other objects depend on it", describe(edge.referenced));
-            return Some(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(detail));
+            return Err(error.with_hint(format!("Drop it in the session with PID {session}, or end that session.")));
         }
-        let Descriptor::Relation(table) = dependent else { return None };
-        let stored = self.cx.catalog.types_stored_in(table);
-        let computed: Vec<ObjectId> = expressions_of(table).flat_map(StoredExpr::objects).collect();
-        let is_affected = |(id, impact): &&(DescriptorId, Impact)| {
-            let has_other_fields = id.0 == DescriptorKind::Relation && self.descriptor(*id).is_some();
-            table.inherits.contains(&id.1)
-                || stored.contains(id) && (*impact == Impact::Values || computes_with_user_types(table))
-                || has_other_fields && computed.contains(&ObjectId::Relation(id.1))
-                || edges.iter().any(|edge| edge.referenced.descriptor() == *id && self.is_retyped(edge.referenced))
-        };
-        let &((kind, oid), _) = changed.iter().find(is_affected)?;
-        let ty = describe(if kind == DescriptorKind::Type { ObjectId::Type(oid) } else { ObjectId::Relation(oid) });
-        let message = format!("cannot alter or drop {ty} because a temporary relation of another session uses it");
-        Some(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail))
     }
+    Ok(())
+}
 
-    fn is_retyped(&self, object: ObjectId) -> bool {
-        let ObjectId::Column { table, column } = object else { return false };
-        let type_in = |catalog: &Catalog| catalog.table(table)?.column(column).map(|column| column.ty);
-        type_in(self.cx.catalog).zip(type_in(&self.catalog)).is_some_and(|(old, new)| old != new)
+fn refusal(changes: Changes<'_>, dependent: &Descriptor, changed: &[(DescriptorId, Impact)]) -> Option<SqlError> {
+    let describe = |object| Deparser::new(changes.before, changes.path).describe(object);
+    let name = dependent.names().into_iter().next()?.name;
+    let detail = format!("Temporary object \"{name}\" of another session depends on it.");
+    let edges = dependent.dependencies();
+    if let Some(edge) =
+        edges.iter().find(|edge| changes.effects.dropped.get(&edge.referenced) == Some(&DropBehavior::Restrict))
+    {
+        let message = format!("cannot drop {} because other objects depend on it", describe(edge.referenced));
+        return Some(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(detail));
     }
+    let Descriptor::Relation(table) = dependent else { return None };
+    let stored = changes.before.types_stored_in(table);
+    let computed: Vec<ObjectId> = expressions_of(table).flat_map(StoredExpr::objects).collect();
+    let is_affected = |(id, impact): &&(DescriptorId, Impact)| {
+        let has_other_fields = id.0 == DescriptorKind::Relation && changes.descriptor(*id).is_some();
+        table.inherits.contains(&id.1)
+            || stored.contains(id) && (*impact == Impact::Values || computes_with_user_types(table))
+            || has_other_fields && computed.contains(&ObjectId::Relation(id.1))
+            || edges.iter().any(|edge| edge.referenced.descriptor() == *id && is_retyped(changes, edge.referenced))
+    };
+    let &((kind, oid), _) = changed.iter().find(is_affected)?;
+    let ty = describe(if kind == DescriptorKind::Type { ObjectId::Type(oid) } else { ObjectId::Relation(oid) });
+    let message = format!("cannot alter or drop {ty} because a temporary relation of another session uses it");
+    Some(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail))
+}
 
-    fn impact_on_users(&self, old: &Descriptor) -> Option<Impact> {
-        match (old, self.descriptor(old.id())) {
-            (Descriptor::Type(_) | Descriptor::Relation(_), None) => Some(Impact::Values),
-            (Descriptor::Type(old), Some(Descriptor::Type(new))) => {
-                is_stricter(old.domain()?, new.domain()?).then_some(Impact::Values)
-            }
-            (Descriptor::Relation(old), Some(Descriptor::Relation(new))) => impact_of_fields(old, &new),
-            _ => None,
+fn is_retyped(changes: Changes<'_>, object: ObjectId) -> bool {
+    let ObjectId::Column { table, column } = object else { return false };
+    let type_in = |catalog: &Catalog| catalog.table(table)?.column(column).map(|column| column.ty);
+    type_in(changes.before).zip(type_in(changes.after)).is_some_and(|(old, new)| old != new)
+}
+
+fn impact_on_users(changes: Changes<'_>, old: &Descriptor) -> Option<Impact> {
+    match (old, changes.descriptor(old.id())) {
+        (Descriptor::Type(_) | Descriptor::Relation(_), None) => Some(Impact::Values),
+        (Descriptor::Type(old), Some(Descriptor::Type(new))) => {
+            is_stricter(old.domain()?, new.domain()?).then_some(Impact::Values)
         }
+        (Descriptor::Relation(old), Some(Descriptor::Relation(new))) => impact_of_fields(old, &new),
+        _ => None,
     }
 }
 

@@ -7,14 +7,14 @@ use catalog::{IndexState, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::CreateIndex;
 
-use crate::editor::lookup;
+use crate::editor::{creation, lookup};
 use crate::relation::index::define;
 use crate::relation::index::spec::IndexSpec;
 use crate::relation::{partitions, rewrite};
 use crate::{Editor, table};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<()> {
-    let old = editor.user_relation(&create.table)?;
+    let old = editor.lookup().user_relation(&create.table)?;
     if !old.is_table() && !old.stores_rows() {
         return Err(lookup::wrong_relation_kind(format!("cannot create index on relation \"{}\"", old.name), &old));
     }
@@ -23,7 +23,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     if let Some(name) = &create.name
-        && editor.skips_existing(old.schema, name.as_str(), create.if_not_exists)?
+        && creation::skips_existing(editor, old.schema, name.as_str(), create.if_not_exists)?
     {
         return Ok(());
     }
@@ -40,7 +40,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<
         index.state = IndexState::WriteOnly;
     }
     let id = index.id;
-    editor.unfinished.extend(is_online.then_some(index.oid));
+    editor.effects.unfinished.extend(is_online.then_some(index.oid));
     let table = editor.save_table(table);
     if has_rows && !is_online {
         rewrite::build_index(editor, &table, id).await?;

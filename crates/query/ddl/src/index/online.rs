@@ -59,10 +59,10 @@ impl IndexStep {
         match self {
             IndexStep::Copy(_) if table.primary() == Some(&index) => return Ok(()),
             IndexStep::Copy(_) => {
-                let (id, oid) = (define::new_id(editor, &mut table, true).await?, editor.oid().await?);
+                let (id, oid) = (define::new_id(editor, &mut table, true).await?, editor.cx.new_oid().await?);
                 let name = names::choose_relation(&editor.catalog, table.schema, &index.name, None, "ccnew", |_| false);
                 table.indexes.push(IndexDescriptor { id, oid, name, ..entries_of(&index) });
-                editor.unfinished.push(oid);
+                editor.effects.unfinished.push(oid);
             }
             IndexStep::Publish(oid) => index_mut(&mut table, oid)?.state = IndexState::Public,
             IndexStep::Swap { copy, .. } => swap(editor, &mut table, &index, copy)?,
@@ -87,7 +87,7 @@ pub fn retire(editor: &mut Editor<'_>, table: Oid, index: Oid) -> SqlResult<()> 
     let mut table = editor.edit_table(table);
     index_mut(&mut table, index)?.state = IndexState::WriteOnly;
     editor.save_table(table);
-    editor.unfinished.push(index);
+    editor.effects.unfinished.push(index);
     Ok(())
 }
 

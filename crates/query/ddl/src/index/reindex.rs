@@ -15,7 +15,7 @@ use types::{KeyFormat, Oid};
 
 use crate::Editor;
 use crate::context::{ReportedCommand, Subject};
-use crate::editor::lookup;
+use crate::editor::{lookup, storage};
 use crate::relation::index::define;
 use crate::relation::{partitions, rewrite};
 
@@ -24,7 +24,7 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
     let name = &reindex.name;
     let tables: Vec<Table> = match reindex.kind {
         ReindexKind::Index => {
-            let Some((table, index)) = editor.find_index(name)? else {
+            let Some((table, index)) = editor.lookup().find_index(name)? else {
                 return Err(wrong_kind(editor, name, "an index"));
             };
             let mut parts = BTreeSet::from([index]);
@@ -38,15 +38,18 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
             }
             return Ok(());
         }
-        ReindexKind::Table => match editor.find_relation(name) {
+        ReindexKind::Table => match editor.lookup().find_relation(name) {
             Some(table) if table.is_table() || table.stores_rows() || table.kind == RelationKind::Virtual => {
                 partitions::tree(editor, &table)
             }
             _ => return Err(wrong_kind(editor, name, "a table or materialized view")),
         },
-        ReindexKind::Schema => {
-            editor.catalog.relations_in(editor.schema_named(name.name.as_str())?).into_iter().cloned().collect()
-        }
+        ReindexKind::Schema => editor
+            .catalog
+            .relations_in(editor.lookup().schema_named(name.name.as_str())?)
+            .into_iter()
+            .cloned()
+            .collect(),
         ReindexKind::Database | ReindexKind::System => {
             if !name.name.text.is_empty()
                 && editor.catalog.database(name.name.as_str()).is_none_or(|database| database.oid != editor.database())
@@ -81,7 +84,7 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
     let mut table = TableDescriptor::clone(old);
     if rebuilds_primary(editor, old, only) {
         rewrite::keep_rows(editor, old);
-        editor.replace_storage(&mut table).await?;
+        storage::replace(editor, &mut table).await?;
         let table = editor.save_table(table);
         return rewrite::copy_rows(editor, old, &table, &BTreeMap::new()).await;
     }
@@ -89,7 +92,7 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
     for (position, index) in old.indexes.iter().enumerate().skip(1) {
         if only.is_none_or(|only| only == index.oid) {
             let id = define::new_id(editor, &mut table, true).await?;
-            editor.drop_index(storage, index.id);
+            storage::drop_index(editor, storage, index.id);
             table.indexes[position].id = id;
             table.indexes[position].state = IndexState::Public;
             rebuilt.push(id);
@@ -123,14 +126,14 @@ fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResul
             (None, false) => "exclusion constraint",
             (None, true) if index.state == IndexState::WriteOnly => "invalid",
             (_, true) => {
-                editor.unfinished.push(index.oid);
+                editor.effects.unfinished.push(index.oid);
                 report(editor, table, index.oid);
                 continue;
             }
         };
-        let name = format!("{}.{}", editor.schema_name(table.schema), index.name);
+        let name = format!("{}.{}", editor.catalog.schema_name(table.schema), index.name);
         let message = format!("cannot reindex {kind} index \"{name}\" concurrently, skipping");
-        editor.warning(sqlstate::FEATURE_NOT_SUPPORTED, message);
+        editor.notices().warning(sqlstate::FEATURE_NOT_SUPPORTED, message);
     }
     Ok(())
 }
@@ -138,7 +141,7 @@ fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResul
 /// Tells event triggers of a rebuilt index.
 fn report(editor: &mut Editor<'_>, table: &Table, index: Oid) {
     let subject = Subject::Object(ObjectId::Index { table: table.oid, index });
-    editor.report.commands.push(ReportedCommand { tag: "REINDEX".to_owned(), subject });
+    editor.effects.report.commands.push(ReportedCommand { tag: "REINDEX".to_owned(), subject });
 }
 
 fn rebuilds_primary(editor: &Editor<'_>, table: &Table, only: Option<Oid>) -> bool {
@@ -151,7 +154,9 @@ fn rebuilds_primary(editor: &Editor<'_>, table: &Table, only: Option<Oid>) -> bo
 }
 
 fn wrong_kind(editor: &Editor<'_>, name: &ObjectName, wanted: &str) -> SqlError {
-    if editor.find_relation(name).is_none() && !editor.find_index(name).is_ok_and(|index| index.is_some()) {
+    if editor.lookup().find_relation(name).is_none()
+        && !editor.lookup().find_index(name).is_ok_and(|index| index.is_some())
+    {
         return lookup::no_relation(name);
     }
     SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not {wanted}", name.name))

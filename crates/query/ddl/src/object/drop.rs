@@ -24,7 +24,7 @@ pub fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "DROP INDEX CONCURRENTLY does not support CASCADE"));
     }
     if drop.concurrently
-        && let Some((table, index)) = editor.find_index(&drop.names[0])?
+        && let Some((table, index)) = editor.lookup().find_index(&drop.names[0])?
     {
         if !table.stores_rows() {
             let message = format!("cannot drop partitioned index \"{}\" concurrently", drop.names[0].name);
@@ -52,7 +52,7 @@ pub fn drop_references(
     for object in objects {
         match address::resolve(editor, object).map_err(|error| in_terms_of_drop(editor, object, error)) {
             Ok(ObjectId::Schema(oid)) if builtin::is_builtin_schema(oid) => {
-                let name = editor.schema_name(oid);
+                let name = editor.catalog.schema_name(oid);
                 let message = format!("cannot drop schema {name} because it is required by the database system");
                 return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
             }
@@ -67,7 +67,7 @@ pub fn drop_references(
                 .with_hint("Use DROP AGGREGATE to drop aggregate functions."));
             }
             Ok(found) => roots.push(found),
-            Err(error) => editor.skip_or_fail(if_exists && lookup::is_missing(&error), error)?,
+            Err(error) => editor.notices().skip_or_fail(if_exists && lookup::is_missing(&error), error)?,
         }
     }
     cascade::drop_all(editor, &roots, behavior)
@@ -90,7 +90,8 @@ fn in_terms_of_drop(editor: &Editor<'_>, object: &ObjectReference, error: SqlErr
             SqlError::new(state, format!("{kind} \"{}\" does not exist", object.name.name))
         }
         sqlstate::WRONG_OBJECT_TYPE => {
-            let actual = editor.find_relation(&object.name).map_or(Index, |relation| kinds::kind_of(&relation));
+            let actual =
+                editor.lookup().find_relation(&object.name).map_or(Index, |relation| kinds::kind_of(&relation));
             let (keywords, article) = (command::keywords(actual), if actual == Index { "an" } else { "a" });
             error.with_hint(format!("Use DROP {keywords} to remove {article} {}.", keywords.to_lowercase()))
         }

@@ -9,17 +9,18 @@ use syntax::ast::{
     ObjectReference,
 };
 
+use crate::editor::nested;
 use crate::{Editor, address, extension};
 
 /// Makes the objects that a statement of a script has created members of its extension, and records their ACLs.
 pub fn record(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     let Some(oid) = editor.cx.host.creating_extension() else { return Ok(()) };
-    editor.adopt_nested_changes()?;
+    nested::adopt_changes(editor)?;
     let Some(old) = editor.catalog.extension_by_oid(oid).cloned() else {
         return Err(wrong_state("cannot drop an extension while it is being modified".to_owned()));
     };
     let mut extension = ExtensionDescriptor::clone(&old);
-    let created = editor.created_since(editor.cx.catalog);
+    let created = editor.changes().created_since(editor.cx.catalog);
     // Another role could have prepared an object, for the extension to trust it.
     let reused = if created.is_empty() { reused(editor, statement) } else { None };
     if let Some(object) = reused.filter(|it| !extension.members.contains(it) && !editor.is_temporary(*it)) {
@@ -27,7 +28,7 @@ pub fn record(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
             .with_detail("An extension may replace or skip only objects that it owns."));
     }
     extension.members.extend(created.into_iter().filter(|object| can_be_member(editor, *object)));
-    for object in editor.edited_objects() {
+    for object in editor.changes().edited_objects() {
         let acl_in = |catalog: &catalog::Catalog| {
             let (_, descriptor) = catalog.get(object.descriptor().0, object.oid())?;
             descriptor.protection().and_then(|protection| protection.acl.items.clone())
@@ -46,7 +47,7 @@ pub fn record(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
 fn reused(editor: &Editor<'_>, statement: &Ddl) -> Option<ObjectId> {
     let (kind, name) = match statement {
         Ddl::CreateRoutine(_) | Ddl::CreateAggregate(_) | Ddl::CreateView(_) => {
-            return editor.edited_objects().first().copied();
+            return editor.changes().edited_objects().first().copied();
         }
         Ddl::CreateTable(CreateTable { name, .. })
         | Ddl::CreateTableAs(CreateTableAs { name, .. })
@@ -69,7 +70,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &Name, adds: bool, member: &ObjectRe
             "cannot add an object of this type to an extension",
         ));
     };
-    let shown = editor.describe(object);
+    let shown = editor.lookup().describe(object);
     match editor.catalog.extension_of(object) {
         Some(other) if adds => {
             return Err(wrong_state(format!("{shown} is already a member of extension \"{}\"", other.name)));
@@ -118,7 +119,7 @@ fn record_acl(editor: &Editor<'_>, extension: &mut ExtensionDescriptor, member: 
 }
 
 fn not_a_member(editor: &Editor<'_>, object: ObjectId, extension: &ExtensionDescriptor) -> SqlError {
-    wrong_state(format!("{} is not a member of extension \"{}\"", editor.describe(object), extension.name))
+    wrong_state(format!("{} is not a member of extension \"{}\"", editor.lookup().describe(object), extension.name))
 }
 
 fn wrong_state(message: String) -> SqlError {

@@ -30,6 +30,6 @@ pub fn set_owner(
         Some(descriptor) if descriptor.owner().is_some() => transfer(editor, descriptor, owner),
         // The system schemas have no descriptor, and always belong to the bootstrap superuser.
         None if owner == builtin::ROOT => Ok(()),
-        _ => Err(SqlError::not_supported(format!("changing the owner of {}", editor.describe(id)))),
+        _ => Err(SqlError::not_supported(format!("changing the owner of {}", editor.lookup().describe(id)))),
     }
 }

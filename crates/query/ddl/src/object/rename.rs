@@ -45,7 +45,7 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
             domain::rename_constraint(editor, &ty, constraint, to)
         }
         (_, Some(Descriptor::Type(old))) => {
-            editor.check_type_free(old.schema, to)?;
+            editor.lookup().check_type_free(old.schema, to)?;
             let ty = range::keeping_constructor(&old);
             editor.save(TypeDescriptor { name: to.to_owned(), ..ty });
             Ok(())
@@ -65,7 +65,7 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         (_, Some(Descriptor::EventTrigger(old))) => event_trigger::rename(editor, &old, to),
         (_, Some(Descriptor::Publication(old))) => publication::rename(editor, &old, to),
         (_, Some(Descriptor::Subscription(old))) => subscription(editor, &old, to),
-        _ => Err(SqlError::not_supported(format!("renaming {}", editor.describe(id)))),
+        _ => Err(SqlError::not_supported(format!("renaming {}", editor.lookup().describe(id)))),
     }
 }
 
@@ -79,9 +79,9 @@ fn subscription(editor: &mut Editor<'_>, old: &SubscriptionDescriptor, to: &str)
 
 fn relation(editor: &mut Editor<'_>, oid: Oid, to: &str) -> SqlResult<()> {
     let mut table = editor.edit_table(oid);
-    editor.check_free(table.schema, to)?;
+    editor.lookup().check_free(table.schema, to)?;
     if table.row_type().is_some() {
-        editor.check_type_free(table.schema, to)?;
+        editor.lookup().check_type_free(table.schema, to)?;
     }
     table.name = to.to_owned();
     editor.save_table(table);
@@ -92,7 +92,7 @@ fn relation(editor: &mut Editor<'_>, oid: Oid, to: &str) -> SqlResult<()> {
 /// An index and its constraint share one name.
 fn index(editor: &mut Editor<'_>, table: Oid, oid: Oid, to: &str) -> SqlResult<()> {
     let mut table = editor.edit_table(table);
-    editor.check_free(table.schema, to)?;
+    editor.lookup().check_free(table.schema, to)?;
     let position = table.indexes.iter().position(|index| index.oid == oid).expect("the index was just resolved");
     if table.indexes[position].constraint.is_some() {
         checks::check_constraint_name(&table, to)?;

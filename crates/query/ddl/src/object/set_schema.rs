@@ -32,7 +32,7 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
             "cannot move objects into or out of temporary schemas",
         ));
     }
-    let schema = editor.schema_named(to.as_str())?;
+    let schema = editor.lookup().schema_named(to.as_str())?;
     if builtin::is_builtin_schema(schema) {
         let message = format!("permission denied for schema {to}");
         return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
@@ -63,7 +63,7 @@ fn move_object(editor: &mut Editor<'_>, id: ObjectId, descriptor: Descriptor, sc
             let stays = old.companions().is_some_and(|companions| companions.multirange_schema.is_some());
             let multirange = old.multirange().filter(|_| !stays).map(|(_, name)| name);
             for name in multirange.into_iter().chain([old.name.as_str()]) {
-                editor.check_type_free(schema, name).map_err(|error| in_schema(error, to.as_str()))?;
+                editor.lookup().check_type_free(schema, name).map_err(|error| in_schema(error, to.as_str()))?;
             }
             editor.save(TypeDescriptor { schema, ..Arc::unwrap_or_clone(old) });
         }
@@ -76,7 +76,7 @@ fn move_object(editor: &mut Editor<'_>, id: ObjectId, descriptor: Descriptor, sc
         Descriptor::TextSearch(old) => {
             return text_search::save_moved(editor, TextSearchDescriptor { schema, ..Arc::unwrap_or_clone(old) });
         }
-        _ => return Err(SqlError::not_supported(format!("changing the schema of {}", editor.describe(id)))),
+        _ => return Err(SqlError::not_supported(format!("changing the schema of {}", editor.lookup().describe(id)))),
     }
     Ok(())
 }
@@ -109,10 +109,12 @@ fn move_extension(editor: &mut Editor<'_>, extension: &ExtensionDescriptor, sche
             continue;
         }
         if descriptor.schema() != Some(extension.schema) {
-            let (member, home) = (editor.describe(member), editor.schema_name(extension.schema));
+            let (member, home) = (editor.lookup().describe(member), editor.catalog.schema_name(extension.schema));
             return Err(fixed().with_detail(format!("{member} is not in the extension's schema \"{home}\"")));
         }
-        editor.require_owner(descriptor.owner().unwrap_or(builtin::ROOT), || editor.describe(member))?;
+        editor
+            .current_role()
+            .require_owner(descriptor.owner().unwrap_or(builtin::ROOT), || editor.lookup().describe(member))?;
         move_object(editor, member, descriptor, schema, to)?;
     }
     editor.save(ExtensionDescriptor { schema, ..extension.clone() });
@@ -129,12 +131,13 @@ fn move_relation(editor: &mut Editor<'_>, table: &Table, schema: Oid) -> SqlResu
         )
         .with_detail(detail));
     }
-    for relation in [table].into_iter().chain(&editor.owned_sequences(table)) {
+    for relation in [table].into_iter().chain(&editor.lookup().owned_sequences(table)) {
         let mut names = relation.named_indexes().map(|index| &index.name).chain([&relation.name]);
-        let is_free = names.try_for_each(|name| editor.check_free(schema, name));
-        let is_free = is_free
-            .and_then(|()| relation.row_type().map_or(Ok(()), |_| editor.check_type_free(schema, &relation.name)));
-        is_free.map_err(|error| in_schema(error, editor.schema_name(schema)))?;
+        let is_free = names.try_for_each(|name| editor.lookup().check_free(schema, name));
+        let is_free = is_free.and_then(|()| {
+            relation.row_type().map_or(Ok(()), |_| editor.lookup().check_type_free(schema, &relation.name))
+        });
+        is_free.map_err(|error| in_schema(error, editor.catalog.schema_name(schema)))?;
         editor.lock_with_dependents(ObjectId::Relation(relation.oid));
         editor.save_table(TableDescriptor { schema, ..TableDescriptor::clone(relation) });
         editor.resave_views_on(relation.oid);

@@ -17,7 +17,7 @@ const STATISTICS_MAX: i64 = 10_000;
 pub fn apply(editor: &Editor<'_>, column: &mut ColumnDescriptor, hint: &ColumnHint) -> SqlResult<()> {
     let is_fixed_size = column.ty.is_enum() || column.ty.entry().is_some_and(|entry| entry.storage == 'p');
     let refusal = |what: &str| {
-        let message = format!("column data type {} {what}", editor.type_name(column.declared_type().oid));
+        let message = format!("column data type {} {what}", editor.lookup().type_name(column.declared_type().oid));
         Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
     };
     match hint {

@@ -63,7 +63,7 @@ impl<'a> DefinitionList<'a> {
 
     pub fn ty(&self, editor: &Editor<'_>, name: &str) -> SqlResult<Option<Oid>> {
         match self.value(name)? {
-            Some(DefinitionValue::Name(ty)) => Ok(Some(editor.bind_type(ty)?.oid)),
+            Some(DefinitionValue::Name(ty)) => Ok(Some(editor.binder().bind_type(ty)?.oid)),
             _ => self.name(name)?.map(|name| kinds::type_named(editor, &name)).transpose(),
         }
     }

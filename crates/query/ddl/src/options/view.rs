@@ -14,7 +14,7 @@ use crate::options::{Values, check_distinct, check_no_namespace, check_value, in
 pub fn check_check_option(editor: &Editor<'_>, view: &TableDescriptor) -> SqlResult<()> {
     if view.check_option().is_some()
         && let bind::ViewUpdatability::ReadOnly(reason) =
-            bind::view_updatability(&Arc::new(view.clone()), editor.environment())?
+            bind::view_updatability(&Arc::new(view.clone()), editor.binder().environment())?
     {
         return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,

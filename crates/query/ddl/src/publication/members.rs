@@ -28,10 +28,12 @@ impl Members {
             match object {
                 PublicationObject::Table(written) => {
                     for table in tables_of(editor, written)? {
-                        members.push_table(editor, editor.oid().await?, &table, written)?;
+                        members.push_table(editor, editor.cx.new_oid().await?, &table, written)?;
                     }
                 }
-                PublicationObject::Schema(name) => members.push_schema(editor, editor.oid().await?, name.as_ref())?,
+                PublicationObject::Schema(name) => {
+                    members.push_schema(editor, editor.cx.new_oid().await?, name.as_ref())?
+                }
             }
         }
         Ok(members)
@@ -44,7 +46,7 @@ impl Members {
         table: &Table,
         written: &PublicationTable,
     ) -> SqlResult<()> {
-        editor.require_owner(table.owner, || format!("{} {}", table.kind_name(), table.name))?;
+        editor.current_role().require_owner(table.owner, || format!("{} {}", table.kind_name(), table.name))?;
         check_publishable(table)?;
         let filter = written.filter.as_ref().map(|filter| row_filter(editor, table, filter)).transpose()?;
         let entry = PublishedTable { oid, table: table.oid, columns: column_list(table, &written.columns)?, filter };
@@ -69,7 +71,7 @@ impl Members {
                 true => "Temporary schemas cannot be replicated.",
                 false => "This operation is not supported for system schemas.",
             };
-            let message = format!("cannot add schema \"{}\" to publication", editor.schema_name(schema));
+            let message = format!("cannot add schema \"{}\" to publication", editor.catalog.schema_name(schema));
             return Err(invalid(message).with_detail(detail));
         }
         if self.schemas.iter().all(|earlier| earlier.schema != schema) {
@@ -84,7 +86,7 @@ impl Members {
             Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message))
         };
         if let Some(entry) = self.schemas.iter().find(|entry| publication.has_schema(entry.schema)) {
-            return is_member("schema", editor.schema_name(entry.schema));
+            return is_member("schema", editor.catalog.schema_name(entry.schema));
         }
         if let Some(entry) = self.tables.iter().find(|entry| publication.entry(entry.table).is_some()) {
             return is_member("relation", &editor.table(entry.table).name);
@@ -132,7 +134,10 @@ pub fn remove(
             PublicationObject::Schema(name) => {
                 let schema = schema_of(editor, name.as_ref())?;
                 if !stored.has_schema(schema) {
-                    return Err(missing(format!("tables from schema \"{}\" are not", editor.schema_name(schema))));
+                    return Err(missing(format!(
+                        "tables from schema \"{}\" are not",
+                        editor.catalog.schema_name(schema)
+                    )));
                 }
                 publication.schemas.retain(|entry| entry.schema != schema);
             }
@@ -175,20 +180,20 @@ fn check_entry(editor: &Editor<'_>, publication: &PublicationDescriptor, entry: 
     } else {
         return Ok(());
     };
-    let name = format!("{}.{}", editor.schema_name(table.schema), table.name);
+    let name = format!("{}.{}", editor.catalog.schema_name(table.schema), table.name);
     let message = format!("cannot use column list for relation \"{name}\" in publication \"{}\"", publication.name);
     Err(invalid(message).with_detail(detail))
 }
 
 /// The named table and, without ONLY, those that inherit from it now.
 fn tables_of(editor: &Editor<'_>, written: &PublicationTable) -> SqlResult<Vec<Table>> {
-    let table = editor.relation(&written.name)?;
+    let table = editor.lookup().relation(&written.name)?;
     Ok(if table.had_children && !written.only { inheritance::tree(editor, &table) } else { vec![table] })
 }
 
 fn schema_of(editor: &Editor<'_>, name: Option<&Name>) -> SqlResult<Oid> {
     match name {
-        Some(name) => editor.schema_named(name.as_str()),
+        Some(name) => editor.lookup().schema_named(name.as_str()),
         None => editor.path.creation().ok_or_else(|| {
             SqlError::new(sqlstate::INVALID_SCHEMA_NAME, "no schema has been selected for CURRENT_SCHEMA")
         }),
@@ -233,7 +238,7 @@ fn row_filter(editor: &Editor<'_>, table: &Table, written: &ast::Expr) -> SqlRes
     let refusal = |detail: &str| {
         SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "invalid publication WHERE expression").with_detail(detail)
     };
-    let filter = editor.bind_expr(written, Definition::IndexPredicate(table)).map_err(|mut error| {
+    let filter = editor.binder().bind_expr(written, Definition::IndexPredicate(table)).map_err(|mut error| {
         if error.0.message.starts_with("cannot use subquery") {
             return refusal(
                 "Only columns, constants, built-in operators, built-in data types, built-in collations, and immutable \

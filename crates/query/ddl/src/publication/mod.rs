@@ -15,11 +15,11 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreatePublication) -> SqlR
     let database = editor.database();
     editor.principal().require(&Securable::Database(database), Privileges::CREATE)?;
     if create.all_tables {
-        editor.require_superuser("create FOR ALL TABLES publication")?;
+        editor.current_role().require_superuser("create FOR ALL TABLES publication")?;
     }
     check_free(editor, create.name.as_str())?;
     let mut publication = PublicationDescriptor {
-        oid: editor.oid().await?,
+        oid: editor.cx.new_oid().await?,
         database,
         name: create.name.text.clone(),
         owner: editor.cx.user,
@@ -31,7 +31,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreatePublication) -> SqlR
     };
     set_options(&mut publication, &create.options)?;
     if has_schemas(&create.objects) {
-        editor.require_superuser("create FOR TABLES IN SCHEMA publication")?;
+        editor.current_role().require_superuser("create FOR TABLES IN SCHEMA publication")?;
     }
     Members::resolve(editor, &create.objects).await?.add_to(editor, &mut publication)?;
     editor.save(publication);
@@ -41,7 +41,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreatePublication) -> SqlR
 pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &PublicationChange) -> SqlResult<()> {
     let stored = editor.catalog.require_publication(editor.database(), name.as_str())?;
     let mut publication = PublicationDescriptor::clone(stored);
-    editor.require_owner(publication.owner, || format!("publication {name}"))?;
+    editor.current_role().require_owner(publication.owner, || format!("publication {name}"))?;
     match change {
         PublicationChange::Options(options) => {
             set_options(&mut publication, options)?;
@@ -86,7 +86,7 @@ fn check_list_may_change(
     objects: &[PublicationObject],
 ) -> SqlResult<()> {
     if has_schemas(objects) && action != PublicationListAction::Drop {
-        editor.require_superuser("add or set schemas")?;
+        editor.current_role().require_superuser("add or set schemas")?;
     }
     if !publication.all_tables {
         return Ok(());

@@ -62,7 +62,7 @@ pub async fn add(
             names::choose_constraint(&editor.catalog, table, only, "check")
         }
     };
-    let check = CheckDescriptor::new(editor.oid().await?, &name, condition);
+    let check = CheckDescriptor::new(editor.cx.new_oid().await?, &name, condition);
     table.checks.push(CheckDescriptor { no_inherit, validated, not_enforced, ..check });
     Ok(())
 }
@@ -94,18 +94,22 @@ fn merge(editor: &Editor<'_>, own: &mut CheckDescriptor, table: &str, spec: Chec
 }
 
 pub fn notice_merge(editor: &Editor<'_>, name: &str) {
-    editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging constraint \"{name}\" with inherited definition"));
+    editor
+        .notices()
+        .notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging constraint \"{name}\" with inherited definition"));
 }
 
 /// The condition can name the table and its row type, even if the table is not saved yet.
 fn bind(editor: &Editor<'_>, table: &TableDescriptor, condition: &SourceExpr) -> SqlResult<Expr> {
     let (written, usage) = (&condition.expr, Definition::Check(table));
     if editor.catalog.table(table.oid).is_some() {
-        return editor.bind_expr(written, usage);
+        return editor.binder().bind_expr(written, usage);
     }
     let mut catalog = editor.catalog.clone();
     catalog.put_own(Descriptor::Relation(Arc::new(table.clone())));
-    editor.bind_stored_in(&catalog, editor.cx.source, |environment| bind_definition(written, usage, environment))
+    editor
+        .binder()
+        .bind_stored_in(&catalog, editor.cx.source, |environment| bind_definition(written, usage, environment))
 }
 
 /// Adds the CHECK constraints among those of a column.
@@ -144,7 +148,7 @@ pub async fn copy(
         not_enforced: check.not_enforced,
         not_null: check.not_null,
         validated: !check.not_enforced,
-        ..CheckDescriptor::new(editor.oid().await?, &check.name, condition)
+        ..CheckDescriptor::new(editor.cx.new_oid().await?, &check.name, condition)
     })
 }
 

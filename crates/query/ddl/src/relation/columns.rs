@@ -16,7 +16,8 @@ use syntax::ast::{
 };
 use types::{Collation, Definitions, Oid, SqlType, TypeCategory};
 
-use crate::editor::lookup::Destination;
+use crate::editor::creation;
+use crate::editor::creation::Destination;
 use crate::relation::sequences::SequenceSpec;
 use crate::relation::{sequences, whole_row};
 use crate::{Editor, names, options};
@@ -40,10 +41,10 @@ impl ColumnType {
             let message = format!("column \"{column}\" cannot be declared SETOF");
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
-        let declared = check_storable(editor, editor.bind_type(ty)?, column)?;
+        let declared = check_storable(editor, editor.binder().bind_type(ty)?, column)?;
         let scalar = declared.element().unwrap_or(declared);
         let of_domain = || editor.catalog.domain_chain(scalar.oid).find_map(|(_, domain)| domain.collation);
-        let collation = editor.bind_collation(declared, collation)?.or_else(of_domain);
+        let collation = editor.binder().bind_collation(declared, collation)?.or_else(of_domain);
         Ok(ColumnType { declared, collation, dimensions: i32::try_from(ty.dimensions).ok().filter(|count| *count > 1) })
     }
 
@@ -69,7 +70,7 @@ impl ColumnType {
         let (known, name) = (column.declared_type(), &column.name);
         if known.oid != self.declared.oid || column.domain.is_none() && known.typmod != self.declared.typmod {
             let [first, second] =
-                [known, self.declared].map(|ty| editor.definitions().format_type(ty.oid, Some(ty.typmod)));
+                [known, self.declared].map(|ty| editor.lookup().definitions().format_type(ty.oid, Some(ty.typmod)));
             return Err(SqlError::new(
                 sqlstate::DATATYPE_MISMATCH,
                 format!("{subject} \"{name}\" has a type conflict"),
@@ -86,7 +87,7 @@ impl ColumnType {
     }
 
     pub fn assign_to(self, editor: &Editor<'_>, column: &mut ColumnDescriptor) {
-        let base = editor.definitions().erase_domain(self.declared);
+        let base = editor.lookup().definitions().erase_domain(self.declared);
         column.ty = base.with_collation(self.collation.map_or(Collation::DEFAULT, Collation::from_oid));
         column.domain = (base.oid != self.declared.oid).then_some(self.declared.oid);
         (column.collation, column.dimensions) = (self.collation, self.dimensions);
@@ -96,7 +97,7 @@ impl ColumnType {
 /// Fails with 42P16 for a pseudo-type.
 pub fn check_storable(editor: &Editor<'_>, ty: SqlType, column: &str) -> SqlResult<SqlType> {
     if ty.category() == TypeCategory::Pseudo || ty == SqlType::UNKNOWN {
-        let message = format!("column \"{column}\" has pseudo-type {}", editor.type_name(ty.oid));
+        let message = format!("column \"{column}\" has pseudo-type {}", editor.lookup().type_name(ty.oid));
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     Ok(ty)
@@ -113,7 +114,7 @@ pub async fn add(
     let serial = serial_type(&definition.ty);
     let ty = match serial {
         Some(declared) => {
-            ColumnType { declared, collation: editor.bind_collation(declared, collation)?, dimensions: None }
+            ColumnType { declared, collation: editor.binder().bind_collation(declared, collation)?, dimensions: None }
         }
         None => ColumnType::bind(editor, &definition.ty, collation, name)?,
     };
@@ -135,7 +136,9 @@ pub async fn add(
 /// Appends a nullable column without a default. A new table may also define a column that it has inherited.
 pub fn define(editor: &Editor<'_>, table: &mut TableDescriptor, name: &str, ty: ColumnType) -> SqlResult<ColumnId> {
     if let Some(column) = table.columns.iter_mut().find(|column| column.inherited && column.name == name) {
-        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging column \"{name}\" with inherited definition"));
+        editor
+            .notices()
+            .notice(sqlstate::SUCCESSFUL_COMPLETION, format!("merging column \"{name}\" with inherited definition"));
         column.inherited = false;
         return ty.check_merge(editor, column, "column").map(|()| column.id);
     }
@@ -288,7 +291,7 @@ pub fn set_default(editor: &Editor<'_>, column: &mut ColumnDescriptor, default: 
     // As in PostgreSQL, DEFAULT NULL is stored where it overrides the default of a domain, or is cast to a modifier.
     let has_modifier = column.ty.typmod >= 0 && column.ty.oid != types::SqlType::INTERVAL.oid;
     let is_redundant = matches!(default.expr.kind, ExprKind::Null) && column.domain.is_none() && !has_modifier;
-    let bound = editor.bind_default(default, &column.name, column.declared_type())?;
+    let bound = editor.binder().bind_default(default, &column.name, column.declared_type())?;
     column.default = (!is_redundant).then(|| StoredExpr::new(bound));
     Ok(())
 }
@@ -312,8 +315,8 @@ pub async fn own_sequence(
         _ => None,
     });
     if let Some(name) = written
-        && let Some(schema) = editor.qualifier(name)?
-        && editor.schema_named(schema)? != table.schema
+        && let Some(schema) = editor.lookup().qualifier(name)?
+        && editor.lookup().schema_named(schema)? != table.schema
     {
         // PostgreSQL looks for the table in the sequence's schema.
         let message = format!("relation \"{schema}.{}\" does not exist", table.name);
@@ -331,7 +334,7 @@ pub async fn own_sequence(
         false => sequences::persistence(options).unwrap_or(table.persistence),
     };
     let destination = Destination { schema: table.schema, persistence };
-    let relation = editor.new_relation(&destination, &name, RelationKind::Sequence(descriptor)).await?;
+    let relation = creation::new_relation(editor, &destination, &name, RelationKind::Sequence(descriptor)).await?;
     let sequence = sequences::save(editor, TableDescriptor { owner: table.owner, ..relation });
     let column = column_mut(table, id);
     (column.identity, column.not_null) = (identity, true);
@@ -370,8 +373,9 @@ pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
 /// Fails if a view, trigger, function or generated column uses the column. As in PostgreSQL, those are not bound again.
 pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &ColumnDescriptor) -> SqlResult<()> {
     for edge in editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id }) {
-        let depends =
-            |prefix: &str| format!("{prefix}{} depends on column \"{}\"", editor.describe(edge.dependent), column.name);
+        let depends = |prefix: &str| {
+            format!("{prefix}{} depends on column \"{}\"", editor.lookup().describe(edge.dependent), column.name)
+        };
         let (user, detail) = match edge.dependent {
             ObjectId::Relation(_) if edge.kind == DependencyKind::Normal => {
                 ("by a view or rule", depends("rule _RETURN on "))

@@ -56,7 +56,7 @@ pub async fn add<'t>(
         validated: !not_enforced,
         deferrable: deferral.deferrable,
         initially_deferred: deferral.initially_deferred,
-        ..ForeignKeyDescriptor::new(editor.oid().await?, &name, own, target.oid, theirs)
+        ..ForeignKeyDescriptor::new(editor.cx.new_oid().await?, &name, own, target.oid, theirs)
     };
     check_comparable(editor, table, &key, &target)?;
     Ok(install(editor, table, key))
@@ -140,17 +140,17 @@ pub fn may_be_self_reference(created: &ObjectName, referenced: &ObjectName) -> b
 fn referenced_table(editor: &Editor<'_>, table: &TableDescriptor, name: &ObjectName) -> SqlResult<Table> {
     // A new table is not in the catalog yet, and can hide one that is later in the search path.
     let is_self = name.name.text == table.name
-        && match editor.qualifier(name)? {
-            Some(schema) => editor.schema_named(schema)? == table.schema,
+        && match editor.lookup().qualifier(name)? {
+            Some(schema) => editor.lookup().schema_named(schema)? == table.schema,
             None => {
                 let rank = |schema| editor.path.schemas.iter().position(|known| *known == schema);
                 let is_first = |found: Table| {
                     table.is_temporary() || rank(table.schema).is_some_and(|own| Some(own) <= rank(found.schema))
                 };
-                editor.find_relation(name).is_none_or(is_first)
+                editor.lookup().find_relation(name).is_none_or(is_first)
             }
         };
-    let target = if is_self { Arc::new(table.clone()) } else { editor.user_relation(name)? };
+    let target = if is_self { Arc::new(table.clone()) } else { editor.lookup().user_relation(name)? };
     if !target.is_table() {
         let message = format!("referenced relation \"{}\" is not a table", target.name);
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
@@ -297,12 +297,12 @@ pub fn check_comparable(
     }
     let mut pairs = pairs.into_iter();
     let Some((own, theirs)) =
-        pairs.find(|(own, theirs)| !editor.can_convert(own.ty.oid, theirs.ty.oid, CastContext::Implicit))
+        pairs.find(|(own, theirs)| !editor.binder().can_convert(own.ty.oid, theirs.ty.oid, CastContext::Implicit))
     else {
         // A cast runs as the owner of the referencing table, so the owner of the referenced one may not choose it.
-        return editor.require_owner(table.owner, || format!("table {}", table.name));
+        return editor.current_role().require_owner(table.owner, || format!("table {}", table.name));
     };
-    let [own_type, their_type] = [own, theirs].map(|column| editor.type_name(column.declared_type().oid));
+    let [own_type, their_type] = [own, theirs].map(|column| editor.lookup().type_name(column.declared_type().oid));
     Err(SqlError::new(
         sqlstate::DATATYPE_MISMATCH,
         format!("foreign key constraint \"{}\" cannot be implemented", key.name),

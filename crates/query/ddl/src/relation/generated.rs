@@ -47,13 +47,13 @@ pub fn set_expression(
     id: ColumnId,
     written: &SourceExpr,
 ) -> SqlResult<()> {
-    let bound = editor.bind_expr(&written.expr, Definition::Generated(table))?;
-    if !editor.is_immutable(bound.clone()) {
+    let bound = editor.binder().bind_expr(&written.expr, Definition::Generated(table))?;
+    if !editor.binder().is_immutable(bound.clone()) {
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "generation expression is not immutable"));
     }
     let column = columns::column_mut(table, id);
     column.former_types.clear();
-    let bound = editor.assign_default(bound, &column.name, column.declared_type())?;
+    let bound = editor.binder().assign_default(bound, &column.name, column.declared_type())?;
     columns::column_mut(table, id).generated = Some(StoredExpr::of_row(table, bound));
     check(table)
 }

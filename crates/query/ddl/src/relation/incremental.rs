@@ -24,7 +24,7 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
                 continue;
             }
             // A restore defines a view before its sources are populated and its owner has privileges.
-            let bound = planner::bind::bind_stored_definition(query, editor.environment())?;
+            let bound = planner::bind::bind_stored_definition(query, editor.binder().environment())?;
             let cancellation = || editor.cx.host.check_cancellation();
             Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
         }

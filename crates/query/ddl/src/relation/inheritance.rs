@@ -41,7 +41,7 @@ pub fn require_owner(editor: &Editor<'_>, child: &TableDescriptor) -> SqlResult<
     if child.inherits.is_empty() {
         Ok(())
     } else {
-        editor.require_owner(child.owner, || format!("table {}", child.name))
+        editor.current_role().require_owner(child.owner, || format!("table {}", child.name))
     }
 }
 

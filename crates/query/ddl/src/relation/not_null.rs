@@ -35,7 +35,7 @@ pub async fn add(editor: &Editor<'_>, table: &mut TableDescriptor, column: &str,
     if let Expr::IsNull { negated, .. } = &mut condition {
         *negated = true;
     }
-    let check = CheckDescriptor::new(editor.oid().await?, &name, StoredExpr::of_row(table, condition));
+    let check = CheckDescriptor::new(editor.cx.new_oid().await?, &name, StoredExpr::of_row(table, condition));
     table.checks.push(CheckDescriptor { not_null: true, no_inherit: spec.no_inherit, validated, ..check });
     Ok(())
 }

@@ -73,7 +73,7 @@ pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResul
 /// as one of its partitions does: after ADD PRIMARY KEY on ONLY the table, or if a UNIQUE constraint is attached to that key.
 pub fn follow_row_ids(editor: &mut Editor<'_>) {
     let mut pending = BTreeSet::new();
-    for object in editor.edited_objects() {
+    for object in editor.changes().edited_objects() {
         if let ObjectId::Relation(oid) = object
             && let Some(table) = editor.catalog.table(oid)
         {

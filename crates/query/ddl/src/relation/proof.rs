@@ -24,8 +24,9 @@ pub fn is_within_bounds(editor: &Editor<'_>, table: &TableDescriptor) -> bool {
     if table.checks.is_empty() {
         return false;
     }
-    let written = editor.deparser().partition_constraint(table).and_then(|text| syntax::parse_expression(&text).ok());
-    let bounds = written.and_then(|written| editor.bind_expr(&written, Definition::Check(table)).ok());
+    let written =
+        editor.lookup().deparser().partition_constraint(table).and_then(|text| syntax::parse_expression(&text).ok());
+    let bounds = written.and_then(|written| editor.binder().bind_expr(&written, Definition::Check(table)).ok());
     bounds.is_some_and(|bounds| !bounds.calls_routine() && implies(&facts(table), &bounds))
 }
 

@@ -21,6 +21,7 @@ use txn::ScanSpec;
 use types::{CastMethod, Datum, Oid, SqlType};
 
 use crate::Editor;
+use crate::editor::storage;
 
 /// Makes the transaction fail if another one writes to the table before it commits. A statement calls this before it
 /// draws a conclusion about all rows.
@@ -77,7 +78,7 @@ pub async fn copy_rows(
 
 /// Writes the entries of a new index of `table`, which is saved already.
 pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
-    editor.own_index(table.storage().expect("only a relation with rows builds an index"), index);
+    storage::own_index(editor, table.storage().expect("only a relation with rows builds an index"), index);
     if table.index(index).is_some_and(|index| index.method.is_vector()) {
         editor.flush().await?;
         let _as_owner = run_as_owner(editor, table);
@@ -210,7 +211,7 @@ pub fn is_null(value: Expr) -> Expr {
 /// True if a row satisfies a condition over [`TableDescriptor::row_columns`].
 pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) -> SqlResult<bool> {
     table.expand_virtual_columns(&mut condition, 0)?;
-    condition.try_refresh(&editor.definitions())?;
+    condition.try_refresh(&editor.lookup().definitions())?;
     editor.catalog.definitions(&editor.path).try_apply_json_casts(&mut condition)?;
     editor.catalog.guard_builtin_calls(table.database, &mut condition);
     let rows = scan(table, table.row_columns()).filter(condition);
@@ -223,14 +224,14 @@ pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) ->
 fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlError {
     let message = format!("check constraint \"{constraint}\" of relation \"{}\" is violated by some row", table.name);
     SqlError::new(sqlstate::CHECK_VIOLATION, message)
-        .on_table(editor.schema_name(table.schema), &table.name)
+        .on_table(editor.catalog.schema_name(table.schema), &table.name)
         .on_constraint(constraint)
 }
 
 fn null_violation(editor: &Editor<'_>, table: &Table, column: &str) -> SqlError {
     let message = format!("column \"{column}\" of relation \"{}\" contains null values", table.name);
     SqlError::new(sqlstate::NOT_NULL_VIOLATION, message)
-        .on_table(editor.schema_name(table.schema), &table.name)
+        .on_table(editor.catalog.schema_name(table.schema), &table.name)
         .on_column(column)
 }
 

@@ -139,8 +139,11 @@ fn follow(
             let mut reads_removed = false;
             expr.walk_mut(&mut |node| reads_removed |= change.adjust(node));
             if reads_removed {
-                let message =
-                    format!("cannot drop a column of \"{}\" because {} reads it", relation.name, editor.describe(user));
+                let message = format!(
+                    "cannot drop a column of \"{}\" because {} reads it",
+                    relation.name,
+                    editor.lookup().describe(user)
+                );
                 return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
                     .with_hint("Drop that object first."));
             }
@@ -164,7 +167,7 @@ fn follow(
 }
 
 fn in_use(editor: &Editor<'_>, relation: &TableDescriptor, user: ObjectId) -> SqlError {
-    let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
+    let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.lookup().describe(user));
     SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }
 
@@ -225,7 +228,7 @@ fn check_printable(
         if dropped.contains(&user) || !query.may_convert_to(|ty| ty.oid == relation.oid) {
             continue;
         }
-        let (name, user) = (&relation.name, editor.describe(user));
+        let (name, user) = (&relation.name, editor.lookup().describe(user));
         let conversions = editor.catalog.row_conversions(relation.database, query, routine).map_err(|error| {
             error.with_hint(format!(
                 "The error is in {user}, which converts rows to \"{name}\". Correct or drop it first."

@@ -25,7 +25,7 @@ pub fn save(editor: &mut Editor<'_>, mut relation: TableDescriptor) -> Table {
 /// Gives a new sequence its storage and, if it has a RESTART option, its first value.
 pub async fn allocate(editor: &mut Editor<'_>, spec: SequenceSpec) -> SqlResult<SequenceDescriptor> {
     let restart = spec.restart.flatten();
-    let descriptor = spec.into_descriptor(editor.storage().await?);
+    let descriptor = spec.into_descriptor(editor.cx.ids.storage().await?);
     if let Some(at) = restart {
         check_in_range(&descriptor, at, "RESTART")?;
         Box::pin(write_ahead(editor, descriptor.storage, SequenceState { last_value: at, is_called: false })).await?;
@@ -43,7 +43,7 @@ pub async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, state: Seque
     txn.put(ahead.note.0, Some(ahead.note.1), false)?;
     txn.put(value_key(storage), Some(state.encode()), false)?;
     txn.commit().await?;
-    editor.write_row(ahead.claim, Bytes::new());
+    editor.staged.write_row(ahead.claim, Bytes::new());
     Ok(())
 }
 
@@ -118,7 +118,7 @@ impl SequenceSpec {
             }
             seen.push(kind);
             match option {
-                SequenceOption::As(ty) => self.retype(editor.bind_type(ty)?)?,
+                SequenceOption::As(ty) => self.retype(editor.binder().bind_type(ty)?)?,
                 SequenceOption::Increment(0) => return Err(invalid("INCREMENT must not be zero".into())),
                 SequenceOption::Increment(by) => self.increment = *by,
                 SequenceOption::MinValue(min) => self.min = *min,

@@ -37,10 +37,10 @@ pub async fn inherit(editor: &Editor<'_>, parent: &TableDescriptor, table: &mut 
         }
         let map = columns::by_name(parent, table);
         let copy = TriggerDescriptor {
-            oid: editor.oid().await?,
+            oid: editor.cx.new_oid().await?,
             columns: trigger.columns.iter().copied().map(&map).collect(),
             condition: trigger.condition.as_ref().map(|condition| condition.with_columns(&map)),
-            constraint: if trigger.constraint.is_some() { Some(editor.oid().await?) } else { None },
+            constraint: if trigger.constraint.is_some() { Some(editor.cx.new_oid().await?) } else { None },
             parent: Some(trigger.oid),
             ..trigger.clone()
         };

@@ -23,11 +23,11 @@ pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehav
         |object: &&ObjectId| !matches!(object, ObjectId::Column { .. }) || !closure.contains_table_of(**object);
     for &object in closure.order.iter().rev().filter(is_listed) {
         let (is_original, is_normal) = (closure.roots.contains(&object), closure.normal.contains(&object));
-        editor.report.dropped.push(DroppedObject { object, is_original, is_normal });
+        editor.effects.report.dropped.push(DroppedObject { object, is_original, is_normal });
     }
     for &object in &closure.order {
         if !editor.is_temporary(object) {
-            editor.dropped.insert(object, behavior);
+            editor.effects.dropped.insert(object, behavior);
         }
     }
     row_type::follow_dropped_fields(editor, &closure.order)?;
@@ -66,7 +66,7 @@ fn closure_to_drop(editor: &mut Editor<'_>, roots: &[ObjectId], spares_foreign_k
         whole_row::remove_columns(&editor.catalog, &mut narrowed, &ids);
         editor.save_table(narrowed);
         if whole_row::is_indexed(&editor.catalog, &old) {
-            editor.outdated_storage.push(old);
+            editor.pending.outdated_storage.push(old);
         }
     }
     empty().with_roots(editor, roots)
@@ -107,7 +107,7 @@ impl Closure {
         for &root in roots {
             match closure.extension_of(&editor.catalog, root).as_ref().or(owners(&editor.catalog, root).first()) {
                 Some(owner) if !closure.implicit.contains(owner) => {
-                    return Err(required_by(&editor.describe(root), &editor.describe(*owner)));
+                    return Err(required_by(&editor.lookup().describe(root), &editor.lookup().describe(*owner)));
                 }
                 _ => closure.visit(&editor.catalog, root, None),
             }
@@ -198,21 +198,22 @@ fn report(editor: &Editor<'_>, closure: &Closure, roots: &[ObjectId], behavior: 
         let error = match roots {
             [root] => SqlError::new(
                 sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
-                format!("cannot drop {} because other objects depend on it", editor.describe(*root)),
+                format!("cannot drop {} because other objects depend on it", editor.lookup().describe(*root)),
             ),
             _ => SqlError::new(
                 sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
                 "cannot drop desired object(s) because other objects depend on them",
             ),
         };
-        let line =
-            |object, cause| format!("{} depends on {}", editor.describe(object), describe_cause(editor, object, cause));
+        let line = |object, cause| {
+            format!("{} depends on {}", editor.lookup().describe(object), describe_cause(editor, object, cause))
+        };
         return Err(error
             .with_detail(listing(&cascaded, line))
             .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
     }
-    let lines = listing(&cascaded, |object, _| format!("drop cascades to {}", editor.describe(object)));
-    editor.notice_error(match cascaded.len() {
+    let lines = listing(&cascaded, |object, _| format!("drop cascades to {}", editor.lookup().describe(object)));
+    editor.notices().notice_error(match cascaded.len() {
         1 => SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, lines),
         count => SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, format!("drop cascades to {count} other objects"))
             .with_detail(lines),
@@ -226,9 +227,9 @@ fn describe_cause(editor: &Editor<'_>, object: ObjectId, cause: ObjectId) -> Str
         && let Some(ty) = editor.table(table).column(column).map(|column| column.declared_type().oid)
         && ObjectId::of_type(ty) == Some(cause)
     {
-        return editor.describe(ObjectId::Type(ty));
+        return editor.lookup().describe(ObjectId::Type(ty));
     }
-    editor.describe(cause)
+    editor.lookup().describe(cause)
 }
 
 fn listing(objects: &[(ObjectId, ObjectId)], line: impl Fn(ObjectId, ObjectId) -> String) -> String {

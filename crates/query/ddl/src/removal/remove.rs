@@ -13,7 +13,7 @@ use sqlstate::SqlResult;
 use types::Oid;
 
 use crate::Editor;
-use crate::editor::comments;
+use crate::editor::{comments, storage};
 use crate::relation::{columns, foreign_keys, inheritance, partitions};
 
 /// Removes a set of objects that includes all of their dependents.
@@ -90,7 +90,11 @@ pub fn descriptor(editor: &mut Editor<'_>, id: DescriptorId) {
     match editor.descriptor(id) {
         Some(Descriptor::Relation(table)) => {
             commented.extend(part_oids(&table));
-            table.storage().into_iter().chain(table.next_storage()).for_each(|storage| editor.drop_storage(storage));
+            table
+                .storage()
+                .into_iter()
+                .chain(table.next_storage())
+                .for_each(|storage| storage::drop_rows(editor, storage));
             commented.extend(table.row_type());
         }
         Some(Descriptor::Type(ty)) => {
@@ -159,10 +163,10 @@ fn remove_index(editor: &mut Editor<'_>, old: &Table, table: &mut TableDescripto
             parent: None,
             ..index.clone()
         };
-        editor.outdated_storage.push(old.clone());
+        editor.pending.outdated_storage.push(old.clone());
         return;
     }
-    old.storage().into_iter().for_each(|storage| editor.drop_index(storage, index.id));
+    old.storage().into_iter().for_each(|storage| storage::drop_index(editor, storage, index.id));
     table.indexes.remove(position);
 }
 

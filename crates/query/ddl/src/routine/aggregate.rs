@@ -10,7 +10,7 @@ use syntax::ast::{CreateAggregate, ObjectName};
 use types::casts::CastContext;
 use types::{CastMethod, Datum, Definitions, Oid, SqlType, TypeCategory};
 
-use crate::editor::lookup;
+use crate::editor::{creation, lookup};
 use crate::options::definition::DefinitionList;
 use crate::routine::{attributes, operator, parameters, signature};
 use crate::{Editor, routine};
@@ -49,16 +49,22 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateAggregate) -> SqlRes
         return Err(SqlError::not_supported("a user-defined ordered-set aggregate"));
     }
     for name in list.unknown(ATTRIBUTES) {
-        editor.warning(sqlstate::SYNTAX_ERROR, format!("aggregate attribute \"{name}\" not recognized"));
+        editor.notices().warning(sqlstate::SYNTAX_ERROR, format!("aggregate attribute \"{name}\" not recognized"));
     }
-    let schema = editor.creation_schema(&create.name).await?;
+    let schema = creation::schema(editor, &create.name).await?;
     let mut routine = RoutineDescriptor {
         owner: editor.cx.user,
         language: Language::Internal,
         volatility: Volatility::Immutable,
         parallel: attributes::parallel(list.text("parallel")?.as_deref().unwrap_or("unsafe"))?,
         parameters: parameter_list(editor, create, &list)?,
-        ..RoutineDescriptor::new(editor.oid().await?, editor.database(), schema, create.name.name.as_str(), Oid(0))
+        ..RoutineDescriptor::new(
+            editor.cx.new_oid().await?,
+            editor.database(),
+            schema,
+            create.name.name.as_str(),
+            Oid(0),
+        )
     };
     let (mut definition, result) = definition(editor, &list, &routine.signature())?;
     definition.moving = moving_aggregate(editor, &list, &routine.signature(), result)?;
@@ -141,7 +147,7 @@ fn moving_aggregate(
         return Err(invalid("strictness of aggregate's forward and inverse transition functions must match"));
     }
     if own_result != result {
-        let [moving, plain] = [own_result, result].map(|ty| editor.type_name(ty));
+        let [moving, plain] = [own_result, result].map(|ty| editor.lookup().type_name(ty));
         return Err(invalid(format!(
             "moving-aggregate implementation returns type {moving}, but plain implementation returns type {plain}"
         )));
@@ -169,7 +175,7 @@ fn implementation(
     if SqlType::from(state).category() == TypeCategory::Pseudo && !is_polymorphic(state) {
         return Err(SqlError::not_supported(format!(
             "an aggregate with the transition data type {}",
-            editor.type_name(state)
+            editor.lookup().type_name(state)
         )));
     }
     parameters::check_determined(editor, state, inputs, "transition")?;
@@ -196,7 +202,7 @@ fn transition_function(
 ) -> SqlResult<Function> {
     let (function, next_state) = support_function(editor, name, &[&[state][..], inputs].concat())?;
     if next_state != state {
-        let message = format!("return type of {role} function {name} is not {}", editor.type_name(state));
+        let message = format!("return type of {role} function {name} is not {}", editor.lookup().type_name(state));
         return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     Ok(function)
@@ -213,14 +219,14 @@ fn check_initial(
     inputs: &[Oid],
 ) -> SqlResult<()> {
     let is_state = |input: &Oid| {
-        let base = editor.definitions().erase_domain((*input).into()).oid;
+        let base = editor.lookup().definitions().erase_domain((*input).into()).oid;
         let relabelled = if base == SqlType::VARCHAR.oid { SqlType::TEXT.oid } else { base };
         [*input, base, relabelled].contains(&definition.state_type)
     };
     match &definition.initial {
         Some(text) if !is_polymorphic(definition.state_type) => {
             let literal = Expr::Const { value: Datum::text(text.as_str()), ty: SqlType::UNKNOWN };
-            editor.convert(literal, definition.state_type.into(), CastContext::Explicit).map(drop)
+            editor.binder().convert(literal, definition.state_type.into(), CastContext::Explicit).map(drop)
         }
         // The first input becomes the state.
         None if transition.strict() && !inputs.first().is_some_and(is_state) => Err(SqlError::new(
@@ -236,7 +242,8 @@ fn support_function(editor: &Editor<'_>, name: &ObjectName, types: &[Oid]) -> Sq
     let (function, result) = match signature::exact(editor, name, types) {
         Ok(function) => (function.clone(), function.result()),
         Err(missing) => {
-            let (definitions, shape) = (editor.definitions(), CallShape { types, names: &[], variadic: false });
+            let (definitions, shape) =
+                (editor.lookup().definitions(), CallShape { types, names: &[], variadic: false });
             let found = Resolver::new(&definitions)
                 .function(lookup::schema_of(name), name.name.as_str(), shape)
                 .map_err(|_| missing)?;

@@ -15,11 +15,11 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> 
     let Some(Signature::Cast { source, target }) = object.signature.as_deref() else {
         unreachable!("the grammar gives a cast its types");
     };
-    let (from, to) = (editor.bind_type(source)?.oid, editor.bind_type(target)?.oid);
-    let [source, target] = [from, to].map(|ty| editor.type_name(ty));
+    let (from, to) = (editor.binder().bind_type(source)?.oid, editor.binder().bind_type(target)?.oid);
+    let [source, target] = [from, to].map(|ty| editor.lookup().type_name(ty));
     match editor.catalog.cast(editor.database(), from, to) {
         Some(cast) => Ok(cast.oid),
-        None if editor.definitions().cast(from, to).is_some() => Err(SqlError::new(
+        None if editor.lookup().definitions().cast(from, to).is_some() => Err(SqlError::new(
             sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
             format!("cannot drop cast from {source} to {target} because it is required by the database system"),
         )),
@@ -31,14 +31,14 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> 
 }
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateCast) -> SqlResult<()> {
-    let (from, to) = (editor.bind_type(&create.source)?, editor.bind_type(&create.target)?);
+    let (from, to) = (editor.binder().bind_type(&create.source)?, editor.binder().bind_type(&create.target)?);
     for (side, ty) in [("source", from), ("target", to)] {
         if ty.category() == TypeCategory::Pseudo {
-            let message = format!("{side} data type {} is a pseudo-type", editor.type_name(ty.oid));
+            let message = format!("{side} data type {} is a pseudo-type", editor.lookup().type_name(ty.oid));
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         if ty.is_domain() {
-            editor.warning(
+            editor.notices().warning(
                 sqlstate::WRONG_OBJECT_TYPE,
                 format!("cast will be ignored because the {side} data type is a domain"),
             );
@@ -58,9 +58,12 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCast) -> SqlResult<(
             "source data type and target data type are the same",
         ));
     }
-    if editor.definitions().cast(from, to).is_some_and(|existing| !existing.is_addition()) {
-        let message =
-            format!("cast from type {} to type {} already exists", editor.type_name(from), editor.type_name(to));
+    if editor.lookup().definitions().cast(from, to).is_some_and(|existing| !existing.is_addition()) {
+        let message = format!(
+            "cast from type {} to type {} already exists",
+            editor.lookup().type_name(from),
+            editor.lookup().type_name(to)
+        );
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
     }
     let context = match create.context {
@@ -69,7 +72,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCast) -> SqlResult<(
         ast::CastContext::Explicit => CastContext::Explicit,
     };
     editor.save(CastDescriptor {
-        oid: editor.oid().await?,
+        oid: editor.cx.new_oid().await?,
         database: editor.database(),
         from,
         to,
@@ -82,7 +85,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCast) -> SqlResult<(
 fn cast_function(editor: &Editor<'_>, name: &ObjectReference, from: Oid, to: Oid) -> SqlResult<Oid> {
     let function = signature::resolve(editor, name)?;
     let is_binary = |from: Oid, to: Oid| {
-        from == to || editor.definitions().cast(from, to).is_some_and(|it| it.method == CastMethod::Relabel)
+        from == to || editor.lookup().definitions().cast(from, to).is_some_and(|it| it.method == CastMethod::Relabel)
     };
     let flaw = match *function.args() {
         [] | [_, _, _, _, ..] => "cast function must take one to three arguments",

@@ -8,17 +8,24 @@ use syntax::ast::{CreateRoutine, Name, RoutineBody, TypeName};
 use types::{Oid, SqlType, TypeCategory};
 
 use crate::Editor;
+use crate::editor::creation;
 use crate::routine::{alias, attributes, parameters, signature};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateRoutine) -> SqlResult<()> {
-    let schema = editor.creation_schema(&create.name).await?;
+    let schema = creation::schema(editor, &create.name).await?;
     let mut routine = RoutineDescriptor {
         owner: editor.cx.user,
         kind: if create.is_procedure { RoutineKind::Procedure } else { RoutineKind::Function },
         language: language(create)?,
         parameters: parameters::bind(editor, &create.parameters, create.is_procedure)?,
         returns_set: create.returns.as_ref().is_some_and(|ty| ty.setof),
-        ..RoutineDescriptor::new(editor.oid().await?, editor.database(), schema, create.name.name.as_str(), Oid(0))
+        ..RoutineDescriptor::new(
+            editor.cx.new_oid().await?,
+            editor.database(),
+            schema,
+            create.name.name.as_str(),
+            Oid(0),
+        )
     };
     routine.result = result_type(editor, create, &routine)?;
     parameters::check_polymorphism(editor, &routine)?;
@@ -73,12 +80,15 @@ fn result_type(editor: &Editor<'_>, create: &CreateRoutine, routine: &RoutineDes
         [only] if !create.is_procedure => Some(only.ty),
         _ => Some(SqlType::RECORD.oid),
     };
-    let declared =
-        create.returns.as_ref().map(|ty| editor.bind_type(&TypeName { setof: false, ..ty.clone() })).transpose()?;
+    let declared = create
+        .returns
+        .as_ref()
+        .map(|ty| editor.binder().bind_type(&TypeName { setof: false, ..ty.clone() }))
+        .transpose()?;
     match (declared.map(|ty| ty.oid), of_outputs) {
         (Some(declared), Some(required)) if declared != required => Err(SqlError::new(
             sqlstate::INVALID_FUNCTION_DEFINITION,
-            format!("function result type must be {} because of OUT parameters", editor.type_name(required)),
+            format!("function result type must be {} because of OUT parameters", editor.lookup().type_name(required)),
         )),
         (Some(ty), _) | (_, Some(ty)) => Ok(ty),
         (None, None) => {
@@ -111,7 +121,7 @@ fn check_pseudo_types(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlRe
         (sqlstate::FEATURE_NOT_SUPPORTED, "PL/pgSQL")
     };
     let refusal = |verb: &str, ty| {
-        Err(SqlError::new(state, format!("{language} functions cannot {verb} type {}", editor.type_name(ty))))
+        Err(SqlError::new(state, format!("{language} functions cannot {verb} type {}", editor.lookup().type_name(ty))))
     };
     if is_refused(routine.result, results) {
         return refusal("return", routine.result);
@@ -142,7 +152,7 @@ pub fn replace_existing(editor: &Editor<'_>, routine: &mut RoutineDescriptor, or
             .with_detail(format!("\"{}\" is {description}.", old.name)));
     }
     if let Some(error) = incompatibility(&old, routine) {
-        let name = editor.deparser().function_signature(old.oid).unwrap_or_default();
+        let name = editor.lookup().deparser().function_signature(old.oid).unwrap_or_default();
         return Err(error.with_hint(format!("Use DROP {keyword} {name} first.")));
     }
     (routine.oid, routine.owner, routine.acl) = (old.oid, old.owner, old.acl.clone());

@@ -7,6 +7,7 @@ use syntax::ast::{self, ObjectName, ObjectReference, Signature};
 use types::Oid;
 
 use crate::Editor;
+use crate::editor::creation;
 use crate::editor::lookup::schema_of;
 use crate::options::definition::DefinitionList;
 use crate::routine::signature;
@@ -16,11 +17,14 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> 
     let Some(Signature::Operands(left, Some(right))) = object.signature.as_deref() else {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "postfix operators are not supported"));
     };
-    let left = left.as_ref().map(|ty| editor.bind_type(ty)).transpose()?.map(|ty| ty.oid);
-    let (symbol, right) = (object.name.name.as_str(), editor.bind_type(right)?.oid);
-    let shown =
-        format!("{} {symbol} {}", left.map(|ty| editor.type_name(ty)).unwrap_or_default(), editor.type_name(right));
-    match find(editor, editor.qualifier(&object.name)?, symbol, left, right) {
+    let left = left.as_ref().map(|ty| editor.binder().bind_type(ty)).transpose()?.map(|ty| ty.oid);
+    let (symbol, right) = (object.name.name.as_str(), editor.binder().bind_type(right)?.oid);
+    let shown = format!(
+        "{} {symbol} {}",
+        left.map(|ty| editor.lookup().type_name(ty)).unwrap_or_default(),
+        editor.lookup().type_name(right)
+    );
+    match find(editor, editor.lookup().qualifier(&object.name)?, symbol, left, right) {
         Some(oid) if editor.catalog.operator(oid).is_some() => Ok(oid),
         Some(_) => Err(SqlError::new(
             sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
@@ -31,12 +35,13 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> 
 }
 
 pub fn find(editor: &Editor<'_>, schema: Option<&str>, symbol: &str, left: Option<Oid>, right: Oid) -> Option<Oid> {
-    let mut operators = editor.definitions().operators(schema, symbol).into_iter();
+    let mut operators = editor.lookup().definitions().operators(schema, symbol).into_iter();
     operators.find(|operator| (operator.left, operator.right) == (left, right)).map(|operator| operator.oid)
 }
 
 pub fn check_free(editor: &Editor<'_>, operator: &OperatorDescriptor) -> SqlResult<()> {
-    match find(editor, Some(editor.schema_name(operator.schema)), &operator.name, operator.left, operator.right) {
+    match find(editor, Some(editor.catalog.schema_name(operator.schema)), &operator.name, operator.left, operator.right)
+    {
         Some(_) => {
             Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, format!("operator {} already exists", operator.name)))
         }
@@ -59,7 +64,7 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     ];
     let list = DefinitionList(definitions);
     for name in list.unknown(ATTRIBUTES) {
-        editor.warning(sqlstate::SYNTAX_ERROR, format!("operator attribute \"{name}\" not recognized"));
+        editor.notices().warning(sqlstate::SYNTAX_ERROR, format!("operator attribute \"{name}\" not recognized"));
     }
     let Some(function) = list.name("function")?.or(list.name("procedure")?) else {
         return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, "operator function must be specified"));
@@ -72,13 +77,14 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
         ));
     };
     let function = signature::exact(editor, &function, &left.into_iter().chain([right]).collect::<Vec<_>>())?;
-    let (schema, oid) = (editor.creation_schema(name).await?, editor.oid().await?);
+    let (schema, oid) = (creation::schema(editor, name).await?, editor.cx.new_oid().await?);
     let estimator = |attribute| -> SqlResult<Option<Oid>> {
         Ok(list
             .text(attribute)?
-            .and_then(|name| editor.definitions().functions(None, &name).first().map(|it| Oid(it.id().0))))
+            .and_then(|name| editor.lookup().definitions().functions(None, &name).first().map(|it| Oid(it.id().0))))
     };
-    let is_own_schema = |written: &str| schema_of(name) == Some(written) || editor.schema_name(schema) == written;
+    let is_own_schema =
+        |written: &str| schema_of(name) == Some(written) || editor.catalog.schema_name(schema) == written;
     let is_own_name =
         |other: ObjectName| other.name.text == name.name.text && schema_of(&other).is_none_or(is_own_schema);
     let is_own_commutator = left == Some(right) && list.name("commutator")?.is_some_and(is_own_name);
@@ -120,13 +126,14 @@ async fn related(
     left: Option<Oid>,
     right: Oid,
 ) -> SqlResult<Option<Oid>> {
-    let qualifier = editor.qualifier(name)?;
+    let qualifier = editor.lookup().qualifier(name)?;
     if let Some(oid) = find(editor, qualifier, name.name.as_str(), left, right) {
         return Ok(Some(oid));
     }
-    let schema = qualifier.map_or_else(|| editor.default_schema(), |schema| editor.schema_named(schema));
+    let schema =
+        qualifier.map_or_else(|| editor.lookup().default_schema(), |schema| editor.lookup().schema_named(schema));
     let Ok(schema) = schema else { return Ok(None) };
-    let shell = ShellOperator { oid: editor.oid().await?, schema, name: name.name.text.clone(), left, right };
+    let shell = ShellOperator { oid: editor.cx.new_oid().await?, schema, name: name.name.text.clone(), left, right };
     if shell.stands_for(operator) {
         return Ok(None);
     }

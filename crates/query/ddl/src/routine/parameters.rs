@@ -27,8 +27,11 @@ pub fn bind(editor: &Editor<'_>, written: &[ast::Parameter], is_procedure: bool)
             ParameterMode::Variadic => ArgMode::Variadic,
             ParameterMode::Table => ArgMode::Table,
         };
-        let mut bound =
-            Parameter::new(parameter.name.as_ref().map(Name::as_str), mode, editor.bind_type(&parameter.ty)?.oid);
+        let mut bound = Parameter::new(
+            parameter.name.as_ref().map(Name::as_str),
+            mode,
+            editor.binder().bind_type(&parameter.ty)?.oid,
+        );
         bound.default = parameter.default.as_ref().map(|default| bind_default(editor, &bound, default)).transpose()?;
         check_next(&parameters, &bound, is_procedure)?;
         parameters.push(bound);
@@ -47,14 +50,14 @@ fn bind_default(editor: &Editor<'_>, parameter: &Parameter, default: &SourceExpr
             "only input parameters can have default values",
         ));
     }
-    let value = editor.bind_expr(&default.expr, Definition::Default)?;
+    let value = editor.binder().bind_expr(&default.expr, Definition::Default)?;
     let own = value.ty().oid;
     let converted = match is_polymorphic(parameter.ty) {
-        true => editor.can_convert(own, parameter.ty, CastContext::Assignment).then_some(value),
-        false => editor.convert(value, parameter.ty.into(), CastContext::Assignment)?,
+        true => editor.binder().can_convert(own, parameter.ty, CastContext::Assignment).then_some(value),
+        false => editor.binder().convert(value, parameter.ty.into(), CastContext::Assignment)?,
     };
     converted.map(StoredExpr::new).ok_or_else(|| {
-        let [wanted, own] = [parameter.ty, own].map(|ty| editor.type_name(ty));
+        let [wanted, own] = [parameter.ty, own].map(|ty| editor.lookup().type_name(ty));
         SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("argument of DEFAULT must be type {wanted}, not type {own}"))
     })
 }
@@ -62,7 +65,7 @@ fn bind_default(editor: &Editor<'_>, parameter: &Parameter, default: &SourceExpr
 /// Fails if a default of the saved routine needs itself, through calls that omit arguments.
 pub fn check_defaults(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlResult<()> {
     for default in routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()) {
-        if !default.to_expr()?.fill_defaults(&editor.definitions()) {
+        if !default.to_expr()?.fill_defaults(&editor.lookup().definitions()) {
             let message = format!("a parameter default of function {} refers to itself", routine.name);
             return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
         }
@@ -117,7 +120,7 @@ pub fn check_polymorphism(editor: &Editor<'_>, routine: &RoutineDescriptor) -> S
 
 /// `what` names the role of `wanted` in the error message.
 pub fn check_determined(editor: &Editor<'_>, wanted: Oid, inputs: &[Oid], what: &str) -> SqlResult<()> {
-    let sources: &[&str] = match editor.type_name(wanted).as_str() {
+    let sources: &[&str] = match editor.lookup().type_name(wanted).as_str() {
         _ if !is_polymorphic(wanted) => return Ok(()),
         "anyrange" | "anymultirange" => &["anyrange", "anymultirange"],
         "anycompatiblerange" | "anycompatiblemultirange" => &["anycompatiblerange", "anycompatiblemultirange"],
@@ -130,12 +133,15 @@ pub fn check_determined(editor: &Editor<'_>, wanted: Oid, inputs: &[Oid], what: 
         ],
         _ => &["anyelement", "anyarray", "anynonarray", "anyenum", "anyrange", "anymultirange"],
     };
-    if inputs.iter().any(|input| is_polymorphic(*input) && sources.contains(&editor.type_name(*input).as_str())) {
+    if inputs
+        .iter()
+        .any(|input| is_polymorphic(*input) && sources.contains(&editor.lookup().type_name(*input).as_str()))
+    {
         return Ok(());
     }
     let (last, others) = sources.split_last().expect("no list is empty");
     let list = format!("{}{} or {last}", others.join(", "), if others.len() > 1 { "," } else { "" });
     Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, format!("cannot determine {what} data type")).with_detail(
-        format!("A result of type {} requires at least one input of type {list}.", editor.type_name(wanted)),
+        format!("A result of type {} requires at least one input of type {list}.", editor.lookup().type_name(wanted)),
     ))
 }

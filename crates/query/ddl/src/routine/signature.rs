@@ -17,7 +17,7 @@ pub fn user_routine(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<
     let oid = Oid(resolve(editor, object)?.id().0);
     editor.catalog.routine(oid).filter(|routine| !builtin::is_builtin_schema(routine.schema)).cloned().ok_or_else(
         || {
-            let name = editor.deparser().function_signature(oid).unwrap_or_default();
+            let name = editor.lookup().deparser().function_signature(oid).unwrap_or_default();
             SqlError::new(
                 sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
                 format!("cannot drop function {name} because it is required by the database system"),
@@ -47,7 +47,8 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Funct
         };
     };
     let inputs = parameters.iter().filter(|parameter| parameter.mode().is_input());
-    let types = inputs.map(|parameter| Ok(editor.bind_type(&parameter.ty)?.oid)).collect::<SqlResult<Vec<_>>>()?;
+    let types =
+        inputs.map(|parameter| Ok(editor.binder().bind_type(&parameter.ty)?.oid)).collect::<SqlResult<Vec<_>>>()?;
     // Without any mode, the list of a procedure can also include its OUT parameters.
     let is_unmarked = parameters.iter().all(|parameter| parameter.mode.is_none());
     let by_inputs = candidates.iter().find(|function| input_types(editor, function) == types);
@@ -74,7 +75,7 @@ pub fn exact(editor: &Editor<'_>, name: &ObjectName, types: &[Oid]) -> SqlResult
 
 /// The overloads that the name finds, without those that an earlier schema of the search path hides.
 fn overloads(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Vec<Function>> {
-    let mut functions = editor.definitions().functions(editor.qualifier(name)?, name.name.as_str());
+    let mut functions = editor.lookup().definitions().functions(editor.lookup().qualifier(name)?, name.name.as_str());
     let mut seen = BTreeSet::new();
     functions.retain(|function| seen.insert(input_types(editor, function)));
     Ok(functions)
@@ -105,7 +106,7 @@ fn check_kind(editor: &Editor<'_>, object: &ObjectReference, function: Function)
 }
 
 pub fn type_list(editor: &Editor<'_>, types: &[Oid]) -> String {
-    types.iter().map(|ty| editor.type_name(*ty)).collect::<Vec<_>>().join(", ")
+    types.iter().map(|ty| editor.lookup().type_name(*ty)).collect::<Vec<_>>().join(", ")
 }
 
 /// The routine that has the schema, name and input types of `routine`.
@@ -123,7 +124,7 @@ pub fn existing(editor: &Editor<'_>, routine: &RoutineDescriptor) -> Option<Arc<
 pub fn save_moved(editor: &mut Editor<'_>, routine: RoutineDescriptor) -> SqlResult<()> {
     if existing(editor, &routine).is_some() || extension::hides(editor, &routine) {
         let (name, types, schema) =
-            (&routine.name, type_list(editor, &routine.signature()), editor.schema_name(routine.schema));
+            (&routine.name, type_list(editor, &routine.signature()), editor.catalog.schema_name(routine.schema));
         let message = format!("function {name}({types}) already exists in schema \"{schema}\"");
         return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message));
     }

@@ -7,7 +7,8 @@ use syntax::ast::{
     self, ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
 };
 
-use crate::editor::lookup::Destination;
+use crate::editor::creation::Destination;
+use crate::editor::{creation, storage};
 use crate::relation::checks::CheckSpec;
 use crate::relation::index::spec::IndexSpec;
 use crate::relation::index::{define, spec};
@@ -18,13 +19,13 @@ use crate::table::{alter, derived_keys, parents};
 use crate::{Editor, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
-    let destination = editor.destination(&create.name, create.persistence).await?;
-    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
+    let destination = creation::destination(editor, &create.name, create.persistence).await?;
+    if creation::skips_existing(editor, destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
     }
     let kind = match &create.partition_by {
         Some(clause) => RelationKind::Partitioned(scheme::without_key(clause)?),
-        None => RelationKind::Table { storage: editor.table_storage().await? },
+        None => RelationKind::Table { storage: storage::allocate(editor).await? },
     };
     let mut table = start(editor, destination, &create.name.name, kind, &create.storage).await?;
     let parent = create.partition_of.as_ref().map(|clause| attach::parent_named(editor, &clause.parent)).transpose()?;
@@ -78,7 +79,7 @@ pub async fn start(
     options::check_table_access_method(storage.access_method.as_ref())?;
     options::check_tablespace(storage.tablespace.as_ref())?;
     let options = options::table::of_table(&kind, destination.persistence, &storage.options)?;
-    Ok(TableDescriptor { options, ..editor.new_relation(&destination, name.as_str(), kind).await? })
+    Ok(TableDescriptor { options, ..creation::new_relation(editor, &destination, name.as_str(), kind).await? })
 }
 
 /// Saves a new table. Without a primary key, its rows are stored under a hidden row id.

@@ -5,18 +5,19 @@ use planner::bind::Bound;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, Name};
 
-use crate::editor::lookup::Destination;
+use crate::editor::creation::Destination;
+use crate::editor::{creation, nested, storage};
 use crate::relation::columns::ColumnType;
 use crate::relation::{columns, incremental, rewrite};
 use crate::{Editor, table};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<()> {
-    let destination = editor.destination(&create.name, create.persistence).await?;
-    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
+    let destination = creation::destination(editor, &create.name, create.persistence).await?;
+    if creation::skips_existing(editor, destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
     }
-    let bound = editor.bind_query(&create.query.query, create.with_data)?;
-    let kind = RelationKind::Table { storage: editor.table_storage().await? };
+    let bound = editor.binder().bind_query(&create.query.query, create.with_data)?;
+    let kind = RelationKind::Table { storage: storage::allocate(editor).await? };
     create_from(editor, create, destination, kind, bound).await
 }
 
@@ -41,11 +42,11 @@ pub async fn create_from(
     let table = table::create::finish(editor, table);
     if create.with_data {
         for (source, _) in query.tables.iter().filter(|(_, how)| *how > TableUse::Lock) {
-            editor.reserve(source.oid);
+            editor.nesting.reserve(source.oid);
         }
         // The query's functions must find the new relation, and the temporary schema if that is new too.
-        editor.publish()?;
-        editor.selected = Some(match table.is_maintained() {
+        nested::publish(editor)?;
+        editor.effects.selected = Some(match table.is_maintained() {
             true => incremental::load(editor, &table, query.tables).await?,
             false => rewrite::load_query(editor, &table, query).await?,
         });

@@ -94,7 +94,7 @@ async fn derive(
                 ..wanted
             };
         } else {
-            let (oid, name) = (editor.oid().await?, foreign_keys::choose_name(editor, table, &declared.columns));
+            let (oid, name) = (editor.cx.new_oid().await?, foreign_keys::choose_name(editor, table, &declared.columns));
             positions.insert(partition.oid, table.foreign_keys.len());
             foreign_keys::install(editor, table, ForeignKeyDescriptor { oid, name, ..wanted });
         }

@@ -18,7 +18,7 @@ pub struct LikeSource<'a> {
 
 impl<'a> LikeSource<'a> {
     pub fn new(editor: &Editor<'_>, name: &ObjectName, options: &'a [LikeOption]) -> SqlResult<LikeSource<'a>> {
-        let source = editor.relation(name)?;
+        let source = editor.lookup().relation(name)?;
         if matches!(source.kind, RelationKind::Sequence(_)) {
             return Err(lookup::wrong_relation_kind(
                 format!("relation \"{}\" is invalid in LIKE clause", source.name),

@@ -28,7 +28,7 @@ pub fn copy_columns(
         let map = columns::by_name(&parent, table);
         for other in parent.visible_columns().filter(|column| !added.contains(&map(column.id))) {
             let (column, name) = (columns::column_mut(table, map(other.id)), &other.name);
-            editor.notice(
+            editor.notices().notice(
                 sqlstate::SUCCESSFUL_COMPLETION,
                 format!("merging multiple inherited definitions of column \"{name}\""),
             );
@@ -94,7 +94,7 @@ pub fn add(editor: &mut Editor<'_>, table: &Table, name: &ObjectName) -> SqlResu
 /// `ALTER TABLE … NO INHERIT`. The table keeps its columns and constraints.
 pub fn remove(editor: &mut Editor<'_>, table: &Table, name: &ObjectName) -> SqlResult<()> {
     check_not_partitioned(table)?;
-    let parent = editor.relation(name)?;
+    let parent = editor.lookup().relation(name)?;
     if !table.inherits.contains(&parent.oid) {
         let message = format!("relation \"{}\" is not a parent of relation \"{}\"", parent.name, table.name);
         return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));
@@ -108,7 +108,7 @@ pub fn remove(editor: &mut Editor<'_>, table: &Table, name: &ObjectName) -> SqlR
 }
 
 fn parent_named(editor: &Editor<'_>, child: &TableDescriptor, name: &ObjectName) -> SqlResult<Table> {
-    let parent = editor.user_relation(name)?;
+    let parent = editor.lookup().user_relation(name)?;
     let name = &parent.name;
     let message = if parent.partition_scheme().is_some() {
         format!("cannot inherit from partitioned table \"{name}\"")

@@ -27,7 +27,12 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
         }
         let columns = primary.columns.iter().filter_map(|part| table.column(part.column));
         let values = row.iter().zip(columns).map(|(value, column)| {
-            editor.cx.host.evaluate(&editor.bind_key_value(value, &column.name, column.ty, CastContext::Explicit)?)
+            editor.cx.host.evaluate(&editor.binder().bind_key_value(
+                value,
+                &column.name,
+                column.ty,
+                CastContext::Explicit,
+            )?)
         });
         keys.extend(editor.cx.host.split_keys(table, IndexId::PRIMARY, &values.collect::<SqlResult<Vec<_>>>()?)?);
         if keys.len() > KEYS_MAX {

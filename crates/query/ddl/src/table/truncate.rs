@@ -7,31 +7,31 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DropBehavior, ObjectKind, SequenceOption, Truncate};
 use types::Oid;
 
-use crate::editor::kinds;
+use crate::editor::{kinds, nested, phases, storage};
 use crate::relation::inheritance;
 use crate::{Editor, sequence};
 
 pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult<()> {
     let tables = targets(editor, truncate)?;
     for table in &tables {
-        editor.reserve(table.oid);
+        editor.nesting.reserve(table.oid);
     }
     for table in tables.iter().filter(|table| has_trigger(table, TriggerTiming::Before)) {
         let context = editor.cx.host.executor_context(&editor.snapshot())?;
         executor::write::fire_truncate_triggers(&context, table, TriggerTiming::Before).await?;
-        editor.adopt_nested_changes()?;
+        nested::adopt_changes(editor)?;
     }
     for table in &tables {
         empty(editor, table.oid).await?;
         if truncate.restart_identity {
-            for sequence in editor.owned_sequences(table) {
+            for sequence in editor.lookup().owned_sequences(table) {
                 sequence::change(editor, &sequence, &[SequenceOption::Restart(None)]).await?;
             }
         }
     }
     let with_trigger = tables.iter().filter(|table| has_trigger(table, TriggerTiming::After));
-    editor.truncated = with_trigger.map(|table| editor.table(table.oid)).collect();
-    editor.emptied = tables;
+    editor.effects.truncated = with_trigger.map(|table| editor.table(table.oid)).collect();
+    editor.effects.emptied = tables;
     Ok(())
 }
 
@@ -42,10 +42,10 @@ fn has_trigger(table: &TableDescriptor, timing: TriggerTiming) -> bool {
 pub async fn empty(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
     editor.lock_with_dependents(ObjectId::Relation(table));
     // A stream looks for phases only in a transaction that has changed a descriptor, and a root may have no partitions.
-    let is_published_root = editor.is_published_root(&editor.table(table));
+    let is_published_root = phases::is_published_root(editor.changes(), &editor.table(table));
     let mut table = editor.edit_table(table);
     if table.stores_rows() || is_published_root {
-        editor.replace_storage(&mut table).await?;
+        storage::replace(editor, &mut table).await?;
         table.truncations = Some(table.truncations.map_or(1, |count| count.wrapping_add(1)));
         editor.save_table(table);
     }
@@ -73,7 +73,9 @@ fn targets(editor: &Editor<'_>, truncate: &Truncate) -> SqlResult<Vec<Table>> {
             if truncate.behavior == DropBehavior::Restrict {
                 return Err(referenced(&table, &child));
             }
-            editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("truncate cascades to table \"{}\"", child.name));
+            editor
+                .notices()
+                .notice(sqlstate::SUCCESSFUL_COMPLETION, format!("truncate cascades to table \"{}\"", child.name));
             tables.push(child);
         }
     }

@@ -7,15 +7,17 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AttributeAction, AttributeChange, ColumnDefinition, ObjectName};
 
 use crate::Editor;
+use crate::editor::creation;
 use crate::relation::columns::ColumnType;
 use crate::relation::{columns, row_type};
 use crate::removal::cascade;
 
 pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, attributes: &[ColumnDefinition]) -> SqlResult<()> {
-    let destination = editor.destination(name, ast::Persistence::Permanent).await?;
+    let destination = creation::destination(editor, name, ast::Persistence::Permanent).await?;
     super::shell::give_way(editor, destination.schema, name.name.as_str())?;
-    editor.check_type_free(destination.schema, name.name.as_str())?;
-    let mut relation = editor.new_relation(&destination, name.name.as_str(), RelationKind::Composite).await?;
+    editor.lookup().check_type_free(destination.schema, name.name.as_str())?;
+    let mut relation =
+        creation::new_relation(editor, &destination, name.name.as_str(), RelationKind::Composite).await?;
     for attribute in attributes {
         columns::define(editor, &mut relation, attribute.name.as_str(), type_of(editor, attribute)?)?;
     }
@@ -24,7 +26,7 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, attributes: &[Co
 }
 
 pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeChange]) -> SqlResult<()> {
-    let old = editor.user_relation(name)?;
+    let old = editor.lookup().user_relation(name)?;
     if old.kind != RelationKind::Composite {
         let message = format!("\"{}\" is not a composite type", old.name);
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
@@ -54,7 +56,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
                         change.behavior,
                     )?;
                 }
-                Err(error) => editor.skip_or_fail(*if_exists, error)?,
+                Err(error) => editor.notices().skip_or_fail(*if_exists, error)?,
             },
             AttributeAction::SetType(attribute) => {
                 let (column, ty) =
@@ -98,7 +100,7 @@ fn check_retypable(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult
     match dependents.into_iter().map(|edge| edge.dependent).find(has_expression) {
         Some(user) => Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
-            format!("cannot alter {} because {} uses it", kind_and_name(relation), editor.describe(user)),
+            format!("cannot alter {} because {} uses it", kind_and_name(relation), editor.lookup().describe(user)),
         )),
         None => Ok(()),
     }

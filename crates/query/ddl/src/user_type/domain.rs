@@ -13,19 +13,19 @@ use syntax::ast::{
 };
 use types::{Oid, SqlType, TypeCategory, UserTypeKind};
 
-use crate::editor::kinds;
+use crate::editor::{kinds, nested};
 use crate::relation::rewrite;
 use crate::removal::cascade;
 use crate::{Editor, names};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDomain) -> SqlResult<()> {
-    let base = editor.bind_type(&create.ty)?;
+    let base = editor.binder().bind_type(&create.ty)?;
     if base.category() == TypeCategory::Pseudo || base == SqlType::UNKNOWN {
-        let message = format!("\"{}\" is not a valid base type for a domain", editor.type_name(base.oid));
+        let message = format!("\"{}\" is not a valid base type for a domain", editor.lookup().type_name(base.oid));
         return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     let mut domain = DomainDefinition::new(base);
-    domain.collation = editor.bind_collation(base, create.collation.as_deref())?;
+    domain.collation = editor.binder().bind_collation(base, create.collation.as_deref())?;
     let name = create.name.name.as_str();
     let mut nullability = None;
     for constraint in &create.constraints {
@@ -45,7 +45,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDomain) -> SqlResult
                 return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "multiple default expressions"));
             }
             ColumnConstraintKind::Default(default) => {
-                domain.default = Some(StoredExpr::new(editor.bind_default(default, name, base)?))
+                domain.default = Some(StoredExpr::new(editor.binder().bind_default(default, name, base)?))
             }
             ColumnConstraintKind::Check { condition, .. } => {
                 let check = new_check(editor, name, &domain, constraint.name.as_ref(), condition).await?;
@@ -74,8 +74,9 @@ fn not_possible(kind: &str) -> SqlError {
 pub fn named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Arc<TypeDescriptor>> {
     let oid = kinds::type_named(editor, name)?;
     let found = kinds::created_type(editor, oid).filter(|ty| ty.domain().is_some());
-    found
-        .ok_or_else(|| SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{} is not a domain", editor.type_name(oid))))
+    found.ok_or_else(|| {
+        SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{} is not a domain", editor.lookup().type_name(oid)))
+    })
 }
 
 /// The tables that store values of a domain, at any depth. The statement itself reports an unknown name.
@@ -102,7 +103,7 @@ pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainCh
     };
     match change {
         DomainChange::SetDefault(default) => {
-            domain.default = Some(StoredExpr::new(editor.bind_default(default, &ty.name, domain.base)?))
+            domain.default = Some(StoredExpr::new(editor.binder().bind_default(default, &ty.name, domain.base)?))
         }
         DomainChange::DropDefault => domain.default = None,
         DomainChange::DropNotNull => domain.not_null = false,
@@ -119,7 +120,7 @@ pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainCh
             domain.checks.push(CheckDescriptor { validated: !constraint.not_valid, ..check.clone() });
             save(editor, &ty, domain);
             // The check also applies to the values that its own functions store during the validation.
-            editor.publish()?;
+            nested::publish(editor)?;
             let rule = if constraint.not_valid { Rule::NewValuesOnly } else { Rule::Check(&check) };
             return enforce(editor, &ty, rule).await;
         }
@@ -136,7 +137,7 @@ pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainCh
                     &[ObjectId::DomainConstraint { domain: ty.oid, constraint: check.oid }],
                     *behavior,
                 ),
-                None => editor.skip_or_fail(*if_exists, no_constraint(name)),
+                None => editor.notices().skip_or_fail(*if_exists, no_constraint(name)),
             };
         }
     }
@@ -167,8 +168,9 @@ async fn new_check(
         Some(name) => check_name_free(domain_name, domain, name.as_str()).map(|()| name.text.clone())?,
         None => names::choose(domain_name, None, "check", |name| check_name_free(domain_name, domain, name).is_err()),
     };
-    let condition = StoredExpr::of_value(editor.bind_expr(&condition.expr, Definition::DomainCheck(domain.base))?);
-    Ok(CheckDescriptor { columns: Vec::new(), ..CheckDescriptor::new(editor.oid().await?, &name, condition) })
+    let condition =
+        StoredExpr::of_value(editor.binder().bind_expr(&condition.expr, Definition::DomainCheck(domain.base))?);
+    Ok(CheckDescriptor { columns: Vec::new(), ..CheckDescriptor::new(editor.cx.new_oid().await?, &name, condition) })
 }
 
 fn check_name_free(domain_name: &str, domain: &DomainDefinition, name: &str) -> SqlResult<()> {
@@ -213,7 +215,7 @@ async fn enforce(editor: &mut Editor<'_>, ty: &TypeDescriptor, rule: Rule<'_>) -
         if rewrite::any_row(editor, table, violation).await? {
             let message = format!("column \"{}\" of table \"{}\" contains {what}", column.name, table.name);
             return Err(SqlError::new(state, message)
-                .on_table(editor.schema_name(table.schema), &table.name)
+                .on_table(editor.catalog.schema_name(table.schema), &table.name)
                 .on_column(&column.name));
         }
     }

@@ -21,7 +21,7 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, written: &[Strin
             return Err(SqlError::new(sqlstate::UNIQUE_VIOLATION, message));
         }
         labels.push(EnumLabel {
-            oid: editor.oid().await?,
+            oid: editor.cx.new_oid().await?,
             name: label.clone(),
             key: key.into(),
             sort_order: position as f32 + 1.0,
@@ -38,7 +38,7 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterEnum) -> SqlResult<()> 
         return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{}\" is only a shell", alter.name.name)));
     }
     let Some(old) = editor.catalog.user_type(oid).filter(|_| SqlType::from(oid).is_enum()).cloned() else {
-        let message = format!("{} is not an enum", editor.type_name(oid));
+        let message = format!("{} is not an enum", editor.lookup().type_name(oid));
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
     };
     let mut labels = old.labels().to_vec();
@@ -46,14 +46,14 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterEnum) -> SqlResult<()> 
         EnumChange::Add { label, if_not_exists, before, after } => {
             check_length(label)?;
             if let Err(error) = check_free(&labels, label) {
-                return editor.skip_or_fail(*if_not_exists, error);
+                return editor.notices().skip_or_fail(*if_not_exists, error);
             }
             let position = match (before, after) {
                 (Some(next), _) => position_of(&labels, next)?,
                 (_, Some(previous)) => position_of(&labels, previous)? + 1,
                 (None, None) => labels.len(),
             };
-            insert(&mut labels, position, editor.oid().await?, label);
+            insert(&mut labels, position, editor.cx.new_oid().await?, label);
         }
         EnumChange::Rename { from, to } => {
             check_length(to)?;

@@ -14,6 +14,7 @@ use syntax::ast::ObjectName;
 use types::UserTypeKind;
 
 use crate::Editor;
+use crate::editor::creation;
 
 /// A new type with a free name, owned by the current role.
 async fn new_type(
@@ -22,12 +23,12 @@ async fn new_type(
     kind: UserTypeKind,
     definition: TypeDefinition,
 ) -> SqlResult<TypeDescriptor> {
-    let schema = editor.creation_schema(name).await?;
+    let schema = creation::schema(editor, name).await?;
     if definition != TypeDefinition::Shell {
         shell::give_way(editor, schema, name.name.as_str())?;
     }
-    editor.check_type_free(schema, name.name.as_str())?;
-    let oid = types::user_type(kind, editor.oid().await?).oid;
+    editor.lookup().check_type_free(schema, name.name.as_str())?;
+    let oid = types::user_type(kind, editor.cx.new_oid().await?).oid;
     Ok(TypeDescriptor {
         owner: editor.cx.user,
         ..TypeDescriptor::new(oid, editor.database(), schema, name.name.as_str(), definition)

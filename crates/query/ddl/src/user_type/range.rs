@@ -7,7 +7,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectName};
 use types::{Definitions, Oid, SqlType, TypeCategory, UserTypeKind};
 
-use crate::editor::lookup;
+use crate::editor::{creation, lookup};
 use crate::options::definition::DefinitionList;
 use crate::relation::index::method;
 use crate::routine::signature;
@@ -31,18 +31,18 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     let collation = list.name("collation")?.map(lookup::dotted_names);
     let difference = list.name("subtype_diff")?.map(|name| difference(editor, &name, subtype)).transpose()?;
     let multirange_name = list.text("multirange_type_name")?.unwrap_or_else(|| multirange_name(name.name.as_str()));
-    let collation = editor.bind_collation(subtype.into(), collation.as_deref())?;
+    let collation = editor.binder().bind_collation(subtype.into(), collation.as_deref())?;
     let range =
         RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference, companions: None };
     let mut ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
     if let Some(written) = list.name("multirange_type_name")?
-        && let Some(schema) = editor.qualifier(&written)?
-        && editor.schema_named(schema)? != ty.schema
+        && let Some(schema) = editor.lookup().qualifier(&written)?
+        && editor.lookup().schema_named(schema)? != ty.schema
     {
         if schema.starts_with("pg_temp") || editor.catalog.temporary_schema() == Some(ty.schema) {
             return Err(SqlError::not_supported("a range type and a multirange type of which only one is temporary"));
         }
-        let schema = editor.creation_schema(&written).await?;
+        let schema = creation::schema(editor, &written).await?;
         if let Some(companions) = companions_mut(&mut ty) {
             companions.multirange_schema = Some(schema);
         }
@@ -51,7 +51,7 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
         let message = format!("type \"{multirange_name}\" already exists");
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
     }
-    editor.check_type_free(ty.multirange_schema(), &multirange_name)?;
+    editor.lookup().check_type_free(ty.multirange_schema(), &multirange_name)?;
     editor.save(ty);
     Ok(())
 }
@@ -83,10 +83,10 @@ fn companions_mut(ty: &mut TypeDescriptor) -> Option<&mut RangeCompanions> {
 
 fn check_subtype(editor: &Editor<'_>, subtype: SqlType, list: &DefinitionList<'_>) -> SqlResult<()> {
     if subtype.category() == TypeCategory::Pseudo {
-        let message = format!("range subtype cannot be {}", editor.type_name(subtype.oid));
+        let message = format!("range subtype cannot be {}", editor.lookup().type_name(subtype.oid));
         return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    let base = editor.definitions().erase_domain(subtype);
+    let base = editor.lookup().definitions().erase_domain(subtype);
     method::check_key(editor, IndexMethod::BTree, &IndexColumn::new(ColumnId(0)), base)?;
     let default = OperatorClass::default_for(IndexMethod::BTree, base).map(|class| class.name);
     if list.has("canonical") || list.text("subtype_opclass")?.is_some_and(|class| Some(class.as_str()) != default) {

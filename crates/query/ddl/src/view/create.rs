@@ -10,7 +10,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, CreateView, Name, ObjectKind};
 use types::Definitions;
 
-use crate::editor::kinds;
+use crate::editor::{creation, kinds};
 use crate::options::view::check_check_option;
 use crate::relation::columns::ColumnType;
 use crate::relation::{columns, row_type};
@@ -22,16 +22,16 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<(
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "views cannot be unlogged because they do not have storage"));
     }
     let (bound, query) = match create.recursive {
-        true => editor.bind_view(&recursive_text(create))?,
-        false => editor.bind_view(&create.query.text)?,
+        true => editor.binder().bind_view(&recursive_text(create))?,
+        false => editor.binder().bind_view(&create.query.text)?,
     };
     check_read_only(&bound, "views")?;
     let mut persistence = create.persistence;
     if persistence == ast::Persistence::Permanent && uses_temporary(editor, &query) {
-        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("view \"{name}\" will be a temporary view"));
+        editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, format!("view \"{name}\" will be a temporary view"));
         persistence = ast::Persistence::Temporary;
     }
-    let destination = editor.destination(&create.name, persistence).await?;
+    let destination = creation::destination(editor, &create.name, persistence).await?;
     let kind = RelationKind::View { query: Arc::new(query) };
     let mut view = match editor.catalog.name_in(destination.schema, name).filter(|_| create.or_replace) {
         Some(named) => {
@@ -40,7 +40,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<(
                 None => return Err(kinds::is_not(name, ObjectKind::View)),
             }
         }
-        None => editor.new_relation(&destination, name, kind).await?,
+        None => creation::new_relation(editor, &destination, name, kind).await?,
     };
     set_columns(editor, &mut view, &bound.plan, &create.columns)?;
     view.options = options::view::of_view(&create.options)?;
@@ -85,7 +85,7 @@ fn with_current_column_types(editor: &Editor<'_>, old: &TableDescriptor, query: 
             if new.oid == column.ty.oid && (may_gain_modifier || [-1, column.ty.typmod].contains(&new.typmod)) {
                 (column.ty.typmod, column.domain) = (new.typmod, None);
             } else if column.domain.is_none()
-                && editor.definitions().erase_domain(new).oid == column.ty.oid
+                && editor.lookup().definitions().erase_domain(new).oid == column.ty.oid
                 && new.oid != column.ty.oid
             {
                 column.domain = Some(new.oid);
@@ -124,8 +124,8 @@ fn check_unchanged(editor: &Editor<'_>, column: &ColumnDescriptor, name: &str, t
         )
         .with_hint("Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead."));
     }
-    let [from, to] =
-        [column.declared_type(), ty.declared].map(|ty| editor.definitions().format_type(ty.oid, Some(ty.typmod)));
+    let [from, to] = [column.declared_type(), ty.declared]
+        .map(|ty| editor.lookup().definitions().format_type(ty.oid, Some(ty.typmod)));
     if from != to {
         let message = format!("cannot change data type of view column \"{name}\" from {from} to {to}");
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));

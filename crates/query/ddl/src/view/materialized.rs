@@ -6,13 +6,14 @@ use catalog::{IndexState, Persistence, RelationKind, SearchPath, TableDescriptor
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, ObjectName};
 
+use crate::editor::{creation, storage};
 use crate::relation::{incremental, rewrite};
 use crate::table::create_as;
 use crate::{Editor, view};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<()> {
-    let destination = editor.destination(&create.name, create.persistence).await?;
-    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
+    let destination = creation::destination(editor, &create.name, create.persistence).await?;
+    if creation::skips_existing(editor, destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
     }
     if destination.persistence != Persistence::Permanent {
@@ -21,7 +22,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResul
             "materialized views cannot be temporary or unlogged",
         ));
     }
-    let (bound, query) = editor.bind_view(&create.query.text)?;
+    let (bound, query) = editor.binder().bind_view(&create.query.text)?;
     view::create::check_read_only(&bound, "materialized views")?;
     if view::create::uses_temporary(editor, &query) {
         return Err(SqlError::new(
@@ -29,10 +30,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResul
             "materialized views must not use temporary tables or views",
         ));
     }
-    let storage = editor.table_storage().await?;
+    let storage = storage::allocate(editor).await?;
     let query = Arc::new(query);
     // The plan of a definition ignores row security, so it must not run.
-    let bound = if create.with_data { editor.bind_refresh(&query)? } else { bound };
+    let bound = if create.with_data { editor.binder().bind_refresh(&query)? } else { bound };
     let kind = RelationKind::MaterializedView { storage, query, populated: create.with_data };
     create_as::create_from(editor, create, destination, kind, bound).await
 }
@@ -40,7 +41,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResul
 /// Loads the rows under a new storage id. Readers keep the old rows until the commit and are never blocked, so
 /// CONCURRENTLY differs only in its preconditions.
 pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: bool, with_data: bool) -> SqlResult<()> {
-    let old = editor.user_relation(name)?;
+    let old = editor.lookup().user_relation(name)?;
     let mut view = TableDescriptor::clone(&old);
     let RelationKind::MaterializedView { query, populated, .. } = &mut view.kind else {
         let message = format!("\"{}\" is not a materialized view", old.name);
@@ -55,8 +56,8 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
         editor.path = SearchPath::empty(old.database);
     }
     editor.path.role = Some(old.owner);
-    let query = with_data.then(|| editor.bind_refresh(query)).transpose()?;
-    editor.replace_storage(&mut view).await?;
+    let query = with_data.then(|| editor.binder().bind_refresh(query)).transpose()?;
+    storage::replace(editor, &mut view).await?;
     let view = editor.save_table(view);
     match query {
         Some(query) if view.is_incremental() && incremental::is_maintainable(editor, &view)? => {

@@ -72,7 +72,7 @@ fn bind(editor: &Editor<'_>, table: &TableDescriptor, spec: &IndexSpec<'_>) -> S
         check_key_columns(table, spec)?;
     }
     if let Some(predicate) = spec.predicate {
-        let bound = editor.bind_expr(&predicate.expr, Definition::IndexPredicate(table))?;
+        let bound = editor.binder().bind_expr(&predicate.expr, Definition::IndexPredicate(table))?;
         index.predicate = Some(StoredExpr::of_row(table, bound));
     }
     for key in &spec.keys {
@@ -132,7 +132,7 @@ pub fn exclude_overlaps(editor: &Editor<'_>, table: &TableDescriptor, index: &mu
             "constraint using WITHOUT OVERLAPS needs at least two columns",
         ));
     }
-    let definitions = editor.definitions();
+    let definitions = editor.lookup().definitions();
     for (position, part) in index.columns.iter().enumerate() {
         let (symbol, ty) =
             (if position + 1 < index.columns.len() { "=" } else { "&&" }, table.key_type(part, None).oid);
@@ -166,7 +166,7 @@ pub fn bind_key(
     let (column, ty, collation) = match &key.expr {
         IndexExpr::Column(name) => column_named(table, name).map(|column| (column.id, column.ty, None))?,
         IndexExpr::Expr(written) => {
-            let (bound, collation) = match editor.bind_expr(&written.expr, usage)? {
+            let (bound, collation) = match editor.binder().bind_expr(&written.expr, usage)? {
                 Expr::Collate { arg, ty } => (*arg, Some(ty.collation.oid())),
                 other => (other, None),
             };
@@ -182,7 +182,7 @@ pub fn bind_key(
     };
     let descending = key.direction == Direction::Descending;
     let collation = match key.collation.as_deref() {
-        Some(name) => Some(editor.bind_collation(ty, Some(name))?.unwrap_or(Collation::DEFAULT.oid())),
+        Some(name) => Some(editor.binder().bind_collation(ty, Some(name))?.unwrap_or(Collation::DEFAULT.oid())),
         None => collation,
     };
     Ok(IndexColumn {
@@ -199,7 +199,7 @@ pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDes
     check_period(table, index)?;
     let keys = index.expressions.iter().map(|key| ("expression", key));
     for (what, expr) in index.predicate.iter().map(|predicate| ("predicate", predicate)).chain(keys) {
-        if !editor.is_immutable(expr.to_expr()?) {
+        if !editor.binder().is_immutable(expr.to_expr()?) {
             let message = format!("functions in index {what} must be marked IMMUTABLE");
             return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
@@ -207,7 +207,7 @@ pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDes
     for part in &index.columns {
         let ty = key_type(table, &index.expressions, part);
         if part.collation.is_some() {
-            editor.check_collatable(ty)?;
+            editor.binder().check_collatable(ty)?;
         }
         method::check_key(editor, index.method, part, ty)?;
         if index.method.is_vector() {
@@ -293,9 +293,9 @@ pub async fn install<'t>(
         Some(name) => check_name(editor, table, &index, name.as_str()).map(|()| name.text.clone())?,
         None => choose_name(editor, table, &index),
     };
-    index.oid = editor.oid().await?;
+    index.oid = editor.cx.new_oid().await?;
     if index.constraint.is_some() {
-        index.constraint = Some(editor.oid().await?);
+        index.constraint = Some(editor.cx.new_oid().await?);
     }
     if !stores_rows(&index) {
         index.id = new_id(editor, table, has_rows).await?;
@@ -339,7 +339,7 @@ fn check_one_primary_key(table: &TableDescriptor, index: &IndexDescriptor) -> Sq
 pub async fn new_id(editor: &Editor<'_>, table: &mut TableDescriptor, has_rows: bool) -> SqlResult<IndexId> {
     let id = table.next_index.max(IndexId(IndexId::PRIMARY.0 + 1));
     if has_rows || id.0 >= keyspace::FIRST_USER_TABLE.0 {
-        return Ok(IndexId(editor.storage().await?.0));
+        return Ok(IndexId(editor.cx.ids.storage().await?.0));
     }
     table.next_index = IndexId(id.0 + 1);
     Ok(id)
@@ -354,7 +354,7 @@ fn check_name(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDescrip
     if uses_name(table, name) {
         return Err(SqlError::new(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists")));
     }
-    editor.check_free(table.schema, name)?;
+    editor.lookup().check_free(table.schema, name)?;
     index.constraint.map_or(Ok(()), |_| checks::check_constraint_name(table, name))
 }
 

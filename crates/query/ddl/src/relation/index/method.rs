@@ -64,7 +64,7 @@ pub fn operator_class(
 
 /// Fails unless the key's operator class accepts its type.
 pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, ty: SqlType) -> SqlResult<()> {
-    let type_name = editor.type_name(ty.oid);
+    let type_name = editor.lookup().type_name(ty.oid);
     // These two methods are served by an ordered index, except on shapes.
     if matches!(method, IndexMethod::SpGist | IndexMethod::Brin)
         && ty.capabilities().key.is_none()
@@ -109,7 +109,11 @@ pub fn compare_by_class(
     let expression = part.column.expression_position().map(|position| &expressions[position]);
     let ty = table.key_type(&part, expression);
     if class.name == "record_image_ops"
-        && editor.definitions().columns(ty).is_some_and(|fields| !fields.iter().all(|(_, ty)| keys::restores(*ty)))
+        && editor
+            .lookup()
+            .definitions()
+            .columns(ty)
+            .is_some_and(|fields| !fields.iter().all(|(_, ty)| keys::restores(*ty)))
     {
         return Err(SqlError::not_supported("record_image_ops in a key whose equal values can differ in their bytes"));
     }
@@ -204,8 +208,8 @@ pub fn exclusion_operators(
     let resolve = |(part, name): (&IndexColumn, &&OperatorName)| {
         let ty = key_type(table, &index.expressions, part).oid;
         let (schema, symbol) = (name.schema.as_ref().map(Name::as_str), name.symbol.as_str());
-        let found = Resolver::new(&editor.definitions()).operator(schema, symbol, Some(ty), ty)?.operator;
-        let shown = format!("{symbol}({0},{0})", editor.type_name(found.right));
+        let found = Resolver::new(&editor.lookup().definitions()).operator(schema, symbol, Some(ty), ty)?.operator;
+        let shown = format!("{symbol}({0},{0})", editor.lookup().type_name(found.right));
         if !COMMUTATIVE.contains(&symbol) {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("operator {shown} is not commutative"))
                 .with_detail("Only commutative operators can be used in exclusion constraints."));

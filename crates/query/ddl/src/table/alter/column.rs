@@ -64,7 +64,7 @@ impl Alteration {
             self.rewrite_column(column.id, default);
             return Ok(());
         }
-        let value = editor.evaluate(default).await?;
+        let value = editor.binder().evaluate(default).await?;
         // A table that is empty now may have rows at an older snapshot.
         if self.original.stores_rows() && !value.is_null() {
             if let Datum::Enum(label) = &value {
@@ -168,12 +168,12 @@ impl Alteration {
             ColumnChange::DropIdentity { if_exists } => {
                 return match column.identity_sequence() {
                     Some(sequence) => drop_identity(editor, table, id, sequence),
-                    None => editor.skip_or_fail(*if_exists, wrong_state("is not an identity column")),
+                    None => editor.notices().skip_or_fail(*if_exists, wrong_state("is not an identity column")),
                 };
             }
             ColumnChange::DropExpression { if_exists } => {
                 if columns::column_mut(&mut table, id).generated.take().is_none() {
-                    return editor.skip_or_fail(*if_exists, wrong_state("is not a stored generated column"));
+                    return editor.notices().skip_or_fail(*if_exists, wrong_state("is not a stored generated column"));
                 }
             }
             ColumnChange::Hint(hint) => options::column::apply(editor, columns::column_mut(&mut table, id), hint)?,
@@ -192,7 +192,7 @@ pub(super) fn drop(
 ) -> SqlResult<()> {
     let column = match user_column(table, name, "drop") {
         Ok(column) => column,
-        Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
+        Err(error) => return editor.notices().skip_or_fail(if_exists && lookup::is_missing(&error), error),
     };
     partitions::check_not_in_key(table, column, "drop")?;
     cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)

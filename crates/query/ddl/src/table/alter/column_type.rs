@@ -42,10 +42,10 @@ impl Alteration {
                     "cannot specify USING when altering type of generated column",
                 ));
             }
-            Some(using) => editor.bind_expr(&using.expr, Definition::Transform(&self.original))?,
+            Some(using) => editor.binder().bind_expr(&using.expr, Definition::Transform(&self.original))?,
             None => Expr::Column { index, ty: column.ty },
         };
-        let value = editor.convert(value, to.declared, CastContext::Assignment)?;
+        let value = editor.binder().convert(value, to.declared, CastContext::Assignment)?;
         let value = value.ok_or_else(|| not_castable(editor, name, to.declared, using.is_some()))?;
         let before = table.clone();
         let changed = columns::column_mut(table, id);
@@ -92,7 +92,7 @@ impl Alteration {
             let uses_column =
                 expr.columns().contains(&id) && whole_row::names_column(&editor.catalog, &after, expr, id);
             if uses_column {
-                *expr = StoredExpr::of_row(&after, editor.rebind(expr, before, usage)?);
+                *expr = StoredExpr::of_row(&after, editor.binder().rebind(expr, before, usage)?);
             }
             Ok(uses_column)
         };
@@ -137,10 +137,10 @@ fn convert_expressions(editor: &Editor<'_>, column: &mut ColumnDescriptor) -> Sq
         while let Expr::Cast { arg, explicit: false, .. } | Expr::CheckDomain { arg, .. } = value {
             value = *arg;
         }
-        let Some(converted) = editor.convert(value, to, CastContext::Assignment)? else {
+        let Some(converted) = editor.binder().convert(value, to, CastContext::Assignment)? else {
             let message = format!(
                 "{what} for column \"{name}\" cannot be cast automatically to type {}",
-                editor.type_name(to.oid)
+                editor.lookup().type_name(to.oid)
             );
             return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         };
@@ -150,7 +150,7 @@ fn convert_expressions(editor: &Editor<'_>, column: &mut ColumnDescriptor) -> Sq
 }
 
 fn not_castable(editor: &Editor<'_>, column: &str, to: SqlType, has_using: bool) -> SqlError {
-    let ty = editor.type_name(to.oid);
+    let ty = editor.lookup().type_name(to.oid);
     if has_using {
         return SqlError::new(
             sqlstate::DATATYPE_MISMATCH,
@@ -158,7 +158,8 @@ fn not_castable(editor: &Editor<'_>, column: &str, to: SqlType, has_using: bool)
         )
         .with_hint("You might need to add an explicit cast.");
     }
-    let cast = format!("{}::{}", quote_ident(column), editor.definitions().format_type(to.oid, Some(to.typmod)));
+    let cast =
+        format!("{}::{}", quote_ident(column), editor.lookup().definitions().format_type(to.oid, Some(to.typmod)));
     SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("column \"{column}\" cannot be cast automatically to type {ty}"))
         .with_hint(format!("You might need to specify \"USING {cast}\"."))
 }

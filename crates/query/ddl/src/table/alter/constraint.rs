@@ -116,15 +116,15 @@ impl Alteration {
         checks::check_constraint_name(table, to)?;
         if to != name.as_str() {
             let message = format!("ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{name}\" to \"{to}\"");
-            editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
-            editor.check_free(table.schema, to)?;
+            editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, message);
+            editor.lookup().check_free(table.schema, to)?;
         }
         let Deferral { deferrable, initially_deferred } = constraint.deferral;
         let mut index = table.indexes.remove(position);
         if deferrable && index.shards.is_some() {
             return Err(SqlError::not_supported("hash_shards on a deferrable constraint"));
         }
-        (index.name, index.constraint) = (to.to_owned(), Some(editor.oid().await?));
+        (index.name, index.constraint) = (to.to_owned(), Some(editor.cx.new_oid().await?));
         // The entries of a primary or deferrable index have another format.
         self.must_rewrite |= primary || deferrable;
         define::place(table, IndexDescriptor { primary, deferrable, initially_deferred, ..index })?;
@@ -185,7 +185,7 @@ pub(super) fn drop(
     only: bool,
 ) -> SqlResult<()> {
     let Some((constraint, _)) = table.constraints().find(|(_, known)| *known == name.as_str()) else {
-        return editor.skip_or_fail(if_exists, no_constraint(table, name.as_str()));
+        return editor.notices().skip_or_fail(if_exists, no_constraint(table, name.as_str()));
     };
     // A partition's copies are found by the link to their parent, which is gone after the drop.
     let mut roots = vec![ObjectId::Constraint { table: table.oid, constraint }];

@@ -8,6 +8,7 @@ use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::Editor;
+use crate::editor::storage;
 use crate::relation::{foreign_keys, not_null, proof, rewrite, whole_row};
 use crate::table::alter::alteration::{Alteration, Scope};
 use crate::table::derived_keys;
@@ -30,7 +31,7 @@ impl Alteration {
             return Ok(());
         }
         not_null::reconcile(&mut table);
-        editor.outdated_storage.retain(|lost| lost.oid != table.oid);
+        editor.pending.outdated_storage.retain(|lost| lost.oid != table.oid);
         let row_id = table.row_id().map(|column| column.id);
         if table.primary().is_some_and(|index| index.constraint.is_none() && Some(index.columns[0].column) != row_id) {
             // The primary key was dropped.
@@ -53,7 +54,7 @@ impl Alteration {
         // An empty table needs new storage too. Older snapshots still see its deleted rows, and a vector index has entries.
         self.must_rewrite = self.must_rewrite && table.stores_rows() || has_new_key;
         if self.must_rewrite {
-            editor.replace_storage(&mut table).await?;
+            storage::replace(editor, &mut table).await?;
             table.columns.iter_mut().for_each(|column| (column.missing, column.was_timestamp) = (None, false));
         }
         let table = if table == *editor.table(table.oid) { editor.table(table.oid) } else { editor.save_table(table) };
@@ -101,7 +102,7 @@ impl Alteration {
         if keeps_code || self.scope != Scope::Child {
             return Ok(());
         }
-        editor.require_owner(table.owner, || format!("table {}", table.name))
+        editor.current_role().require_owner(table.owner, || format!("table {}", table.name))
     }
 
     /// Tells the client of the online form if writers are about to wait for long.
@@ -110,7 +111,7 @@ impl Alteration {
         if !self.original.is_temporary() && statistics.is_some_and(|statistics| statistics.rows >= LARGE_TABLE_ROWS) {
             let message = format!("writes to table \"{}\" are blocked while it is rewritten", self.original.name);
             let notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message);
-            editor.notice_error(notice.with_hint("ALTER TABLE CONCURRENTLY lets them continue."));
+            editor.notices().notice_error(notice.with_hint("ALTER TABLE CONCURRENTLY lets them continue."));
         }
         Ok(())
     }
@@ -159,13 +160,14 @@ impl Alteration {
             self.original.foreign_keys.iter().any(|old| old.oid == key.oid && old.validated)
         };
         for key in table.foreign_keys.iter().filter(|key| !self.is_empty && key.validated && !was_valid(key)) {
-            editor.unchecked_keys.insert((table.oid, key.oid), true);
+            editor.pending.unchecked_keys.insert((table.oid, key.oid), true);
         }
         for column in &self.retyped {
             let has_new_values = self.values.contains_key(column) && !(self.is_empty && table.stores_rows());
             for (child, key) in foreign_keys::on_column(&editor.catalog, table.oid, *column) {
                 // A partition's generated column can change by itself, and then only a derived key uses it.
-                *editor.unchecked_keys.entry((child.oid, child.declared_key(key).oid)).or_default() |= has_new_values;
+                *editor.pending.unchecked_keys.entry((child.oid, child.declared_key(key).oid)).or_default() |=
+                    has_new_values;
             }
         }
     }
@@ -173,7 +175,7 @@ impl Alteration {
 
 /// Checks the noted foreign keys. Their other end may be a partition or a child that the statement has altered later.
 pub(super) async fn check_foreign_keys(editor: &mut Editor<'_>, must_keep_rows: bool) -> SqlResult<()> {
-    for ((table, key), must_validate) in std::mem::take(&mut editor.unchecked_keys) {
+    for ((table, key), must_validate) in std::mem::take(&mut editor.pending.unchecked_keys) {
         let child = editor.table(table);
         let Some(key) = child.foreign_keys.iter().find(|it| it.oid == key) else { continue };
         let target = editor.table(key.target);

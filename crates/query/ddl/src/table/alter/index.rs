@@ -62,7 +62,7 @@ fn set_statistics(index: &mut IndexDescriptor, number: &Name, target: i64) -> Sq
 
 /// An index always has the owner of its table.
 pub fn warn_of_owner(editor: &Editor<'_>, index: &Name) {
-    editor.warning(sqlstate::WRONG_OBJECT_TYPE, format!("cannot change owner of index \"{index}\""));
+    editor.notices().warning(sqlstate::WRONG_OBJECT_TYPE, format!("cannot change owner of index \"{index}\""));
 }
 
 fn index_mut(table: &mut TableDescriptor, oid: Oid) -> &mut IndexDescriptor {

@@ -84,7 +84,7 @@ impl Alteration {
             }
             if old.is_none() && before.is_some() {
                 let message = format!("merging definition of column \"{}\" for child \"{}\"", own.name, table.name);
-                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
+                editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, message);
             }
             // An inheritance child may have dropped a NOT NULL, so only a new one or a new primary key is passed on.
             let is_new_key = new_key.is_some_and(|key| key.columns.iter().any(|part| part.column == wanted.id));
@@ -227,7 +227,7 @@ async fn inherit_foreign_keys(
             true => foreign_keys::choose_name(editor, table, &wanted.columns),
             false => key.name.clone(),
         };
-        let copy = ForeignKeyDescriptor { oid: editor.oid().await?, name, parent: Some(key.oid), ..wanted };
+        let copy = ForeignKeyDescriptor { oid: editor.cx.new_oid().await?, name, parent: Some(key.oid), ..wanted };
         foreign_keys::install(editor, table, copy);
     }
     Ok(())

@@ -63,7 +63,7 @@ fn schedule_splits(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAct
         let table = editor.table(table);
         check_applies(&table, action)?;
         editor.lock_with_dependents(ObjectId::Relation(table.oid));
-        editor.after_commit(AfterCommit::SplitAt(split::keys(editor, &table, rows)?));
+        editor.effects.after_commit.push(AfterCommit::SplitAt(split::keys(editor, &table, rows)?));
     }
     Ok(())
 }
@@ -116,7 +116,7 @@ pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
 /// Rewrites the tables whose keys a DROP … CASCADE has changed. One without its primary key gets a hidden row id, and its
 /// partitioned table follows.
 pub async fn rewrite_outdated_storage(editor: &mut Editor<'_>) -> SqlResult<()> {
-    while let Some(table) = editor.outdated_storage.pop() {
+    while let Some(table) = editor.pending.outdated_storage.pop() {
         if editor.catalog.table(table.oid).is_some() {
             Alteration::begin(editor, table, Scope::Named { only: true }, true).await?.finish(editor).await?;
         }
@@ -154,8 +154,9 @@ async fn alter_one(
     scope: Scope,
     added: &mut AddedColumns,
 ) -> SqlResult<()> {
-    let lost = editor.outdated_storage.iter().position(|lost| lost.oid == table);
-    let original = lost.map(|position| editor.outdated_storage.remove(position)).unwrap_or_else(|| editor.table(table));
+    let lost = editor.pending.outdated_storage.iter().position(|lost| lost.oid == table);
+    let original =
+        lost.map(|position| editor.pending.outdated_storage.remove(position)).unwrap_or_else(|| editor.table(table));
     let must_keep_rows = !allows_writers(editor, &original, actions).await?;
     let txn = editor.cx.txn;
     let reads = (!must_keep_rows).then(|| txn.snapshot_reads());
@@ -191,7 +192,7 @@ async fn run_steps(
             _ if scope == Scope::Child => {}
             Step::Action(AlterTableAction::AddColumn { if_not_exists, column }) => {
                 if let Err(error) = columns::check_not_taken(&editor.table(table), column.name.as_str()) {
-                    editor.skip_or_fail(*if_not_exists, error)?;
+                    editor.notices().skip_or_fail(*if_not_exists, error)?;
                     skipped.insert(position);
                 } else {
                     if matches!(scope, Scope::Named { only: true }) {

@@ -10,8 +10,8 @@ use syntax::ast::{AlterTableAction, ColumnChange, ObjectKind};
 use types::{Oid, SqlType};
 
 use crate::Editor;
-use crate::editor::kinds;
 use crate::editor::rewrites::{self, OnlineRewrite, PlannedRewrite};
+use crate::editor::{kinds, storage};
 use crate::relation::{foreign_keys, whole_row};
 use crate::table::alter::alteration::Alteration;
 
@@ -76,7 +76,7 @@ impl Alteration {
 
     async fn plan(&self, editor: &mut Editor<'_>, table: TableDescriptor) -> SqlResult<Table> {
         self.check_copyable(editor, &table)?;
-        let storage = editor.storage().await?;
+        let storage = editor.cx.ids.storage().await?;
         let table = editor.save_table(with_storage(table, storage));
         let values = self.values.iter().map(|(id, value)| (*id, StoredExpr::of_row(&self.original, value.clone())));
         if let Some(OnlineRewrite::Planning(planned)) = &mut editor.online {
@@ -94,8 +94,8 @@ impl Alteration {
         if stored_form(&self.keeping_generated_values(&table)) != stored_form(target) {
             return Err(rewrites::outdated(&table));
         }
-        editor.drop_storage(old);
-        editor.drop_index(new, IndexId::REWRITE_LINKS);
+        storage::drop_rows(editor, old);
+        storage::drop_index(editor, new, IndexId::REWRITE_LINKS);
         let (host, changed) = (editor.cx.host, self.values.keys().copied().collect::<Vec<ColumnId>>());
         let rows = host.statistics(&self.original).await?.map_or(0, |statistics| statistics.rows as u64);
         host.inherit_statistics(&self.original, &table, rows, changed).await?;
@@ -104,7 +104,7 @@ impl Alteration {
 
     fn check_copyable(&self, editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
         // The statement's expressions will run as this role.
-        editor.require_owner(table.owner, || format!("table {}", table.name))?;
+        editor.current_role().require_owner(table.owner, || format!("table {}", table.name))?;
         // Until the end, functions see the old row type.
         if whole_row::is_checked_or_indexed(&editor.catalog, table) {
             return Err(not_supported("a check or an index on the whole row"));

@@ -170,7 +170,7 @@ pub(super) fn drop_inherited_defaults(editor: &mut Editor<'_>, root: &Table, act
                 columns::column_mut(&mut changed, column.id).default = None;
                 editor.save_table(changed);
                 let object = ObjectId::Default { table: child.oid, column: column.id };
-                editor.report.dropped.push(DroppedObject { object, is_original: false, is_normal: false });
+                editor.effects.report.dropped.push(DroppedObject { object, is_original: false, is_normal: false });
             }
         }
     }

@@ -74,7 +74,7 @@ fn set_logged(editor: &mut Editor<'_>, table: &mut TableDescriptor, is_logged: b
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     table.persistence = persistence;
-    for sequence in editor.owned_sequences(table) {
+    for sequence in editor.lookup().owned_sequences(table) {
         editor.save_table(TableDescriptor { persistence, ..Arc::unwrap_or_clone(sequence) });
     }
     Ok(())

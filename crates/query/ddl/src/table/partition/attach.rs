@@ -16,7 +16,7 @@ use crate::table::partition::bound;
 use crate::{Editor, table};
 
 pub fn parent_named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Table> {
-    let parent = editor.user_relation(name)?;
+    let parent = editor.lookup().user_relation(name)?;
     match parent.kind {
         RelationKind::Partitioned(_) => Ok(parent),
         RelationKind::Table { .. } => {
@@ -149,7 +149,7 @@ pub async fn detach(editor: &mut Editor<'_>, parent: &Table, name: &ObjectName, 
             "cannot detach partitions concurrently when a default partition exists",
         ));
     }
-    let old = editor.user_relation(name)?;
+    let old = editor.lookup().user_relation(name)?;
     if old.partition_of != Some(parent.oid) {
         let message = format!("relation \"{}\" is not a partition of relation \"{}\"", old.name, parent.name);
         return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));

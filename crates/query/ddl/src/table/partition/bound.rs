@@ -104,7 +104,7 @@ struct KeyPart {
 impl Key {
     fn of(editor: &Editor<'_>, table: &TableDescriptor, scheme: &PartitionScheme) -> SqlResult<Key> {
         let name = |part: &IndexColumn| match scheme.expression(part) {
-            Some(expression) => editor.deparser().expression(expression, table),
+            Some(expression) => editor.lookup().deparser().expression(expression, table),
             None => table.column(part.column).map_or_else(String::new, |column| column.name.clone()),
         };
         let parts = scheme.columns.iter().map(|part| {
@@ -113,15 +113,20 @@ impl Key {
                 Some(expression) => declared_type_over(&editor.catalog, table, &expression.over_row(table)?),
                 None => table.column(part.column).map_or(ty, ColumnDescriptor::declared_type),
             };
-            Ok(KeyPart { name: name(part), ty, declared, rule: scheme.key_format.rule(ty, &editor.definitions()) })
+            Ok(KeyPart {
+                name: name(part),
+                ty,
+                declared,
+                rule: scheme.key_format.rule(ty, &editor.lookup().definitions()),
+            })
         });
         parts.collect::<SqlResult<_>>().map(Key)
     }
 
     async fn value(&self, editor: &Editor<'_>, position: usize, written: &ast::Expr) -> SqlResult<StoredExpr> {
         let KeyPart { name, ty, declared, .. } = &self.0[position];
-        let value = editor.bind_key_value(written, name, *declared, CastContext::Assignment)?;
-        Ok(StoredExpr::constant(editor.evaluate(value).await?, *ty))
+        let value = editor.binder().bind_key_value(written, name, *declared, CastContext::Assignment)?;
+        Ok(StoredExpr::constant(editor.binder().evaluate(value).await?, *ty))
     }
 
     async fn list(&self, editor: &Editor<'_>, written: &[ast::Expr]) -> SqlResult<Vec<StoredExpr>> {

@@ -59,7 +59,10 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         let ty = method::key_type(table, &scheme.expressions, &part);
         method::check_key(editor, method, &part, ty)?;
         if method == IndexMethod::Hash && !executor::write::supports_hash_partitioning(ty) {
-            return Err(SqlError::not_supported(format!("hash partitioning by type {}", editor.type_name(ty.oid))));
+            return Err(SqlError::not_supported(format!(
+                "hash partitioning by type {}",
+                editor.lookup().type_name(ty.oid)
+            )));
         }
         check_collation(table, &scheme, &part, ty)?;
         if scheme.strategy == PartitionStrategy::Range {
@@ -68,14 +71,15 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         scheme.columns.push(part);
     }
     for expression in &scheme.expressions {
-        if !editor.is_immutable(expression.to_expr()?) {
+        if !editor.binder().is_immutable(expression.to_expr()?) {
             return Err(SqlError::new(
                 sqlstate::INVALID_OBJECT_DEFINITION,
                 "functions in partition key expression must be marked IMMUTABLE",
             ));
         }
         if expression.ty().category() == TypeCategory::Pseudo || expression.ty() == SqlType::UNKNOWN {
-            let message = format!("partition key column has pseudo-type {}", editor.type_name(expression.ty().oid));
+            let message =
+                format!("partition key column has pseudo-type {}", editor.lookup().type_name(expression.ty().oid));
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         if expression.columns().is_empty() {
