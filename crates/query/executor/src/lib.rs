@@ -46,6 +46,7 @@ mod row_locks;
 mod scan;
 mod scope;
 mod shard;
+mod span_sets;
 mod spans;
 mod speculation;
 mod spill;

@@ -14,8 +14,6 @@
 //! Positions refer to a *table row*: the visible columns in their order, then the hidden row id if there is one.
 
 mod index;
-#[cfg(test)]
-mod tests;
 
 use std::sync::{Arc, OnceLock};
 

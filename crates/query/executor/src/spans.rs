@@ -23,6 +23,7 @@ pub use self::skip::SkipScan;
 pub use self::spatial::{SpatialSearch, SpatialSpan};
 use super::row_format::IndexFormat;
 use crate::Context;
+pub use crate::span_sets::disjoint;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
 use sqlstate::SqlResult;
 
@@ -209,29 +210,4 @@ pub async fn bounds_of<'k>(
         }
     }
     Ok(Some((interval, column)))
-}
-
-/// Sorts the spans, and merges those that overlap or touch.
-pub fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
-    spans.sort_unstable();
-    spans.dedup_by(|span, last| {
-        let touches = span.start <= last.end;
-        if touches && span.end > last.end {
-            last.end = span.end.clone();
-        }
-        touches
-    });
-    spans
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn overlapping_spans_become_one() {
-        let span = |start: &str, end: &str| Span::new(Key::from(start), Key::from(end));
-        let spans = vec![span("c", "f"), span("a", "b"), span("e", "g"), span("g", "h"), span("cc", "d")];
-        assert_eq!(disjoint(spans), [span("a", "b"), span("c", "h")]);
-    }
 }

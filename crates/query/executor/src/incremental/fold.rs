@@ -5,12 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use planner::optimise::incremental::{Fold, FoldKind};
+use planner::optimise::incremental::FoldKind;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Interval, Numeric, SqlType, stored};
 
-use super::state::{require_consistent, take_value};
-use crate::Context;
+use super::consistency::require_consistent;
 
 /// The class of a finite `numeric` is its scale, and that of any other finite value is 0.
 const NAN: i64 = -1;
@@ -109,7 +108,8 @@ impl FoldState {
         stored::put(out, &self.extreme);
     }
 
-    pub fn take(ctx: &Context, input: &mut &[u8], fold: &Fold) -> SqlResult<FoldState> {
+    /// The inverse of [`FoldState::put`]. `take_value` reads a value of the aggregate's type.
+    pub fn take(input: &mut &[u8], take_value: impl FnOnce(&mut &[u8]) -> SqlResult<Datum>) -> SqlResult<FoldState> {
         let (mut counts, mut totals) = (BTreeMap::new(), Vec::new());
         for _ in 0..stored::take_count(input)? {
             counts.insert(stored::take_int(input)?, stored::take_int(input)?);
@@ -118,7 +118,7 @@ impl FoldState {
             let Datum::Numeric(total) = stored::take(input)? else { return Err(stored::Malformed.into()) };
             totals.push(total);
         }
-        Ok(FoldState { counts, totals, extreme: take_value(ctx, input, fold.ty)? })
+        Ok(FoldState { counts, totals, extreme: take_value(input)? })
     }
 }
 
@@ -154,45 +154,4 @@ fn exactly(value: f64) -> SqlResult<Numeric> {
     }
     let places = std::iter::successors(Some(value), |it| Some(it * 2.0)).take_while(|it| it.fract() != 0.0).count();
     format!("{value:.places$}").parse()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The sum after `removed` has been added and removed again, which must equal `kept`.
-    fn sum_after(kept: &Datum, removed: &Datum, ty: SqlType) -> Datum {
-        let mut state = FoldState::default();
-        for (value, weight) in [(removed, 2), (kept, 1), (removed, -2)] {
-            state.add(FoldKind::Sum, value, weight).unwrap();
-        }
-        state.result(FoldKind::Sum, ty).unwrap()
-    }
-
-    #[test]
-    fn a_removed_value_leaves_no_trace() {
-        let kept = Datum::Float8(0.1);
-        for removed in [1e300, 5e-324, f64::NAN, f64::NEG_INFINITY] {
-            assert!(sum_after(&kept, &Datum::Float8(removed), SqlType::FLOAT8).is_identical(&kept), "{removed}");
-        }
-        let numeric = |text: &str| Datum::Numeric(text.parse().unwrap());
-        for removed in ["0.00001", "1e60", "NaN", "Infinity"] {
-            let sum = sum_after(&numeric("1.50"), &numeric(removed), SqlType::NUMERIC);
-            assert!(sum.is_identical(&numeric("1.50")), "{removed}: {sum:?}");
-        }
-    }
-
-    #[test]
-    fn a_sum_of_negative_zeros_is_negative() {
-        for zero in [0.0_f64, -0.0] {
-            let sum = sum_after(&Datum::Float8(zero), &Datum::Float8(-zero), SqlType::FLOAT8);
-            assert!(matches!(sum, Datum::Float8(sum) if sum.to_bits() == zero.to_bits()), "{zero}");
-        }
-    }
-
-    #[test]
-    fn a_value_that_was_never_added_cannot_be_removed() {
-        let error = FoldState::default().add(FoldKind::Count, &Datum::Int4(1), -1).unwrap_err();
-        assert_eq!(error.state(), sqlstate::DATA_CORRUPTED);
-    }
 }

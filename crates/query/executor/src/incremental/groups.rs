@@ -256,7 +256,10 @@ impl<'a> Groups<'a> {
             });
         };
         let spellings = Spellings::take(&mut input)?;
-        let folds = folds.iter().map(|fold| FoldState::take(self.ctx, &mut input, fold)).collect::<SqlResult<_>>()?;
+        let folds = folds
+            .iter()
+            .map(|fold| FoldState::take(&mut input, |input| take_value(self.ctx, input, fold.ty)))
+            .collect::<SqlResult<_>>()?;
         Ok(Group { spellings, folds, ambiguous_values: stored::take_int(&mut input)? })
     }
 

@@ -18,8 +18,8 @@ use sqlstate::SqlResult;
 use types::{Datum, Row};
 
 use super::bag::{Bag, identity, select};
+use super::consistency::require_consistent;
 use super::reader::{Cursor, Reader, SIGNS};
-use super::state::require_consistent;
 use crate::Context;
 
 /// The most join keys of one side in a query.

@@ -21,6 +21,7 @@
 mod bag;
 mod build;
 mod check;
+mod consistency;
 mod fold;
 mod groups;
 mod join;

@@ -12,7 +12,8 @@ use sqlstate::SqlResult;
 use types::stored;
 
 use super::bag::{Bag, ENTRY_BYTES, identity, select};
-use super::state::{self, Section, hash, require_consistent, with_hash};
+use super::consistency::require_consistent;
+use super::state::{self, Section, hash, with_hash};
 use crate::Context;
 use crate::batch::row_bytes;
 use crate::write::{ViewRowWrite, write_view_rows};

@@ -5,7 +5,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use sqlstate::SqlResult;
 use types::stored;
 
-use super::state::require_consistent;
+use super::consistency::require_consistent;
 
 /// The count of each stored form. None is zero, and only a delta has negative ones.
 #[derive(Default)]

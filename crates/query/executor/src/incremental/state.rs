@@ -12,7 +12,7 @@ use bytes::Bytes;
 use catalog::TableDescriptor;
 use keyspace::{IndexId, Key, Span, index_span};
 use sha2::{Digest, Sha256};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 use txn::ScanSpec;
 use types::{Datum, PartTypes, SqlType, keys, stored};
 
@@ -83,12 +83,4 @@ pub(super) fn take_value(ctx: &Context, input: &mut &[u8], ty: SqlType) -> SqlRe
         parts.restore(&mut value);
     }
     Ok(value)
-}
-
-/// Fails unless a delta agrees with what is stored. A function that is wrongly declared immutable can break that.
-pub(super) fn require_consistent(holds: bool) -> SqlResult<()> {
-    if holds {
-        return Ok(());
-    }
-    Err(SqlError::new(sqlstate::DATA_CORRUPTED, "a change does not match the contents of the materialized view"))
 }

@@ -11,6 +11,8 @@ use sqlstate::SqlResult;
 use tokio::sync::mpsc;
 use txn::{KeyValue, Scan, ScanSpec, Snapshot, Transaction, TxnResult};
 
+use crate::span_sets::cut_evenly;
+
 /// The pages that are read before the rest is divided.
 const SERIAL_PAGES: usize = 4;
 /// A span is cut into at most `FAN_OUT` pieces, and each of those again, `LEVELS` times in all.
@@ -65,7 +67,7 @@ impl<'t> Pages<'t> {
         for _ in 0..LEVELS {
             for piece in std::mem::take(&mut pieces) {
                 if let Some((first, last)) = self.edge(&piece, false).await?.zip(self.edge(&piece, true).await?) {
-                    pieces.extend(cut(piece, &first, &last));
+                    pieces.extend(cut_evenly(piece, &first, &last, FAN_OUT));
                 }
             }
         }
@@ -113,34 +115,4 @@ async fn read(scans: &Mutex<Vec<Scan>>, sender: &mpsc::Sender<TxnResult<Vec<KeyV
         }
     }
     Ok(())
-}
-
-/// Cuts a span at the first byte in which its first and its last key differ. No key is a proper prefix of such a bound.
-fn cut(mut span: Span, first: &[u8], last: &[u8]) -> Vec<Span> {
-    let Some(at) = first.iter().zip(last).position(|(low, high)| low != high) else { return vec![span] };
-    let step = (usize::from(last[at] - first[at]) + 1).div_ceil(FAN_OUT);
-    let mut pieces = Vec::new();
-    for byte in (first[at]..=last[at]).step_by(step).skip(1) {
-        let bound = Key::from([&first[..at], &[byte]].concat());
-        pieces.push(Span::new(std::mem::replace(&mut span.start, bound.clone()), bound));
-    }
-    pieces.push(span);
-    pieces
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_span_is_cut_evenly_between_its_keys() {
-        let starts = |first: &str, last: &str| {
-            let pieces = cut(Span::new("k".into(), "l".into()), first.as_bytes(), last.as_bytes());
-            assert!(pieces.is_sorted_by(|a, b| a.end == b.start) && pieces[pieces.len() - 1].end == "l".into());
-            pieces.iter().map(|piece| String::from_utf8_lossy(&piece.start).into_owned()).collect::<Vec<_>>()
-        };
-        assert_eq!(starts("kaz", "kaz"), ["k"]);
-        assert_eq!(starts("kxaz", "kxca"), ["k", "kxb", "kxc"]);
-        assert_eq!(starts("ka", "kz"), ["k", "ke", "ki", "km", "kq", "ku", "ky"]);
-    }
 }

@@ -13,6 +13,7 @@ use txn::Isolation;
 
 use super::format::{Section, VectorFormat};
 use super::node::{Node, NodeId, ROOT};
+use super::rank::{TAKEN, score_rank};
 use super::rows::IndexedRows;
 use super::settings::SearchSettings;
 use super::space::rotated;
@@ -25,9 +26,6 @@ const REQUEST_NODES_MAX: usize = 128;
 
 /// The memory that a queued member takes.
 const MEMBER_BYTES: usize = 16;
-
-/// Above the [`score_rank`] of every score.
-const TAKEN: u32 = u32::MAX;
 
 pub struct Candidates {
     target: Vec<f32>,
@@ -69,13 +67,6 @@ pub fn rank(number: f64) -> u64 {
         _ if number < 0.0 => !number.to_bits(),
         _ => number.to_bits() | (1 << 63),
     }
-}
-
-/// A score as an integer in the same order. Both zeros have the same one.
-#[inline(always)]
-fn score_rank(score: f32) -> u32 {
-    let bits = (score + 0.0).to_bits();
-    (bits ^ ((bits.cast_signed() >> 31).cast_unsigned() | (1 << 31))).min(TAKEN - 1)
 }
 
 impl Candidates {
@@ -226,17 +217,5 @@ impl Candidates {
         self.held.grow(size_of::<Key>() + name.len())?;
         self.unplaced.push(format.row_key(name));
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ranks_have_the_order_of_their_scores() {
-        let ranks = [f32::NEG_INFINITY, -2.0, -1e-40, 0.0, 1e-40, 2.0, f32::INFINITY, f32::NAN].map(score_rank);
-        assert!(ranks.is_sorted_by(|a, b| a < b) && ranks[7] < TAKEN);
-        assert_eq!(score_rank(-0.0), score_rank(0.0));
     }
 }

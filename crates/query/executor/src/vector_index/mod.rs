@@ -25,6 +25,7 @@ mod k_means;
 mod maintenance;
 mod node;
 mod node_cache;
+mod rank;
 mod rows;
 mod settings;
 mod space;

@@ -8,6 +8,7 @@ use keyspace::{Key, Span};
 use planner::plan::Scan;
 
 use crate::row_format::IndexFormat;
+use crate::span_sets::cut_at;
 
 /// The rows between two split keys: a quarter of the table, at least half of the threshold, and at most this many.
 const PIECE_ROWS_MAX: f64 = 64_000.0;
@@ -25,7 +26,7 @@ pub fn parts(
         spans.reverse();
         return vec![spans];
     }
-    let pieces = cut(spans, &split_keys(fast_paths, node, index).unwrap_or_default());
+    let pieces = cut_at(spans, &split_keys(fast_paths, node, index).unwrap_or_default());
     if pieces.len() > 1 {
         fast_paths.count(FastPath::ParallelScan);
     }
@@ -46,37 +47,4 @@ fn split_keys(fast_paths: &FastPaths, node: &Scan, index: &IndexFormat) -> Optio
     let step = ((keys.len() as f64 * piece_rows / statistics.rows) as usize).max(1);
     keys.pop();
     Some(keys.into_iter().step_by(step).skip(1).collect())
-}
-
-/// The parts of the spans between each two adjacent keys, where there are any.
-fn cut(spans: Vec<Span>, mut keys: &[Key]) -> Vec<Vec<Span>> {
-    let mut pieces = vec![Vec::new()];
-    for Span { mut start, end } in spans {
-        while let Some(key) = keys.first().filter(|key| **key < end) {
-            if start < *key {
-                let before = Span::new(std::mem::replace(&mut start, key.clone()), key.clone());
-                pieces.last_mut().expect("there is a piece").push(before);
-            }
-            pieces.push(Vec::new());
-            keys = &keys[1..];
-        }
-        pieces.last_mut().expect("there is a piece").push(Span::new(start, end));
-    }
-    pieces.retain(|piece| !piece.is_empty());
-    pieces
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pieces_cover_exactly_the_spans() {
-        let span = |start: &str, end: &str| Span::new(start.into(), end.into());
-        let keys = ["a", "c", "c", "g", "k", "z"].map(Key::from);
-        assert_eq!(
-            cut(vec![span("b", "d"), span("e", "g"), span("k", "m")], &keys),
-            [vec![span("b", "c")], vec![span("c", "d"), span("e", "g")], vec![span("k", "m")]]
-        );
-    }
 }

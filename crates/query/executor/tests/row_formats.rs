@@ -1,10 +1,11 @@
 //! Round trips of rows through index entries, and the shape of keys.
 
-use keyspace::Span;
-use types::{Datum, Oid, SqlType};
+use std::sync::Arc;
 
-use super::*;
-use catalog::{IndexColumn, IndexDescriptor, testing};
+use catalog::{Catalog, ColumnId, IndexColumn, IndexDescriptor, Table, testing};
+use executor::TableFormat;
+use keyspace::{IndexId, Key, Span};
+use types::{Datum, Oid, Row, SqlType};
 
 fn table(unique: bool, shards: Option<u32>) -> Table {
     let columns = [("a", SqlType::INT4), ("b", SqlType::NUMERIC), ("c", SqlType::TEXT)];
