@@ -245,6 +245,7 @@ impl<'a> Editor<'a> {
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
         let before = self.catalog.table(table.oid).cloned();
         key_formats::record(&self.catalog, &mut table, before.as_deref());
+        table.record_min_version();
         collations::record_versions(&mut table, before.as_deref());
         let table = Arc::new(table);
         self.effects.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));
