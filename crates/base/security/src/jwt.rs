@@ -2,12 +2,16 @@
 //!
 //! As RFC 8725 advises, a key is used only with the algorithms of its type, none of which has a shared secret. Keys and
 //! URLs in a token's header are ignored, and no claim is read before the signature is verified.
+//!
+//! `jsonwebtoken` verifies the signatures. Its `decode` is not used, because that reads the system's clock, ignores critical
+//! extensions, and refuses the padded Base64 of some providers.
 
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
+use jsonwebtoken::Algorithm::{self, ES256, ES384, EdDSA, PS256, PS384, PS512, RS256, RS384, RS512};
+use jsonwebtoken::DecodingKey;
 use serde_json::Value;
 
 use crate::{Error, Result};
@@ -15,6 +19,7 @@ use crate::{Error, Result};
 /// How far the provider's clock may differ from the node's.
 const LEEWAY_SECONDS: i64 = 30;
 const TOKEN_BYTES_MAX: usize = 32 << 10;
+const RSA_ALGORITHMS: [Algorithm; 6] = [RS256, RS384, RS512, PS256, PS384, PS512];
 const MALFORMED: &str = "is not a signed JSON Web Token";
 
 /// The error completes a sentence that begins with "the token".
@@ -34,15 +39,9 @@ pub(crate) struct KeySet(Vec<Key>);
 
 struct Key {
     id: Option<String>,
-    /// The only algorithm that the provider allows for it.
-    algorithm: Option<String>,
-    public: PublicKey,
-}
-
-enum PublicKey {
-    Rsa(RsaPublicKeyComponents<Vec<u8>>),
-    /// A point on a curve, with the name of the curve's algorithm.
-    Curve(&'static str, UnparsedPublicKey<Vec<u8>>),
+    /// The algorithms of its type that the provider allows for it. With any other, `public` could be taken for a shared secret.
+    algorithms: Vec<Algorithm>,
+    public: DecodingKey,
 }
 
 impl Provider {
@@ -97,14 +96,14 @@ impl KeySet {
         require(token.len() <= TOKEN_BYTES_MAX, "is longer than 32 KiB")?;
         let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
         let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
-        let (header, signature) = (decode_json(header)?, decode(signature).ok_or(MALFORMED)?);
+        let (header, signature) = (decode_json(header)?, signature.trim_end_matches('='));
+        decode(signature).ok_or(MALFORMED)?;
         require(header.get("crit").is_none(), "needs an extension that is not supported")?;
         let (algorithm, id) = (header["alg"].as_str().ok_or(MALFORMED)?, header["kid"].as_str());
         let mut keys = self.0.iter().filter(|key| id.zip(key.id.as_deref()).is_none_or(|(named, own)| named == own));
-        require(
-            keys.any(|key| key.verifies(algorithm, signed.as_bytes(), &signature)),
-            "is not signed by a known key",
-        )?;
+        let is_signed =
+            algorithm.parse().is_ok_and(|algorithm| keys.any(|key| key.verifies(algorithm, signed, signature)));
+        require(is_signed, "is not signed by a known key")?;
         decode_json(claims)
     }
 }
@@ -115,43 +114,25 @@ impl Key {
         let bytes = |field: &str| decode(key[field].as_str()?);
         // Some providers write a sign byte.
         let integer = |field: &str| Some(bytes(field)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
-        let point = || Some([vec![4_u8], bytes("x")?, bytes("y")?].concat());
-        let public = match (key["kty"].as_str()?, key["crv"].as_str()) {
-            ("RSA", _) => PublicKey::Rsa(RsaPublicKeyComponents { n: integer("n")?, e: integer("e")? }),
-            ("EC", Some("P-256")) => on_curve("ES256", &signature::ECDSA_P256_SHA256_FIXED, point()?),
-            ("EC", Some("P-384")) => on_curve("ES384", &signature::ECDSA_P384_SHA384_FIXED, point()?),
-            ("OKP", Some("Ed25519")) => on_curve("EdDSA", &signature::ED25519, bytes("x")?),
+        let point = || Some(DecodingKey::from_ec_der(&[vec![4_u8], bytes("x")?, bytes("y")?].concat()));
+        let (mut algorithms, public) = match (key["kty"].as_str()?, key["crv"].as_str()) {
+            ("RSA", _) => {
+                (RSA_ALGORITHMS.to_vec(), DecodingKey::from_rsa_raw_components(&integer("n")?, &integer("e")?))
+            }
+            ("EC", Some("P-256")) => (vec![ES256], point()?),
+            ("EC", Some("P-384")) => (vec![ES384], point()?),
+            ("OKP", Some("Ed25519")) => (vec![EdDSA], DecodingKey::from_ed_der(&bytes("x")?)),
             _ => return None,
         };
-        let [id, algorithm] = ["kid", "alg"].map(|field| key[field].as_str().map(str::to_owned));
-        (allows("use", "sig") && allows("key_ops", "verify")).then_some(Key { id, algorithm, public })
+        algorithms.retain(|algorithm| key["alg"].as_str().is_none_or(|only| only.parse().ok() == Some(*algorithm)));
+        let id = key["kid"].as_str().map(str::to_owned);
+        (allows("use", "sig") && allows("key_ops", "verify")).then_some(Key { id, algorithms, public })
     }
 
-    fn verifies(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
-        self.algorithm.as_deref().is_none_or(|only| only == algorithm)
-            && match &self.public {
-                PublicKey::Rsa(key) => {
-                    rsa_parameters(algorithm).is_some_and(|it| key.verify(it, message, signature).is_ok())
-                }
-                PublicKey::Curve(name, key) => *name == algorithm && key.verify(message, signature).is_ok(),
-            }
+    fn verifies(&self, algorithm: Algorithm, message: &str, signature: &str) -> bool {
+        self.algorithms.contains(&algorithm)
+            && jsonwebtoken::crypto::verify(signature, message.as_bytes(), &self.public, algorithm).unwrap_or(false)
     }
-}
-
-fn on_curve(name: &'static str, algorithm: &'static dyn VerificationAlgorithm, point: Vec<u8>) -> PublicKey {
-    PublicKey::Curve(name, UnparsedPublicKey::new(algorithm, point))
-}
-
-fn rsa_parameters(algorithm: &str) -> Option<&'static RsaParameters> {
-    Some(match algorithm {
-        "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
-        "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
-        "RS512" => &signature::RSA_PKCS1_2048_8192_SHA512,
-        "PS256" => &signature::RSA_PSS_2048_8192_SHA256,
-        "PS384" => &signature::RSA_PSS_2048_8192_SHA384,
-        "PS512" => &signature::RSA_PSS_2048_8192_SHA512,
-        _ => return None,
-    })
 }
 
 fn require(holds: bool, otherwise: &'static str) -> Checked<()> {

@@ -29,6 +29,7 @@ fn each_algorithm_verifies_only_what_was_signed() {
     assert_eq!(tokens.len(), 8);
     for token in tokens {
         assert_eq!(provider("claim=sub").check(&keys, token, "ann", NOW), Ok(()), "{token}");
+        assert!(keys.verify(&format!("{token}==")).is_ok(), "{token}");
         assert_eq!(keys.verify(&token.replacen(".e", ".f", 1)), Err("is not signed by a known key"));
         assert!((0..token.len()).step_by(7).all(|len| keys.verify(&token[..len]).is_err()));
     }
@@ -66,4 +67,12 @@ fn the_header_cannot_weaken_the_check() {
         assert!(check("claim=sub", &header, &json!({})).is_err(), "{header}");
     }
     assert!(Provider::take_from(&mut vec!["jwks=keys.json", "issuer=a", "audience="]).is_err());
+}
+
+#[test]
+fn a_public_key_is_no_shared_secret() {
+    let key = json!({"kty": "OKP", "crv": "Ed25519", "alg": "HS256", "x": URL_SAFE_NO_PAD.encode([7; 32])});
+    let header = jsonwebtoken::Header::new(Algorithm::HS256);
+    let token = jsonwebtoken::encode(&header, &json!({}), &jsonwebtoken::EncodingKey::from_secret(&[7; 32])).unwrap();
+    assert_eq!(KeySet(vec![Key::parse(&key).unwrap()]).verify(&token), Err("is not signed by a known key"));
 }
