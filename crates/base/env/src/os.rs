@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -43,10 +44,7 @@ impl Default for Os {
 
 impl Host for Os {
     fn mono(&self) -> Mono {
-        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: `time` is a valid timespec that the call fills in.
-        let code = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut time) };
-        assert_eq!(code, 0, "CLOCK_BOOTTIME can be read on every Linux since 2.6.39");
+        let time = clock_gettime(ClockId::Boottime);
         Mono(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
     }
 
@@ -123,8 +121,8 @@ impl Host for Os {
     fn background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.blocking(Box::new(move || {
             let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
-                // SAFETY: the call takes only a number. On Linux it concerns only the calling thread.
-                unsafe { libc::nice(BACKGROUND_NICENESS) };
+                // On Linux it concerns only the calling thread.
+                let _may_be_refused = rustix::process::nice(BACKGROUND_NICENESS);
                 work();
                 interrupt::end_thread();
             });

@@ -8,6 +8,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use rustix::thread::{Pid, gettid};
 use tokio::runtime::Handle;
 
 use crate::sync::Mutex;
@@ -25,7 +26,7 @@ static IS_PAUSED: AtomicBool = AtomicBool::new(false);
 static STARTED: Mutex<Vec<Thread>> = Mutex::new(Vec::new());
 
 struct Thread {
-    id: libc::pid_t,
+    id: Pid,
     clock: libc::clockid_t,
     /// Its processor time at the last measurement.
     used: Duration,
@@ -35,9 +36,9 @@ impl Thread {
     fn current() -> Thread {
         let mut clock: libc::clockid_t = 0;
         // SAFETY: the thread is the running one, and `clock` is valid for the call to write.
-        let (id, code) = unsafe { (libc::gettid(), libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock)) };
+        let code = unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock) };
         assert_eq!(code, 0, "a running thread has a clock");
-        Thread { id, clock, used: Duration::ZERO }
+        Thread { id: gettid(), clock, used: Duration::ZERO }
     }
 
     /// Its processor time since the last call. `None` if it has ended.

@@ -14,6 +14,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use interrupt::{Account, Worker};
+use rustix::mm::{Advice, madvise};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::block_in_place;
 
@@ -109,12 +110,9 @@ fn start_runtime(builder: &mut Builder, sessions: usize, priority: TaskPriority)
 fn lower_thread() {
     OF_THREAD.set(TaskPriority::Low);
     starvation::register_thread();
-    // SAFETY: zeros are a valid `sched_param`, which the call only reads. On Linux both calls concern only this thread.
-    unsafe {
-        let parameters: libc::sched_param = std::mem::zeroed();
-        if libc::sched_setscheduler(0, libc::SCHED_IDLE, &raw const parameters) != 0 {
-            libc::nice(19);
-        }
+    // SAFETY: zeros are a valid `sched_param`, which the call only reads. On Linux it concerns only this thread.
+    if unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &std::mem::zeroed()) } != 0 {
+        let _may_be_refused = rustix::process::nice(19);
     }
 }
 
@@ -185,7 +183,7 @@ fn release_stack() {
     let start = here.wrapping_sub(here.addr() % MARGIN_BYTES + MARGIN_BYTES + length);
     // SAFETY: only the threads of `start_runtime` report a peak, and their stacks grow down for `STACK_BYTES`. Between
     // polls less than the margin is in use, so the span is within this thread's stack and holds no frame.
-    unsafe { libc::madvise(start.cast(), length, libc::MADV_DONTNEED) };
+    let _stays_resident = unsafe { madvise(start.cast(), length, Advice::LinuxDontNeed) };
 }
 
 struct TokioWorker;

@@ -4,6 +4,8 @@ use std::fs;
 use std::num::NonZero;
 use std::path::Path;
 
+use rustix::process::{Resource, getrlimit};
+
 /// The memory that is assumed if it cannot be determined.
 const MEMORY_UNKNOWN: u64 = 2 << 30;
 
@@ -19,16 +21,12 @@ pub(crate) fn cores() -> usize {
 
 /// The count of files that this process may have open.
 pub(crate) fn open_files_limit() -> Option<u64> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is a valid rlimit that the call fills in.
-    let code = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
-    (code == 0).then_some(limit.rlim_cur)
+    getrlimit(Resource::Nofile).current
 }
 
 fn physical_memory() -> Option<u64> {
-    // SAFETY: these calls only return numbers.
-    let (pages, page_bytes) = unsafe { (libc::sysconf(libc::_SC_PHYS_PAGES), libc::sysconf(libc::_SC_PAGESIZE)) };
-    u64::try_from(pages).ok()?.checked_mul(u64::try_from(page_bytes).ok()?)
+    let system = rustix::system::sysinfo();
+    system.totalram.checked_mul(system.mem_unit.into())
 }
 
 /// The lowest limit of this process's control group and its ancestors, under cgroup v2 or v1.

@@ -11,6 +11,7 @@ use std::process::Command;
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use rustix::process::{Resource, Rlimit, Signal, getpid, kill_process, setrlimit};
 use storage::{Batch, Durability, Engine, Family, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory};
 
 const CHILD: &str = "CAIRN_KILL_TEST";
@@ -81,8 +82,7 @@ fn write_until_killed(arguments: &str) {
     }
     let Progress { written, flushed, synced } = progress;
     fs::write(path.join("progress"), format!("{written} {flushed} {synced}")).unwrap();
-    // SAFETY: the call takes no pointers, and kills this process on purpose.
-    unsafe { libc::kill(libc::getpid(), libc::SIGKILL) };
+    kill_process(getpid(), Signal::KILL).unwrap();
 }
 
 /// Counts of batches.
@@ -208,11 +208,7 @@ fn write_without_space(path: &Path) {
 }
 
 fn limit_file_size(bytes: u64) {
-    let limit = libc::rlimit { rlim_cur: bytes, rlim_max: bytes };
-    // SAFETY: changes a limit and a signal disposition of this process; `limit` is valid for the call.
-    let code = unsafe {
-        libc::signal(libc::SIGXFSZ, libc::SIG_IGN);
-        libc::setrlimit(libc::RLIMIT_FSIZE, &raw const limit)
-    };
-    assert_eq!(code, 0);
+    // SAFETY: an ignored signal runs no handler.
+    unsafe { libc::signal(libc::SIGXFSZ, libc::SIG_IGN) };
+    setrlimit(Resource::Fsize, Rlimit { current: Some(bytes), maximum: Some(bytes) }).unwrap();
 }

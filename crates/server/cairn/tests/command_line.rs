@@ -4,6 +4,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Output, Stdio};
 
+use rustix::process::Signal;
+
 use crate::process;
 
 fn output(arguments: &[&str]) -> Output {
@@ -97,8 +99,7 @@ fn systemd_is_notified_of_readiness_and_shutdown() {
         .expect("the binary starts");
     let ready = until("READY=1");
     assert!(ready.contains("STATUS=Takes clients at 127.0.0.1:"), "{ready}");
-    // SAFETY: a signal to a child that has not been waited for.
-    unsafe { libc::kill(i32::try_from(child.id()).expect("process numbers are small"), libc::SIGTERM) };
+    process::send(&child, Signal::TERM);
     until("STOPPING=1");
     assert_eq!(child.wait().expect("it can be waited for").code(), Some(0));
 }
@@ -212,13 +213,11 @@ fn sighup_reloads_the_configuration_file() {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the binary starts");
-    let pid = i32::try_from(child.id()).expect("process numbers are small");
     let mut log = BufReader::new(child.stderr.take().expect("its log is piped")).lines().map_while(Result::ok);
     log.find(|line| line.contains("\"message\":\"ready\"")).expect("it becomes ready");
     let mut reload = |text: &str| {
         std::fs::write(&file, text).expect("the file can be written");
-        // SAFETY: a signal to a child that has not been waited for.
-        unsafe { libc::kill(pid, libc::SIGHUP) };
+        process::send(&child, Signal::HUP);
         let mut logged = String::new();
         while !logged.contains("received SIGHUP") {
             logged += &log.next().expect("the node goes on");

@@ -1,8 +1,10 @@
 //! `cairn demo`: what it promises, and that nothing of it is left, however it ends.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::process;
 use crate::terminal::Terminal;
@@ -31,14 +33,9 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
 }
 
 /// True when the last thread of a process has exited, even if its parent has not waited for it yet.
-fn has_ended(pid: i32) -> bool {
+fn has_ended(pid: Pid) -> bool {
     let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else { return true };
     status.contains("State:\tZ") && status.contains("Threads:\t1\n")
-}
-
-fn send(child: &Child, signal: i32) {
-    // SAFETY: a signal to a child that has not been waited for.
-    unsafe { libc::kill(i32::try_from(child.id()).expect("process numbers are small"), signal) };
 }
 
 #[track_caller]
@@ -59,13 +56,9 @@ fn alone() -> std::fs::File {
 #[test]
 fn signals_take_everything_away() {
     let _others_wait = alone();
-    for (signal, is_started) in [
-        (libc::SIGINT, false),
-        (libc::SIGTERM, false),
-        (libc::SIGHUP, false),
-        (libc::SIGINT, true),
-        (libc::SIGTERM, true),
-    ] {
+    for (signal, is_started) in
+        [(Signal::INT, false), (Signal::TERM, false), (Signal::HUP, false), (Signal::INT, true), (Signal::TERM, true)]
+    {
         let folder = tempfile::tempdir().expect("a folder can be made");
         let mut command = demo(folder.path(), &["--nodes", "1", "--no-shell", "--no-traffic"]);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
@@ -77,9 +70,9 @@ fn signals_take_everything_away() {
         } else {
             until("the first node starts", || nodes(folder.path()) == 1);
         }
-        send(&child, signal);
+        process::send(&child, signal);
         let code = child.wait().expect("it can be waited for").code();
-        assert_eq!(code, Some(if is_started { 0 } else { 1 }), "signal {signal}");
+        assert_eq!(code, Some(if is_started { 0 } else { 1 }), "{signal:?}");
         leaves_nothing(folder.path());
     }
 }
@@ -112,9 +105,8 @@ fn the_shell_survives_a_lost_node_and_ctrl_c() {
     terminal.wait_for("canceling statement due to user request");
 
     let pid = banner.split("node 1  pid").nth(1).and_then(|rest| rest.split_whitespace().next());
-    let pid: i32 = pid.and_then(|pid| pid.parse().ok()).unwrap_or_else(|| panic!("no process in {banner}"));
-    // SAFETY: a node of our demo, which shows it on purpose.
-    unsafe { libc::kill(pid, libc::SIGKILL) };
+    let pid = pid.and_then(|pid| Pid::from_raw(pid.parse().ok()?)).unwrap_or_else(|| panic!("no process in {banner}"));
+    kill_process(pid, Signal::KILL).expect("the node runs");
     until("the node has closed its sockets", || has_ended(pid));
     terminal.type_in("select 'count ' || count(*) from customers;\r");
     terminal.wait_for("The connection was lost; connected again");

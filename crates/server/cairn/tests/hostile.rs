@@ -5,6 +5,8 @@
 
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
+
 use crate::process;
 use crate::process::Node;
 use crate::wire::{Replies, Wire, bind, execute, message, parse, startup, sync};
@@ -659,9 +661,7 @@ fn ready_or_over(data: &std::path::Path) -> (String, Option<i32>, String) {
         replies.send(line)
     });
     let line = first_line.recv_timeout(Duration::from_secs(60));
-    let pid = i32::try_from(child.id()).expect("process numbers are small");
-    // SAFETY: a signal to a child that has not been waited for.
-    unsafe { libc::kill(pid, if line.is_ok() { libc::SIGTERM } else { libc::SIGKILL }) };
+    process::send(&child, if line.is_ok() { Signal::TERM } else { Signal::KILL });
     let output = child.wait_with_output().expect("it can be waited for");
     let why = String::from_utf8_lossy(&output.stderr).into_owned();
     (line.unwrap_or_else(|_| panic!("neither ready nor over after a minute: {why}")), output.status.code(), why)

@@ -83,8 +83,7 @@ fn a_saturated_node_a_slow_disk_and_an_old_statement_are_found_in_two_clicks() {
         Command::new("cc").args(["-shared", "-fPIC", "tests/slowness/slow_sync.c", "-o"]).arg(&library).status();
     assert!(compiled.unwrap().success());
     let (mut on_one_core, mut on_a_slow_disk) = (Command::new("taskset"), command());
-    // SAFETY: the call only returns a number.
-    let core = unsafe { libc::sched_getcpu() };
+    let core = rustix::thread::sched_getcpu();
     on_one_core.arg("--cpu-list").arg(core.to_string()).arg(binary());
     on_a_slow_disk.env("LD_PRELOAD", &library);
     let first = Node::start(&folder.path().join("1"), &[]);

@@ -307,12 +307,7 @@ fn advertised(listener: &TcpListener, asked: Option<&String>) -> Result<String, 
 
 /// The name of this machine.
 pub fn host_name() -> Option<String> {
-    let mut name = [0_u8; 256];
-    // SAFETY: the call writes at most the given length, and the last byte stays zero.
-    let code = unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len() - 1) };
-    let end = name.iter().position(|byte| *byte == 0)?;
-    let name = std::str::from_utf8(&name[..end]).ok()?;
-    (code == 0 && !name.is_empty()).then(|| name.to_owned())
+    rustix::system::uname().nodename().to_str().ok().filter(|name| !name.is_empty()).map(str::to_owned)
 }
 
 fn closed(listening: &watch::Sender<bool>) -> impl Future<Output = ()> + Send + 'static {

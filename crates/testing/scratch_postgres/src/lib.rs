@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
 
 /// Where Debian's package puts the server. `CAIRN_POSTGRES_BIN` names another directory.
@@ -61,8 +62,7 @@ impl Postgres {
     /// An immediate shutdown, because an orderly one waits for replication clients.
     fn stop(&mut self) {
         if let Ok(None) = self.server.try_wait() {
-            // SAFETY: a signal to a child that has not been waited for.
-            unsafe { libc::kill(self.server.id().cast_signed(), libc::SIGQUIT) };
+            let _may_have_ended = kill_process(Pid::from_child(&self.server), Signal::QUIT);
             let _status = self.server.wait();
         }
     }
@@ -79,8 +79,7 @@ fn url(port: u16, database: &str) -> String {
 }
 
 fn is_root() -> bool {
-    // SAFETY: it takes nothing and cannot fail.
-    unsafe { libc::geteuid() == 0 }
+    geteuid().is_root()
 }
 
 /// The path of one of PostgreSQL's programs, such as `psql`.

@@ -14,8 +14,8 @@ pub(super) fn start(options: &RocksOptions) {
     // RocksDB keeps a quarter of the jobs for flushes.
     let threads = (options.background_jobs - (options.background_jobs / 4).max(1)).max(1);
     let start_pool = move || {
-        // SAFETY: the call takes only a number. On Linux it concerns only the calling thread.
-        unsafe { libc::nice(NICENESS) };
+        // On Linux it concerns only the calling thread.
+        let _may_be_refused = rustix::process::nice(NICENESS);
         rocksdb::Env::new().map(|mut env| env.set_low_priority_background_threads(threads))
     };
     let mut started = STARTED.lock();

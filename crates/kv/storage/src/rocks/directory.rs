@@ -304,15 +304,8 @@ fn bytes_below(path: &Path) -> u64 {
 }
 
 fn free_space(path: &Path) -> Option<FreeSpace> {
-    use std::os::unix::ffi::OsStrExt;
-    let path = std::ffi::CString::new(path.as_os_str().as_bytes()).ok()?;
-    // SAFETY: all zeros is a valid value of this plain struct of integers.
-    let mut stat: libc::statvfs = unsafe { std::mem::zeroed() };
-    // SAFETY: `path` ends in a zero byte and `stat` is a statvfs that the call fills in.
-    let code = unsafe { libc::statvfs(path.as_ptr(), &raw mut stat) };
-    let free_space =
-        || FreeSpace { free_bytes: stat.f_bavail * stat.f_frsize, total_bytes: stat.f_blocks * stat.f_frsize };
-    (code == 0).then(free_space)
+    let stat = rustix::fs::statvfs(path).ok()?;
+    Some(FreeSpace { free_bytes: stat.f_bavail * stat.f_frsize, total_bytes: stat.f_blocks * stat.f_frsize })
 }
 
 #[cfg(test)]

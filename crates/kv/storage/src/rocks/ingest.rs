@@ -107,12 +107,10 @@ fn write_synced(path: &Path, batch: &SortedBatch, options: &Options) -> io::Resu
 /// An anonymous file in memory, and a name by which it can be opened.
 #[cfg(target_os = "linux")]
 fn memory_file() -> Option<(File, PathBuf)> {
-    use std::os::fd::FromRawFd;
-    // SAFETY: the name ends with a zero.
-    let descriptor = unsafe { libc::memfd_create(c"ingest".as_ptr(), libc::MFD_CLOEXEC) };
-    // SAFETY: the descriptor is open, and nothing else owns it.
-    let file = (descriptor >= 0).then(|| unsafe { File::from_raw_fd(descriptor) })?;
-    Some((file, PathBuf::from(format!("/proc/self/fd/{descriptor}")))).filter(|(_, name)| name.exists())
+    use std::os::fd::AsRawFd;
+    let file = File::from(rustix::fs::memfd_create("ingest", rustix::fs::MemfdFlags::CLOEXEC).ok()?);
+    let name = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
+    name.exists().then_some((file, name))
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -5,6 +5,8 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_death_signal};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
@@ -80,9 +82,8 @@ impl Node {
     /// Asks the node to stop, and waits until it has.
     pub async fn stop(&mut self) {
         let Some(child) = &mut self.child else { return };
-        if let Some(pid) = child.id().and_then(|pid| i32::try_from(pid).ok()) {
-            // SAFETY: a signal to a child that has not been waited for, so the number is still its own.
-            unsafe { libc::kill(pid, libc::SIGTERM) };
+        if let Some(pid) = child.id().and_then(|pid| Pid::from_raw(pid.cast_signed())) {
+            let _may_have_ended = kill_process(pid, Signal::TERM);
         }
         let _status = child.wait().await;
     }
@@ -107,13 +108,9 @@ impl Node {
 
 /// Has the calling process killed when the thread that started it ends. That is the demo's main thread.
 fn end_with(parent: u32) -> std::io::Result<()> {
-    // SAFETY: it takes a number.
-    if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) } != 0 {
-        return Err(std::io::Error::last_os_error());
-    }
-    // SAFETY: it takes nothing and cannot fail.
-    let is_orphan = u32::try_from(unsafe { libc::getppid() }) != Ok(parent);
-    if is_orphan { Err(std::io::Error::from_raw_os_error(libc::ESRCH)) } else { Ok(()) }
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    let is_orphan = getppid() != Pid::from_raw(parent.cast_signed());
+    if is_orphan { Err(Errno::SRCH.into()) } else { Ok(()) }
 }
 
 /// The address if it is free, else a free one.

@@ -1,5 +1,8 @@
 //! The signals that end a demo, and the terminal that it must leave as it found it.
 
+use std::io::stdin;
+
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::verb::Failure;
@@ -38,21 +41,16 @@ impl Signals {
 }
 
 /// The state of the terminal before the shell's line editor changed it.
-pub struct Terminal(Option<libc::termios>);
+pub struct Terminal(Option<Termios>);
 
 impl Terminal {
     pub fn remember() -> Terminal {
-        // SAFETY: a termios is plain numbers, for which zeros are valid, and the call fills it in.
-        let mut state = unsafe { std::mem::zeroed() };
-        // SAFETY: `state` is a valid termios.
-        let is_terminal = unsafe { libc::tcgetattr(libc::STDIN_FILENO, &raw mut state) } == 0;
-        Terminal(is_terminal.then_some(state))
+        Terminal(tcgetattr(stdin()).ok())
     }
 
     pub fn restore(&self) {
         if let Some(state) = &self.0 {
-            // SAFETY: `state` is what the terminal said before. If it is gone there is nothing to restore.
-            unsafe { libc::tcsetattr(libc::STDIN_FILENO, libc::TCSANOW, state) };
+            let _may_be_gone = tcsetattr(stdin(), OptionalActions::Now, state);
         }
     }
 }

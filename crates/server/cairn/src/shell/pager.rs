@@ -27,8 +27,6 @@ pub fn show_if_large(text: &str) -> bool {
 
 /// Rows and columns, if standard output is a terminal that knows them.
 fn terminal_size() -> Option<(usize, usize)> {
-    let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: the call fills in a valid `winsize`.
-    let is_known = unsafe { libc::ioctl(libc::STDOUT_FILENO, libc::TIOCGWINSZ, &raw mut size) } == 0;
-    (is_known && size.ws_row > 0).then_some((size.ws_row.into(), size.ws_col.into()))
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+    (size.ws_row > 0).then_some((size.ws_row.into(), size.ws_col.into()))
 }

@@ -1,5 +1,7 @@
 //! The limit on open files. Clients must not be able to use it up: a write that finds no descriptor stops the node.
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 /// For RocksDB, temporary files, other nodes and HTTP clients.
 const RESERVED: u64 = 3_000;
 
@@ -19,15 +21,9 @@ pub fn raise_for(max_connections: usize) -> usize {
     max_connections
 }
 
-/// Raises the soft limit towards `wanted`, and returns what it then is.
+/// Raises the soft limit towards `wanted`, and returns what it then is. `None` means unlimited.
 fn raise(wanted: u64) -> Option<u64> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is a valid rlimit, which the call fills in.
-    if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
-        return None;
-    }
-    let raised = libc::rlimit { rlim_cur: wanted.min(limit.rlim_max).max(limit.rlim_cur), ..limit };
-    // SAFETY: `raised` is a valid rlimit, which the call reads.
-    let is_raised = unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const raised) } == 0;
-    Some(if is_raised { raised.rlim_cur } else { limit.rlim_cur })
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let raised = Some(wanted.min(maximum.unwrap_or(u64::MAX)).max(current?));
+    if setrlimit(Resource::Nofile, Rlimit { current: raised, maximum }).is_ok() { raised } else { current }
 }

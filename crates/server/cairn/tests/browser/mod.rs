@@ -4,6 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -123,8 +124,8 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // SAFETY: a signal to the process group of a child that has not been waited for. Chromium is in it.
-        unsafe { libc::killpg(self.driver.id().cast_signed(), libc::SIGKILL) };
+        // Chromium is in the driver's process group.
+        let _may_have_ended = kill_process_group(Pid::from_child(&self.driver), Signal::KILL);
         let _status = self.driver.wait();
     }
 }

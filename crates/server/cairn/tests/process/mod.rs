@@ -7,6 +7,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 pub use scratch_postgres::free_address;
 
 pub struct Node {
@@ -59,19 +61,18 @@ impl Node {
 
     /// SIGTERM, and the exit code.
     pub fn stop(&mut self) -> Option<i32> {
-        self.signal(libc::SIGTERM);
+        send(&self.child, Signal::TERM);
         self.child.wait().expect("a child can be waited for").code()
     }
 
     pub fn reload(&self) {
-        self.signal(libc::SIGHUP);
+        send(&self.child, Signal::HUP);
     }
+}
 
-    fn signal(&self, signal: libc::c_int) {
-        let pid = i32::try_from(self.child.id()).expect("process numbers are small");
-        // SAFETY: a signal to a child that has not been waited for.
-        unsafe { libc::kill(pid, signal) };
-    }
+/// Signals a child that has not been waited for.
+pub fn send(child: &Child, signal: Signal) {
+    kill_process(Pid::from_child(child), signal).expect("a child can be signalled");
 }
 
 impl Drop for Node {

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::sync::Arc;
@@ -10,6 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{ioctl_tiocsctty, setsid};
+use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+use rustix::termios::{Winsize, tcsetwinsize};
 
 pub struct Terminal {
     pub child: Child,
@@ -23,28 +27,20 @@ pub struct Terminal {
 
 impl Terminal {
     pub fn run(command: &mut Command) -> Terminal {
-        let (mut master, mut slave) = (0, 0);
-        let none = std::ptr::null_mut();
-        let size = libc::winsize { ws_row: 50, ws_col: 200, ws_xpixel: 0, ws_ypixel: 0 };
-        // SAFETY: two valid places for two numbers, and a valid size; the rest may be left out.
-        let code = unsafe { libc::openpty(&raw mut master, &raw mut slave, none, none.cast(), &raw const size) };
-        assert_eq!(code, 0, "a terminal can be had");
-        for side in [master, slave] {
-            // SAFETY: a flag of a file of ours. Without it the process would keep its own terminal open.
-            unsafe { libc::fcntl(side, libc::F_SETFD, libc::FD_CLOEXEC) };
-        }
-        // SAFETY: both descriptors were just opened, and have no other owner.
-        let (keyboard, slave) = unsafe { (File::from_raw_fd(master), File::from_raw_fd(slave)) };
+        // Without CLOEXEC the process would keep its own terminal open.
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let keyboard = File::from(openpt(flags).expect("a terminal can be opened"));
+        unlockpt(&keyboard).expect("it can be unlocked");
+        let slave = ioctl_tiocgptpeer(&keyboard, flags).expect("its other side can be opened");
+        let size = Winsize { ws_row: 50, ws_col: 200, ws_xpixel: 0, ws_ypixel: 0 };
+        tcsetwinsize(&slave, size).expect("it can be resized");
         let other = || slave.try_clone().expect("it can be shared");
         command.stdin(other()).stdout(other()).stderr(other()).env("TERM", "xterm");
         if command.get_envs().all(|(name, _)| name != "PAGER") {
             command.env("PAGER", "cat");
         }
-        let own_session = || {
-            // SAFETY: two system calls; standard input is the terminal by now.
-            let code = unsafe { libc::setsid() + libc::ioctl(0, libc::TIOCSCTTY, 0) };
-            if code < 0 { Err(std::io::Error::last_os_error()) } else { Ok(()) }
-        };
+        let terminal = other();
+        let own_session = move || Ok(setsid().and_then(|_| ioctl_tiocsctty(&terminal))?);
         // SAFETY: it allocates nothing.
         let child = unsafe { command.pre_exec(own_session) }.spawn().expect("it starts");
         let mut output = keyboard.try_clone().expect("it can be shared");
@@ -54,9 +50,8 @@ impl Terminal {
         let reader = std::thread::spawn(move || {
             let mut block = [0; 4096];
             while !is_over.load(Ordering::Relaxed) {
-                let mut poll = libc::pollfd { fd: output.as_raw_fd(), events: libc::POLLIN, revents: 0 };
-                // SAFETY: one valid pollfd.
-                if unsafe { libc::poll(&raw mut poll, 1, 50) } == 0 {
+                let timeout = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+                if poll(&mut [PollFd::new(&output, PollFlags::IN)], Some(&timeout)) == Ok(0) {
                     continue;
                 }
                 let Ok(length @ 1..) = output.read(&mut block) else { return };

@@ -1,6 +1,9 @@
 //! The resources that this process uses, as Linux reports them.
 
 use std::fs;
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
 
 pub fn resident_bytes() -> Option<u64> {
     Some(number_after(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")? << 10)
@@ -34,8 +37,6 @@ fn number_after(text: &str, label: &str) -> Option<u64> {
 }
 
 pub fn cpu_seconds() -> Option<f64> {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: `time` is a valid timespec that the call fills in.
-    let code = unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
-    (code == 0).then(|| time.tv_sec as f64 + time.tv_nsec as f64 / 1e9)
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    Duration::try_from(time).ok().map(|time| time.as_secs_f64())
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::value_parser;
+use rustix::process::Signal;
 
 use super::shape::{NODES_MAX, PORT_STEP};
 use super::{Cluster, Node, Partition, Port, Shape, SyncFault, capabilities};
@@ -226,7 +227,7 @@ fn act(action: Action, mut cluster: Cluster) -> Result<()> {
         Action::Restart(_) => cluster.restart(&nodes)?,
         Action::Kill(_) => cluster.kill(&nodes)?,
         Action::Pause(_) => cluster.pause(&nodes),
-        Action::Resume(_) => cluster.signal(&nodes, libc::SIGCONT),
+        Action::Resume(_) => cluster.signal(&nodes, Signal::CONT),
         Action::PowerLoss(_) => cluster.lose_power(&nodes)?,
         Action::Wipe(_) => nodes.iter().try_for_each(|node| cluster.wipe(*node))?,
         Action::Grow { count: wanted } if wanted < count => {

@@ -6,9 +6,11 @@
 use std::fs::File;
 use std::io::Read;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::fd::AsRawFd;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
+
+use socket2::{Domain, Socket, Type};
 
 use crate::error::{Context, Result};
 use crate::system::{checked, job};
@@ -67,12 +69,7 @@ fn open_tun() -> std::io::Result<File> {
 
 /// It sends whole IP packets. `UdpSocket` only lends its `send_to`.
 fn open_raw_socket() -> std::io::Result<UdpSocket> {
-    // SAFETY: the call takes no pointers.
-    let descriptor = checked(unsafe { libc::socket(libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_RAW) })?;
-    // SAFETY: the descriptor is new, and has no other owner.
-    let socket = unsafe { UdpSocket::from_raw_fd(descriptor) };
-    let (name, length) = (WIRE.as_ptr().cast(), WIRE.len() as libc::socklen_t);
-    // SAFETY: `name` points to `length` bytes.
-    checked(unsafe { libc::setsockopt(descriptor, libc::SOL_SOCKET, libc::SO_BINDTODEVICE, name, length) })?;
-    Ok(socket)
+    let socket = Socket::new(Domain::IPV4, Type::RAW, Some(libc::IPPROTO_RAW.into()))?;
+    socket.bind_device(Some(WIRE.as_bytes()))?;
+    Ok(socket.into())
 }

@@ -1,12 +1,14 @@
 //! An ext4 file system on a loop device, which can lose power and fill up.
 
-use std::ffi::CString;
 use std::fs::File;
 use std::os::fd::AsRawFd;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
+
+use rustix::fs::{FallocateFlags, fallocate, fstatvfs, major};
+use rustix::io::Errno;
+use rustix::mount::{UnmountFlags, unmount};
 
 use crate::error::{Context, Error, Result};
 use crate::system::{checked, job, remove_file};
@@ -32,7 +34,7 @@ impl Disk {
     fn root(&self) -> Option<File> {
         let root = File::open(&self.mount_point).ok()?;
         let (device, parent) = (root.metadata().ok()?.dev(), self.mount_point.parent()?.metadata().ok()?.dev());
-        (device != parent && libc::major(device) == LOOP_DEVICE_MAJOR).then_some(root)
+        (device != parent && major(device) == LOOP_DEVICE_MAJOR).then_some(root)
     }
 
     fn mounted_root(&self) -> Result<File> {
@@ -60,9 +62,7 @@ impl Disk {
 
     pub fn unmount(&self) -> Result<()> {
         if self.root().is_some() {
-            let path = CString::new(self.mount_point.as_os_str().as_bytes()).map_err(std::io::Error::from)?;
-            // SAFETY: the path is a C string.
-            checked(unsafe { libc::umount(path.as_ptr()) })
+            unmount(&self.mount_point, UnmountFlags::empty())
                 .context(format_args!("cannot unmount {}", self.mount_point.display()))?;
         }
         Ok(())
@@ -82,16 +82,12 @@ impl Disk {
         self.mounted_root()?;
         self.free()?;
         let ballast = File::create(self.mount_point.join("ballast"))?;
-        // SAFETY: a `statvfs` is plain numbers, for which zeros are valid.
-        let mut space: libc::statvfs = unsafe { std::mem::zeroed() };
-        // SAFETY: the call fills in a valid `statvfs`.
-        checked(unsafe { libc::fstatvfs(ballast.as_raw_fd(), &raw mut space) })?;
+        let space = fstatvfs(&ballast)?;
         let length = (space.f_bavail * space.f_frsize).saturating_sub(mib_left << 20).max(1);
-        // SAFETY: the call takes no pointers.
-        match checked(unsafe { libc::fallocate(ballast.as_raw_fd(), 0, 0, length.cast_signed()) }) {
+        match fallocate(&ballast, FallocateFlags::empty(), 0, length) {
             // The node has written meanwhile. All that was left has been taken.
-            Err(error) if error.kind() == std::io::ErrorKind::StorageFull => Ok(()),
-            outcome => outcome.map(drop).context("cannot fill the disk"),
+            Err(Errno::NOSPC) => Ok(()),
+            outcome => outcome.context("cannot fill the disk"),
         }
     }
 

@@ -18,6 +18,8 @@ mod storage;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use rustix::process::Signal;
+
 pub use self::distance::Distance;
 pub use self::network::Partition;
 pub use self::postgres::Postgres;
@@ -116,7 +118,7 @@ impl Cluster {
         wait::check_interrupt()?;
         for node in self.shape.nodes() {
             self.heal_storage(node)?;
-            self.process(node).signal(libc::SIGCONT);
+            self.process(node).signal(Signal::CONT);
         }
         self.heal_network()?;
         Ok(remove_file(&self.dir.join(FAULTS_FILE))?)

@@ -5,6 +5,8 @@
 use std::fs::File;
 use std::process::Command;
 
+use rustix::process::Signal;
+
 use super::delay_line::READY;
 use super::{Cluster, Node};
 use crate::error::{Context, Error, Result, ensure};
@@ -100,7 +102,7 @@ impl Cluster {
     pub(super) fn remove_network(&self) {
         let Some(subnet) = self.shape.subnet.filter(|_| self.owns_network()) else { return };
         for node in self.shape.nodes() {
-            self.delay_line(node).signal(libc::SIGKILL);
+            self.delay_line(node).signal(Signal::KILL);
             job::run_regardless(&mut job::command(&format!("ip link delete cairn{subnet}-{node}")));
             job::run_regardless(&mut job::command(&format!("ip netns delete cairn-{subnet}-{node}")));
         }

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use rustix::process::Signal;
+
 use super::{Cluster, Node, Port};
 use crate::error::{Error, Result, ensure};
 use crate::system::daemon::Daemon;
@@ -85,8 +87,8 @@ impl Cluster {
     /// Sends SIGTERM, which lets a node transfer its leaders first. A node that does not stop is killed, which is an
     /// error.
     pub fn stop(&self, nodes: &[Node]) -> Result<()> {
-        self.signal(nodes, libc::SIGCONT);
-        self.signal(nodes, libc::SIGTERM);
+        self.signal(nodes, Signal::CONT);
+        self.signal(nodes, Signal::TERM);
         let stuck: Vec<Node> =
             nodes.iter().copied().filter(|node| !self.process(*node).ends_within(STOP_TIMEOUT)).collect();
         self.kill(&stuck)?;
@@ -100,15 +102,15 @@ impl Cluster {
 
     /// Sends SIGKILL to all of the nodes at the same moment.
     pub fn kill(&self, nodes: &[Node]) -> Result<()> {
-        self.signal(nodes, libc::SIGKILL);
+        self.signal(nodes, Signal::KILL);
         nodes.iter().try_for_each(|node| self.end_sync_fault(*node).and(self.process(*node).kill()))
     }
 
     pub fn pause(&self, nodes: &[Node]) {
-        self.signal(nodes, libc::SIGSTOP);
+        self.signal(nodes, Signal::STOP);
     }
 
-    pub(super) fn signal(&self, nodes: &[Node], signal: libc::c_int) {
+    pub(super) fn signal(&self, nodes: &[Node], signal: Signal) {
         nodes.iter().for_each(|node| self.process(*node).signal(signal));
     }
 }

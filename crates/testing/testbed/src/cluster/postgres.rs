@@ -6,6 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::process::{RawPid, Signal};
+
 use super::session::Session;
 use crate::error::{Context, Result, ensure};
 use crate::system::job::{self, Job};
@@ -56,7 +58,7 @@ impl Postgres {
     /// Stops all servers without a checkpoint, and starts them again.
     pub fn crash_and_restart(&mut self) -> Result<()> {
         let count = self.servers.len() as u8;
-        self.servers.drain(..).for_each(|mut server| server.terminate(libc::SIGQUIT));
+        self.servers.drain(..).for_each(|mut server| server.terminate(Signal::QUIT));
         (0..count).try_for_each(|server| self.start_server(server))
     }
 
@@ -64,7 +66,7 @@ impl Postgres {
         self.url_of(0)
     }
 
-    pub fn pids(&self) -> Vec<libc::pid_t> {
+    pub fn pids(&self) -> Vec<RawPid> {
         self.servers.iter().map(Job::pid).collect()
     }
 
@@ -102,6 +104,6 @@ impl Postgres {
 impl Drop for Postgres {
     /// SIGKILL would leave their shared memory behind.
     fn drop(&mut self) {
-        self.servers.iter_mut().for_each(|server| server.terminate(libc::SIGQUIT));
+        self.servers.iter_mut().for_each(|server| server.terminate(Signal::QUIT));
     }
 }

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use rustix::process::Signal;
+
 use super::disk::Disk;
 use super::{Cluster, Node};
 use crate::error::{Context, Error, Result, ensure};
@@ -53,7 +55,7 @@ impl Cluster {
     /// Kills the nodes, and discards what they have not synced.
     pub fn lose_power(&self, nodes: &[Node]) -> Result<()> {
         let disks: Vec<Disk> = nodes.iter().map(|node| self.disk(*node)).collect::<Result<_>>()?;
-        self.signal(nodes, libc::SIGKILL);
+        self.signal(nodes, Signal::KILL);
         disks.iter().try_for_each(Disk::cut_power)?;
         self.kill(nodes)?;
         disks.iter().try_for_each(Disk::unmount)?;
@@ -106,7 +108,7 @@ impl Cluster {
 
     pub(super) fn end_sync_fault(&self, node: Node) -> Result<()> {
         let tracer = self.tracer(node);
-        tracer.signal(libc::SIGINT);
+        tracer.signal(Signal::INT);
         if tracer.ends_within(Duration::from_secs(2)) { Ok(()) } else { tracer.kill() }
     }
 

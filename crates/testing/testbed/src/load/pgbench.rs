@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use rustix::process::Signal;
+
 use super::client::client;
 use crate::error::{Context, Error, Result, ensure};
 use crate::system::job::Job;
@@ -103,7 +105,7 @@ impl Pgbench {
 impl Running {
     pub fn stop(mut self) -> Result<Summary> {
         // This is the signal of its own timer. Any other one would end it without a summary.
-        self.0.signal(libc::SIGALRM)?;
+        self.0.signal(Signal::ALARM)?;
         Summary::of(self.0)
     }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::Subcommand;
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::groups::Group;
 use crate::error::{Context, Error, Result, ensure};
@@ -33,8 +34,8 @@ impl Runner<'_> {
                 break status;
             }
             if wait::check_interrupt().is_err() && !std::mem::replace(&mut has_passed_on_signal, true) {
-                // SAFETY: a signal to a child that has not been waited for. The scenario then cleans up.
-                unsafe { libc::kill(child.id().cast_signed(), libc::SIGTERM) };
+                // The scenario then cleans up.
+                let _may_have_ended = kill_process(Pid::from_child(&child), Signal::TERM);
             }
             std::thread::sleep(std::time::Duration::from_millis(100));
         };

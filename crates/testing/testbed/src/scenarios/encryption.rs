@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::value_parser;
+use rustix::process::Signal;
 
 use super::bed::Bed;
 use crate::cluster::{Cluster, Shape, capabilities};
@@ -129,7 +130,7 @@ fn lose_power(bed: &Bed, cluster: &Cluster, keys: &Path, rounds: u32) -> Result<
         let load = bank.start(cluster, &[1], 8, Some(200))?;
         bed.linger(1.0, 2.0)?;
         write_keys(keys, round)?;
-        cluster.process(1).signal(libc::SIGHUP);
+        cluster.process(1).signal(Signal::HUP);
         bed.linger(0.0, 0.05)?;
         cluster.lose_power(&[1])?;
         load.stop();

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio_postgres::{Client, Config};
 use workloads::Connector;
 
@@ -11,7 +12,7 @@ use super::scaling::expect_balance;
 use crate::cluster::{Cluster, Node, Shape};
 use crate::error::{Context, Error, Result, ensure};
 use crate::load::Pgbench;
-use crate::system::{checked, wait};
+use crate::system::wait;
 
 const SPLITS_PER_STATEMENT: usize = 500;
 
@@ -116,13 +117,10 @@ pub fn connections(bed: &Bed, count: u32) -> Result<()> {
 }
 
 fn raise_file_limit(needed: u64) -> Result<()> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the call fills in a valid `rlimit`.
-    checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) })?;
-    ensure(limit.rlim_max >= needed, format_args!("it is {}", limit.rlim_max))
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let hard_limit = maximum.unwrap_or(u64::MAX);
+    ensure(hard_limit >= needed, format_args!("it is {hard_limit}"))
         .or_unsupported("the limit on open files is too low")?;
-    limit.rlim_cur = limit.rlim_cur.max(needed);
-    // SAFETY: the call reads a valid `rlimit`.
-    checked(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const limit) })?;
-    Ok(())
+    let raised = Rlimit { current: current.map(|current| current.max(needed)), maximum };
+    Ok(setrlimit(Resource::Nofile, raised)?)
 }

@@ -7,8 +7,10 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, RawPid, Signal, WaitOptions, kill_process, setsid, waitpid};
+
+use super::job;
 use super::procfs::{self, Stat};
-use super::{checked, job};
 use crate::error::{Context, Error, Result, ensure};
 
 const KILL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,7 +50,7 @@ impl Daemon {
             command.process_group(0);
         } else {
             // SAFETY: between fork and exec it makes one system call and allocates nothing.
-            unsafe { command.pre_exec(|| checked(libc::setsid()).map(drop)) };
+            unsafe { command.pre_exec(|| Ok(setsid().map(drop)?)) };
         }
         let program = command.get_program().display().to_string();
         let pid = command.spawn().context(format_args!("cannot run {program}"))?.id().cast_signed();
@@ -64,12 +66,12 @@ impl Daemon {
         if stat.state != 'Z' || stat.threads > 1 {
             return Some(stat);
         }
-        // SAFETY: it reaps the process if it is our child, and otherwise fails.
-        unsafe { libc::waitpid(stat.pid, std::ptr::null_mut(), libc::WNOHANG) };
+        // It reaps the process if it is our child.
+        let _may_be_no_child = waitpid(Some(Pid::from_raw(stat.pid)?), WaitOptions::NOHANG);
         None
     }
 
-    pub fn pid(&self) -> Option<libc::pid_t> {
+    pub fn pid(&self) -> Option<RawPid> {
         self.stat().map(|stat| stat.pid)
     }
 
@@ -82,10 +84,9 @@ impl Daemon {
     }
 
     /// Does nothing if it has ended.
-    pub fn signal(&self, signal: libc::c_int) {
-        if let Some(pid) = self.pid() {
-            // SAFETY: the call takes no pointers.
-            unsafe { libc::kill(pid, signal) };
+    pub fn signal(&self, signal: Signal) {
+        if let Some(pid) = self.pid().and_then(Pid::from_raw) {
+            let _may_have_ended = kill_process(pid, signal);
         }
     }
 
@@ -99,7 +100,7 @@ impl Daemon {
     }
 
     pub fn kill(&self) -> Result<()> {
-        self.signal(libc::SIGKILL);
+        self.signal(Signal::KILL);
         ensure(self.ends_within(KILL_TIMEOUT), format_args!("the process of {} survives SIGKILL", self.file.display()))
     }
 

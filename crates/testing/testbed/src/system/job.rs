@@ -7,7 +7,9 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use super::{checked, wait};
+use rustix::process::{Pid, RawPid, Signal, kill_process, set_parent_process_death_signal};
+
+use super::wait;
 use crate::error::{Context, Result, ensure};
 
 /// Only a guard against a program that hangs.
@@ -43,7 +45,7 @@ impl Job {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    pub fn pid(&self) -> libc::pid_t {
+    pub fn pid(&self) -> RawPid {
         self.child.id().cast_signed()
     }
 
@@ -51,16 +53,15 @@ impl Job {
         Ok(self.child.try_wait()?.is_none())
     }
 
-    pub fn signal(&mut self, signal: libc::c_int) -> Result<()> {
+    pub fn signal(&mut self, signal: Signal) -> Result<()> {
         if self.is_running()? {
-            // SAFETY: a signal to a child that has not been waited for.
-            checked(unsafe { libc::kill(self.pid(), signal) })?;
+            kill_process(Pid::from_child(&self.child), signal)?;
         }
         Ok(())
     }
 
     /// Sends a signal that ends it, and waits for that, also after an interruption.
-    pub fn terminate(&mut self, signal: libc::c_int) {
+    pub fn terminate(&mut self, signal: Signal) {
         if self.signal(signal).is_ok() {
             let _status = self.child.wait();
         }
@@ -115,5 +116,5 @@ pub fn command(words: &str) -> Command {
 /// The kernel kills the program when the *thread* that starts it ends, so only the main thread may start programs.
 pub fn end_with_parent(command: &mut Command) -> &mut Command {
     // SAFETY: between fork and exec it makes one system call and allocates nothing.
-    unsafe { command.pre_exec(|| checked(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL)).map(drop)) }
+    unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?)) }
 }

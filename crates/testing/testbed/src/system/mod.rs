@@ -15,8 +15,7 @@ pub fn checked(code: libc::c_int) -> std::io::Result<libc::c_int> {
 }
 
 pub fn is_root() -> bool {
-    // SAFETY: the call takes no arguments, and cannot fail.
-    unsafe { libc::geteuid() == 0 }
+    rustix::process::geteuid().is_root()
 }
 
 /// Removes a file that may not exist.

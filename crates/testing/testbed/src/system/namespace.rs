@@ -1,13 +1,15 @@
 //! Linux namespaces.
 
 use std::fs::File;
-use std::os::fd::AsRawFd;
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::ptr::null;
 
-use super::{checked, job};
+use rustix::mount::{MountPropagationFlags, mount_change};
+use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space, unshare_unsafe};
+
+use super::job;
 use crate::error::{Context, Result};
 
 /// Where `ip netns` keeps named network namespaces.
@@ -17,12 +19,11 @@ const NAMED: &str = "/run/netns";
 /// namespace and mount of a scenario when its processes end, even after SIGKILL. No other thread may exist yet.
 pub fn isolate_self() -> Result<()> {
     let has_ip = job::run(&mut job::command("ip -V")).is_ok();
-    // SAFETY: the call takes no pointers.
-    if !has_ip || unsafe { libc::unshare(libc::CLONE_NEWNET | libc::CLONE_NEWNS) } != 0 {
+    // SAFETY: the table of file descriptors stays shared.
+    if !has_ip || unsafe { unshare_unsafe(UnshareFlags::NEWNET | UnshareFlags::NEWNS) }.is_err() {
         return Ok(());
     }
-    // SAFETY: the path is a C string, and a change of propagation uses no other pointer.
-    checked(unsafe { libc::mount(null(), c"/".as_ptr(), null(), libc::MS_REC | libc::MS_SLAVE, null()) })
+    mount_change("/", MountPropagationFlags::REC | MountPropagationFlags::DOWNSTREAM)
         .context("cannot make the mounts private")?;
     std::fs::create_dir_all(NAMED)?;
     job::run(&mut job::command(&format!("mount -t tmpfs testbed {NAMED}")))?;
@@ -37,14 +38,15 @@ pub fn path(name: &str) -> PathBuf {
 /// other nodes mounted.
 pub fn enter(name: &str, mut command: Command) -> Result<Command> {
     let namespace = File::open(path(name)).context(format_args!("cannot open the network namespace {name}"))?;
+    let join = move || Ok(move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?);
     // SAFETY: between fork and exec it makes one system call and allocates nothing.
-    unsafe { command.pre_exec(move || checked(libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNET)).map(drop)) };
+    unsafe { command.pre_exec(join) };
     Ok(command)
 }
 
 /// Makes a command run in a new network namespace, which ends with it.
 pub fn in_scratch_network(mut command: Command) -> Command {
     // SAFETY: between fork and exec it makes one system call and allocates nothing.
-    unsafe { command.pre_exec(|| checked(libc::unshare(libc::CLONE_NEWNET)).map(drop)) };
+    unsafe { command.pre_exec(|| Ok(unshare_unsafe(UnshareFlags::NEWNET)?)) };
     command
 }

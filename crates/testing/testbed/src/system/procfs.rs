@@ -1,11 +1,11 @@
 //! Reads the state of processes and of this machine from /proc.
 
-use libc::pid_t;
+use rustix::process::RawPid;
 
 /// Fields of /proc/PID/stat.
 pub struct Stat {
-    pub pid: pid_t,
-    parent: pid_t,
+    pub pid: RawPid,
+    parent: RawPid,
     pub state: char,
     pub cpu_seconds: f64,
     /// The processor time of the children that have ended.
@@ -15,13 +15,12 @@ pub struct Stat {
 }
 
 impl Stat {
-    pub fn read(pid: pid_t) -> Option<Stat> {
+    pub fn read(pid: RawPid) -> Option<Stat> {
         let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // The second field is the program's name in parentheses, and may contain anything.
         let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
         let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-        // SAFETY: the call takes no pointers.
-        let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as f64;
+        let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
         Some(Stat {
             pid,
             parent: number(4)?.try_into().ok()?,
@@ -35,7 +34,7 @@ impl Stat {
 }
 
 /// The processor time of some processes and their children, including the children that have ended.
-pub fn cpu_seconds_with_children(pids: &[pid_t]) -> f64 {
+pub fn cpu_seconds_with_children(pids: &[RawPid]) -> f64 {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let all = entries.filter_map(|entry| Stat::read(entry.file_name().to_str()?.parse().ok()?));
     let family = all.filter(|stat| pids.contains(&stat.pid) || pids.contains(&stat.parent));
@@ -43,7 +42,7 @@ pub fn cpu_seconds_with_children(pids: &[pid_t]) -> f64 {
 }
 
 /// A number in /proc/PID/status.
-pub fn status(pid: pid_t, name: &str) -> Option<u64> {
+pub fn status(pid: RawPid, name: &str) -> Option<u64> {
     line_after(&format!("/proc/{pid}/status"), name)?.split_whitespace().next()?.parse().ok()
 }
 

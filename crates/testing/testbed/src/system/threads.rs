@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use libc::pid_t;
+use rustix::process::RawPid;
 
 /// The seconds that each thread has used, by its name and id.
 pub struct ThreadTimes(BTreeMap<(String, String), f64>);
 
 impl ThreadTimes {
-    pub fn read(pids: &[pid_t]) -> ThreadTimes {
+    pub fn read(pids: &[RawPid]) -> ThreadTimes {
         let tasks = pids.iter().flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task"))).flatten().flatten();
         let times = tasks.filter_map(|task| {
             let read = |file: &str| std::fs::read_to_string(task.path().join(file)).ok();

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
+use rustix::process::RawPid;
+
 use crate::cluster::{Cluster, Port, Postgres, Session};
 use crate::error::{Context, Error, Result, ensure};
 use crate::load::{Pgbench, client};
@@ -25,7 +27,7 @@ pub type Rows = Vec<Vec<String>>;
 pub struct Server {
     pub name: &'static str,
     /// The processes whose processor time counts.
-    pub pids: Vec<libc::pid_t>,
+    pub pids: Vec<RawPid>,
     /// One address for each node. All of PostgreSQL's are the primary's, so that both sides have as many load generators.
     addresses: Vec<SocketAddr>,
 }
