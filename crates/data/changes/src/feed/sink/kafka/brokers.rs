@@ -71,7 +71,7 @@ impl Brokers {
     }
 }
 
-async fn labelled<F: Future>(broker: Address, attempt: F) -> (Address, F::Output) {
+pub(super) async fn labelled<F: Future>(broker: Address, attempt: F) -> (Address, F::Output) {
     (broker, attempt.await)
 }
 

@@ -1,40 +1,30 @@
 //! A connection to one Kafka broker.
-//!
-//! It uses the messages of `rskafka`, but not its client. That one takes a throttled response for a failure and repeats the
-//! request, although the broker has stored the records. Under a quota it never gets past a large batch.
 #![expect(clippy::disallowed_types, reason = "a broker is outside the cluster, and outside any simulation of it")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Shutdown;
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use env::{Budget, Reservation};
-use ring::hmac;
-use rskafka::client::error::ProtocolError;
-use rskafka::client::{Credentials, SaslConfig};
-use rskafka::messenger::Messenger;
-use rskafka::protocol::messages::{
-    MetadataRequest, MetadataRequestTopic, ProduceRequest, ProduceRequestPartitionData, ProduceRequestTopicData,
-    SaslAuthenticateRequest, SaslHandshakeRequest,
+use kafka_protocol::ResponseError;
+use kafka_protocol::error::ParseResponseErrorCode;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    ApiKey, MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse, SaslAuthenticateRequest,
+    SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse, TopicName,
 };
-use rskafka::protocol::primitives::{Int16, Int32, NullableString, Records, String_};
-use rskafka::protocol::record::{
-    ControlBatchOrRecords, Record, RecordBatch, RecordBatchCompression, RecordBatchTimestampType,
-};
+use kafka_protocol::records::{self, Compression, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use security::{Peekable, Stream};
-use tokio::io::BufStream;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, TlsStream};
 
-use super::metering::{Meter, Metered};
+use super::channel::{Channel, text};
+use super::login::Sasl;
 use super::scram::Scram;
-
-/// The metadata is the largest response, and this is enough for 400,000 partitions with three replicas.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// The broker responds once all in-sync replicas have the records, or after this time.
 const ACKS_ALL: i16 = -1;
@@ -45,6 +35,9 @@ pub(super) type Address = (Arc<str>, u16);
 
 /// The records for one broker, by topic and partition.
 pub(super) type Batches = BTreeMap<String, Vec<(usize, Vec<Record>)>>;
+
+/// A key and a value. A tombstone has no value.
+pub(super) type Record = (Bytes, Option<Bytes>);
 
 pub(super) struct Metadata {
     /// The live brokers of the cluster.
@@ -57,45 +50,26 @@ pub(super) struct Metadata {
 
 pub(super) struct Produced {
     /// The topic, the partition and the error of each batch.
-    pub outcomes: Vec<(String, usize, Option<ProtocolError>)>,
+    pub outcomes: Vec<(String, usize, Option<ResponseError>)>,
     /// The broker reads no further request for this time, because the client has exceeded its quota.
     pub throttle: Duration,
 }
 
-pub(super) struct Connection {
-    messenger: Messenger<Metered<BufStream<Stream<TcpStream>>>>,
-    meter: Meter,
-    _reset: ResetOnDrop,
-}
-
-/// A second handle of a socket, which discards the unsent part of a request when it is dropped. `rskafka` and the kernel
-/// would go on sending it, and the broker could store its records after the newer ones of the next connection.
-struct ResetOnDrop(std::net::TcpStream);
-
-impl ResetOnDrop {
-    fn new(socket: &TcpStream) -> std::io::Result<ResetOnDrop> {
-        socket.set_zero_linger()?;
-        Ok(ResetOnDrop(socket.as_fd().try_clone_to_owned()?.into()))
-    }
-}
-
-impl Drop for ResetOnDrop {
-    fn drop(&mut self) {
-        // This ends the task in which `rskafka` finishes a cancelled write, and which keeps the socket open.
-        let _may_be_closed = self.0.shutdown(Shutdown::Both);
-    }
-}
+/// It must be dropped after an error or a cancelled request.
+pub(super) struct Connection(Channel<Stream<TcpStream>>);
 
 impl Connection {
     pub async fn open(
         (host, port): &Address,
         tls: Option<Arc<ClientConfig>>,
-        login: Option<SaslConfig>,
+        login: Option<Sasl>,
         memory: &Budget,
     ) -> Result<Connection, String> {
         let socket = TcpStream::connect((&**host, *port)).await.map_err(text)?;
         socket.set_nodelay(true).map_err(text)?;
-        let reset = ResetOnDrop::new(&socket).map_err(text)?;
+        // Closing the socket must discard the unsent part of a request. Otherwise the broker could store its records after the
+        // newer ones of the next connection.
+        socket.set_zero_linger().map_err(text)?;
         let stream = match tls {
             None => Stream::plain(socket),
             Some(tls) => {
@@ -104,122 +78,123 @@ impl Connection {
                 Stream::Tls(Box::new(TlsStream::Client(stream)))
             }
         };
-        let meter = Meter::new(memory);
-        let stream = Metered::new(BufStream::new(stream), meter.clone());
-        let mut messenger = Messenger::new(stream, RESPONSE_BYTES_MAX, Arc::from("cairn"));
-        messenger.sync_versions().await.map_err(text)?;
-        let connection = Connection { messenger, meter, _reset: reset };
-        match login {
-            Some(SaslConfig::ScramSha256(user)) => connection.scram("SCRAM-SHA-256", hmac::HMAC_SHA256, &user).await?,
-            Some(SaslConfig::ScramSha512(user)) => connection.scram("SCRAM-SHA-512", hmac::HMAC_SHA512, &user).await?,
-            Some(login) => connection.messenger.do_sasl(login).await.map_err(text)?,
-            None => {}
+        let mut connection = Connection(Channel::open(stream, memory).await?);
+        if let Some(login) = login {
+            connection.log_in(login).await?;
         }
         Ok(connection)
     }
 
-    async fn scram(&self, mechanism: &str, algorithm: hmac::Algorithm, user: &Credentials) -> Result<(), String> {
-        let handshake = self.messenger.request(SaslHandshakeRequest::new(mechanism)).await.map_err(text)?;
-        if let Some(error) = handshake.error_code {
+    async fn log_in(&mut self, login: Sasl) -> Result<(), String> {
+        let (Sasl::Message(mechanism, _) | Sasl::Scram(mechanism, ..)) = login;
+        let request = SaslHandshakeRequest::default().with_mechanism(mechanism.into());
+        let handshake: SaslHandshakeResponse = self.0.request(ApiKey::SaslHandshake, 1..=1, request).await?.0;
+        if let Some(error) = handshake.error_code.err() {
             return Err(format!("it answered {error} for the mechanism {mechanism}"));
         }
-        let scram = Scram::new(algorithm, user)?;
-        let challenge = self.authenticate(scram.first_message()).await?;
-        let (message, signature) = scram.final_message(&challenge).await?;
-        let outcome = self.authenticate(message).await?;
-        signature.verify(&outcome)
+        match login {
+            Sasl::Message(_, message) => match &self.authenticate(message).await?[..] {
+                [] => Ok(()),
+                // OAUTHBEARER reports a bad token in a challenge, without an error code.
+                refusal => Err(format!("it refused the login: {:.100}", String::from_utf8_lossy(refusal))),
+            },
+            Sasl::Scram(_, algorithm, user) => {
+                let scram = Scram::new(algorithm, &user)?;
+                let challenge = self.authenticate(scram.first_message()).await?;
+                let (message, signature) = scram.final_message(&challenge).await?;
+                signature.verify(&self.authenticate(message).await?)
+            }
+        }
     }
 
     /// Sends a SASL message, and returns the broker's next one.
-    async fn authenticate(&self, message: String) -> Result<Vec<u8>, String> {
-        let response =
-            self.messenger.request(SaslAuthenticateRequest::new(message.into_bytes())).await.map_err(text)?;
-        match response.error_code {
-            Some(error) => Err(format!("it answered {error} to the login")),
-            None => Ok(response.auth_bytes.0),
-        }
+    async fn authenticate(&mut self, message: String) -> Result<Bytes, String> {
+        let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+        let response: SaslAuthenticateResponse = self.0.request(ApiKey::SaslAuthenticate, 0..=2, request).await?.0;
+        let refused = |error| Err(format!("it answered {error} to the login"));
+        response.error_code.err().map_or(Ok(response.auth_bytes), refused)
     }
 
     /// Asking for a topic creates it, if the broker allows that.
-    pub async fn metadata(&self, topics: &[String]) -> Result<Metadata, String> {
-        let names = topics.iter().map(|name| MetadataRequestTopic { name: String_(name.clone()) }).collect();
-        let request = MetadataRequest { topics: Some(names), allow_auto_topic_creation: None };
-        let response = self.messenger.request(request).await.map_err(text)?;
+    pub async fn metadata(&mut self, topics: &[String]) -> Result<Metadata, String> {
+        let named = |name: &String| MetadataRequestTopic::default().with_name(Some(TopicName(name.clone().into())));
+        let request = MetadataRequest::default().with_topics(Some(topics.iter().map(named).collect()));
+        let (response, memory) = self.0.request::<MetadataResponse>(ApiKey::Metadata, 0..=4, request).await?;
         let mut brokers: BTreeMap<i32, Address> = BTreeMap::new();
         for broker in &response.brokers {
-            if let Ok(port) = u16::try_from(broker.port.0) {
-                brokers.insert(broker.node_id.0, (Arc::from(broker.host.0.as_str()), port));
+            if let Ok(port) = u16::try_from(broker.port) {
+                brokers.insert(broker.node_id.0, (Arc::from(broker.host.as_str()), port));
             }
         }
         let mut all = Vec::new();
         for name in topics {
-            let topic = response.topics.iter().find(|topic| topic.name.0 == *name);
-            if let Some(error) = topic.and_then(|topic| topic.error) {
+            let topic = response.topics.iter().find(|topic| topic.name.as_ref().is_some_and(|it| it.as_str() == name));
+            if let Some(error) = topic.and_then(|topic| topic.error_code.err()) {
                 return Err(format!("it answered {error} for topic {name}"));
             }
             let partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
-            let leaders: BTreeMap<i32, i32> = partitions.map(|it| (it.partition_index.0, it.leader_id.0)).collect();
+            let leaders: BTreeMap<i32, i32> = partitions.map(|it| (it.partition_index, it.leader_id.0)).collect();
             if leaders.is_empty() {
                 return Err(format!("the broker lists no partitions of {name}"));
             }
             all.push((0..leaders.len() as i32).map(|number| brokers.get(leaders.get(&number)?).cloned()).collect());
         }
-        Ok(Metadata { members: brokers.into_values().collect(), leaders: all, memory: self.meter.take() })
+        Ok(Metadata { members: brokers.into_values().collect(), leaders: all, memory })
     }
 
     /// Sends one request, because a second one would have to wait for the throttling of the first.
     pub async fn produce(
-        &self,
+        &mut self,
         batches: Batches,
         now_ms: u64,
-        compression: RecordBatchCompression,
+        compression: Compression,
     ) -> Result<Produced, String> {
-        let (mut sent, mut topic_data) = (Vec::new(), Vec::new());
+        let mut request = ProduceRequest::default().with_acks(ACKS_ALL).with_timeout_ms(REPLICATION_TIMEOUT_MS);
+        let mut sent = Vec::new();
         for (topic, partitions) in batches {
-            let mut partition_data = Vec::new();
+            let mut data = TopicProduceData::default().with_name(TopicName(topic.clone().into()));
             for (partition, records) in partitions {
                 sent.push((topic.clone(), partition));
-                let records = Records(vec![record_batch(records, now_ms.cast_signed(), compression)]);
-                partition_data.push(ProduceRequestPartitionData { index: Int32(partition as i32), records });
+                let batch = Some(record_batch(records, now_ms.cast_signed(), compression)?);
+                data.partition_data
+                    .push(PartitionProduceData::default().with_index(partition as i32).with_records(batch));
             }
-            topic_data.push(ProduceRequestTopicData { name: String_(topic), partition_data });
+            request.topic_data.push(data);
         }
-        let (acks, timeout_ms) = (Int16(ACKS_ALL), Int32(REPLICATION_TIMEOUT_MS));
-        let request = ProduceRequest { transactional_id: NullableString(None), acks, timeout_ms, topic_data };
-        let response = self.messenger.request(request).await.map_err(text)?;
-        let (_memory, mut outcomes) = (self.meter.take(), Vec::new());
+        let (response, _memory) = self.0.request::<ProduceResponse>(ApiKey::Produce, 3..=7, request).await?;
+        let mut outcomes = Vec::new();
         for (topic, partition) in sent {
-            let of_topic = response.responses.iter().find(|it| it.name.0 == topic);
-            let found = of_topic.and_then(|it| it.partition_responses.iter().find(|it| it.index.0 == partition as i32));
-            let error = found.ok_or_else(|| format!("its response lacks partition {partition} of {topic}"))?.error;
-            outcomes.push((topic, partition, error));
+            let of_topic = response.responses.iter().find(|it| it.name.as_str() == topic);
+            let found = of_topic.and_then(|it| it.partition_responses.iter().find(|it| it.index == partition as i32));
+            let found = found.ok_or_else(|| format!("its response lacks partition {partition} of {topic}"))?;
+            outcomes.push((topic, partition, found.error_code.err()));
         }
-        let throttle_ms = response.throttle_time_ms.and_then(|ms| u64::try_from(ms.0).ok());
-        Ok(Produced { outcomes, throttle: Duration::from_millis(throttle_ms.unwrap_or_default()) })
+        let throttle = Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or_default());
+        Ok(Produced { outcomes, throttle })
     }
 }
 
 /// A batch of a producer that is neither idempotent nor transactional.
-fn record_batch(mut records: Vec<Record>, timestamp: i64, compression: RecordBatchCompression) -> RecordBatch {
-    records.iter_mut().zip(0..).for_each(|(record, offset)| record.offset_delta = offset);
-    RecordBatch {
-        base_offset: 0,
-        partition_leader_epoch: 0,
-        last_offset_delta: records.len() as i32 - 1,
-        first_timestamp: timestamp,
-        max_timestamp: timestamp,
-        producer_id: -1,
-        producer_epoch: -1,
-        base_sequence: -1,
-        records: ControlBatchOrRecords::Records(records),
-        compression,
-        is_transactional: false,
-        timestamp_type: RecordBatchTimestampType::CreateTime,
-    }
-}
-
-fn text(error: impl ToString) -> String {
-    error.to_string()
+fn record_batch(records: Vec<Record>, timestamp: i64, compression: Compression) -> Result<Bytes, String> {
+    let complete = |((key, value), offset): (Record, i32)| records::Record {
+        transactional: false,
+        control: false,
+        delete_horizon: false,
+        partition_leader_epoch: records::NO_PARTITION_LEADER_EPOCH,
+        producer_id: records::NO_PRODUCER_ID,
+        producer_epoch: records::NO_PRODUCER_EPOCH,
+        timestamp_type: TimestampType::Creation,
+        offset: offset.into(),
+        // The encoder begins a new batch wherever the sequence does not advance with the offset.
+        sequence: records::NO_SEQUENCE + offset,
+        timestamp,
+        key: Some(key),
+        value,
+        headers: Default::default(),
+    };
+    let (records, mut batch) = (Vec::from_iter(records.into_iter().zip(0..).map(complete)), Vec::new());
+    RecordBatchEncoder::encode(&mut batch, &records, &RecordEncodeOptions { version: 2, compression }).map_err(text)?;
+    Ok(batch.into())
 }
 
 #[cfg(test)]
@@ -245,13 +220,12 @@ mod tests {
         };
         let memory = Budget::new(0);
         let (connection, mut broker) = tokio::join!(Connection::open(&address, None, None, &memory), accept);
-        let connection = connection.unwrap();
+        let mut connection = connection.unwrap();
         // The request is too large for the socket buffers, so it cannot be sent completely.
-        let value = Some(vec![0; 32 << 20]);
-        let record = Record { key: None, value, headers: Vec::new(), timestamp_delta: 0, offset_delta: 0 };
+        let record = (Bytes::new(), Some(vec![0; 32 << 20].into()));
         let batches = Batches::from([("t".to_owned(), vec![(0, vec![record])])]);
         let size = tokio::select! {
-            _ = connection.produce(batches, 0, RecordBatchCompression::NoCompression) => panic!("the request ended"),
+            _ = connection.produce(batches, 0, Compression::None) => panic!("the request ended"),
             size = broker.read_u32() => size.unwrap() as usize,
         };
         drop(connection);

@@ -1,15 +1,13 @@
 //! The SASL login at a Kafka broker.
 
-use std::sync::Arc;
-
-use futures::FutureExt;
 use reqwest::header::CONTENT_TYPE;
-use rskafka::client::{Credentials, OauthBearerCredentials, OauthCallback, SaslConfig};
+use ring::hmac;
 use serde_json::Value;
 use sqlstate::SqlResult;
 use url::Url;
 use url::form_urlencoded::byte_serialize;
 
+use super::scram::Credentials;
 use crate::feed::definition::Destination;
 use crate::feed::sink::message::invalid;
 use crate::feed::sink::transport;
@@ -18,8 +16,16 @@ use crate::service::Service;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) enum Login {
-    Password(SaslConfig),
+    Password(Sasl),
     Token(Box<TokenEndpoint>),
+}
+
+/// The login of one connection. Each variant begins with the name of its mechanism.
+#[derive(Clone)]
+pub(super) enum Sasl {
+    /// The client sends only this message: PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628).
+    Message(&'static str, String),
+    Scram(&'static str, hmac::Algorithm, Credentials),
 }
 
 /// Issues tokens by OAuth's client credentials grant (RFC 6749, section 4.4).
@@ -37,33 +43,32 @@ impl Login {
         if mechanism != "OAUTHBEARER" && (to.sasl_token_url.is_some() || to.sasl_scope.is_some()) {
             return Err(invalid("sasl_token_url and sasl_scope apply only to the mechanism OAUTHBEARER"));
         }
-        let credentials = match (&to.sasl_user, &to.sasl_password) {
-            (Some(user), Some(password)) => Credentials::new(user.clone(), password.clone()),
+        let user = match (&to.sasl_user, &to.sasl_password) {
+            (Some(user), Some(password)) => Credentials { username: user.clone(), password: password.clone() },
             (None, None) if to.sasl_mechanism.is_none() => return Ok(None),
             _ => return Err(invalid("SASL needs sasl_user and sasl_password")),
         };
         Ok(Some(match mechanism.as_str() {
-            "PLAIN" => Login::Password(SaslConfig::Plain(credentials)),
-            "SCRAM-SHA-256" => Login::Password(SaslConfig::ScramSha256(credentials)),
-            "SCRAM-SHA-512" => Login::Password(SaslConfig::ScramSha512(credentials)),
+            "PLAIN" => Login::Password(Sasl::Message("PLAIN", format!("\0{}\0{}", user.username, user.password))),
+            "SCRAM-SHA-256" => Login::Password(Sasl::Scram("SCRAM-SHA-256", hmac::HMAC_SHA256, user)),
+            "SCRAM-SHA-512" => Login::Password(Sasl::Scram("SCRAM-SHA-512", hmac::HMAC_SHA512, user)),
             "OAUTHBEARER" => {
                 let url = to.sasl_token_url.as_deref().ok_or_else(|| invalid("OAUTHBEARER needs sasl_token_url"))?;
                 let url = Url::parse(url).map_err(invalid)?;
                 let client = transport::http_client(service, to, &url)?;
-                Login::Token(Box::new(TokenEndpoint { client, url, credentials, scope: to.sasl_scope.clone() }))
+                Login::Token(Box::new(TokenEndpoint { client, url, credentials: user, scope: to.sasl_scope.clone() }))
             }
             _ => return Err(invalid("sasl_mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")),
         }))
     }
 
     /// The login of a new connection. Once its token has expired, a request fails, and the sink connects again.
-    pub async fn config(&self) -> Result<SaslConfig, String> {
+    pub async fn begin(&self) -> Result<Sasl, String> {
         match self {
-            Login::Password(config) => Ok(config.clone()),
+            Login::Password(sasl) => Ok(sasl.clone()),
             Login::Token(endpoint) => {
                 let token = endpoint.fetch().await.map_err(|why| format!("sasl_token_url gave no token: {why}"))?;
-                let callback: OauthCallback = Arc::new(move || std::future::ready(Ok(token.clone())).boxed());
-                Ok(SaslConfig::Oauthbearer(OauthBearerCredentials { callback, authz_id: None, bearer_kvs: Vec::new() }))
+                Ok(Sasl::Message("OAUTHBEARER", format!("n,,\x01auth=Bearer {token}\x01\x01")))
             }
         }
     }

@@ -1,23 +1,24 @@
 //! Kafka topics. A key's partition is the one that Kafka's Java producer would choose.
 
 mod brokers;
+mod channel;
 mod connection;
 mod login;
-mod metering;
 mod scram;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use env::{BoxFuture, Budget, Env, Mono, Reservation};
-use rskafka::client::error::ProtocolError;
-use rskafka::protocol::record::{Record, RecordBatchCompression as Compression};
+use kafka_protocol::ResponseError;
+use kafka_protocol::records::Compression;
 use rustls::ClientConfig;
 use sqlstate::{SqlError, SqlResult};
 
-use self::brokers::Brokers;
-use self::connection::{Address, Batches, Connection, Metadata, Produced};
+use self::brokers::{Brokers, labelled};
+use self::connection::{Address, Batches, Connection, Metadata, Produced, Record};
 use self::login::Login;
 use super::message::{Message, MessageKind, SendError, Sink, failed, invalid};
 use super::transport;
@@ -72,7 +73,7 @@ struct Partition {
 impl Connector {
     async fn open(&self, broker: Address) -> Result<Connection, String> {
         let login = match &self.login {
-            Some(login) => Some(login.config().await?),
+            Some(login) => Some(login.begin().await?),
             None => None,
         };
         let opening = Connection::open(&broker, self.tls.clone(), login, &self.memory);
@@ -90,7 +91,7 @@ impl Kafka {
         let brokers = brokers.ok_or_else(|| invalid("brokers are written as kafka://host:port,host:port"))?;
         let compression = match feed.destination.compression.as_deref().unwrap_or("none").to_ascii_lowercase().as_str()
         {
-            "none" => Compression::NoCompression,
+            "none" => Compression::None,
             "gzip" => Compression::Gzip,
             "snappy" => Compression::Snappy,
             codec @ ("lz4" | "zstd") => return Err(SqlError::not_supported(format!("compression with {codec}"))),
@@ -141,7 +142,8 @@ impl Kafka {
     async fn list_partitions(&mut self, session: &mut Session) -> SqlResult<()> {
         let broker = self.metadata_broker(session).await?;
         let names: Vec<String> = self.topics.keys().cloned().collect();
-        let metadata = session.connections[&broker].metadata(&names).await;
+        let connection = session.connections.get_mut(&broker).expect("the metadata broker stays connected");
+        let metadata = connection.metadata(&names).await;
         let Metadata { members, leaders, mut memory } = metadata.map_err(|why| self.failed_at(&broker, &why))?;
         self.brokers.update(&members, leaders.iter().flatten().flatten().cloned().collect());
         session.connections.retain(|address, _| *address == broker || members.contains(address));
@@ -168,17 +170,18 @@ impl Kafka {
         if session.listed_at.is_none_or(|at| now >= at + METADATA_AGE_MAX) || !batch.iter().all(Message::is_row) {
             self.list_partitions(&mut session).await?;
         }
-        let (leaders, shares): (Vec<Address>, Vec<Batches>) = self.by_leader(first, batch)?.into_iter().unzip();
-        self.connect(&mut session, &leaders).await?;
-        let mut requests = Vec::new();
-        for (leader, share) in leaders.iter().zip(shares) {
-            requests.push(session.connections[leader].produce(share, self.env.wall_ms(), self.compression));
-        }
-        let (responses, mut errors) = (futures::future::join_all(requests).await, Vec::<SendError>::new());
-        for (leader, response) in leaders.iter().zip(responses) {
+        let mut shares = self.by_leader(first, batch)?;
+        self.connect(&mut session, &Vec::from_iter(shares.keys().cloned())).await?;
+        let requests = Vec::from_iter(session.connections.iter_mut().filter_map(|(leader, connection)| {
+            let request = connection.produce(shares.remove(leader)?, self.env.wall_ms(), self.compression);
+            Some(labelled(leader.clone(), request))
+        }));
+        assert!(shares.is_empty(), "each leader has a connection");
+        let mut errors = Vec::<SendError>::new();
+        for (leader, response) in futures::future::join_all(requests).await {
             match response {
                 Ok(produced) => errors.extend(self.acknowledge(produced, first + batch.len() as u64)),
-                Err(why) => errors.push(self.failed_at(leader, &why).into()),
+                Err(why) => errors.push(self.failed_at(&leader, &why).into()),
             }
         }
         let error = errors.into_iter().max_by_key(|error| matches!(error, SendError::Unavailable(_)));
@@ -272,10 +275,9 @@ fn route(topic: &str, partitions: &[Partition], first: u64, batch: &[Message]) -
         let key = message.key.as_bytes();
         let own = (murmur2(key) & 0x7fff_ffff) as usize % partitions.len();
         let chosen = if message.is_row() { own..own + 1 } else { 0..partitions.len() };
-        let record =
-            |value| Record { key: Some(key.to_vec()), value, headers: Vec::new(), timestamp_delta: 0, offset_delta: 0 };
+        let record = |value| (Bytes::copy_from_slice(key), value);
         for partition in chosen.filter(|partition| partitions[*partition].acknowledged <= number) {
-            records[partition].push(record(Some(message.value.clone().into_bytes())));
+            records[partition].push(record(Some(message.value.clone().into())));
             // The tombstone lets log compaction forget the key.
             records[partition].extend((message.kind == MessageKind::Delete).then(|| record(None)));
         }
@@ -283,8 +285,8 @@ fn route(topic: &str, partitions: &[Partition], first: u64, batch: &[Message]) -
     records
 }
 
-fn is_refusal(error: ProtocolError) -> bool {
-    use ProtocolError::{InvalidRecord, MessageTooLarge, RecordListTooLarge};
+fn is_refusal(error: ResponseError) -> bool {
+    use ResponseError::{InvalidRecord, MessageTooLarge, RecordListTooLarge};
     matches!(error, MessageTooLarge | RecordListTooLarge | InvalidRecord)
 }
 

@@ -1,12 +1,12 @@
 //! The client's side of SCRAM (RFC 5802), without channel binding.
 //!
-//! The implementation that `rskafka` uses panics on a truncated message, and computes any number of iterations without yielding.
+//! `postgres-protocol` lacks SHA-512. `rsasl` has it, but panics on a truncated message, and computes any number of iterations
+//! without yielding.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, hmac};
-use rskafka::client::Credentials;
 
 /// Kafka itself stores at most 16,384.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -16,6 +16,12 @@ const ITERATIONS_PER_YIELD: u32 = 512;
 const GS2_HEADER: &str = "n,,";
 
 const MALFORMED: &str = "it sent a malformed SCRAM message";
+
+#[derive(Clone)]
+pub(super) struct Credentials {
+    pub username: String,
+    pub password: String,
+}
 
 pub(super) struct Scram<'a> {
     algorithm: hmac::Algorithm,
@@ -118,7 +124,7 @@ mod tests {
     const CHALLENGE: &str = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
 
     async fn respond(algorithm: hmac::Algorithm, challenge: &str) -> Result<(String, ServerSignature), String> {
-        let credentials = Credentials::new("user".to_owned(), "pencil".to_owned());
+        let credentials = Credentials { username: "user".to_owned(), password: "pencil".to_owned() };
         let scram = Scram { algorithm, credentials: &credentials, nonce: NONCE.to_owned() };
         scram.final_message(challenge.as_bytes()).await
     }
