@@ -20,15 +20,15 @@ need_program() {
     command -v "$1" >/dev/null || apt_install "${2:-$1}"
 }
 
-# conda_install PREFIX PACKAGE: installs a package of conda-forge into a folder of its own, once. Fails if none of micromamba, mamba
-# and conda is on the PATH, or if the package cannot be had.
+# conda_install PREFIX PACKAGE...: installs packages of conda-forge into a folder of their own, once. Fails if none of micromamba, mamba
+# and conda is on the PATH, or if a package cannot be had.
 conda_install() {
     local conda
     [ ! -e "$1/.installed" ] || return 0
     conda=$(type -P micromamba || type -P mamba || type -P conda) || return 1
-    echo "Installing $2 from conda-forge ..." >&2
+    echo "Installing ${*:2} from conda-forge ..." >&2
     rm -rf "$1"
-    "$conda" create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "$2" >&2 && touch "$1/.installed"
+    "$conda" create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "${@:2}" >&2 && touch "$1/.installed"
 }
 
 # Sets PG_BIN, the directory of PostgreSQL's programs, and puts it on the PATH.
@@ -43,14 +43,14 @@ need_postgres() {
     PATH=$PG_BIN:$PATH
 }
 
-# Exports PG18_BIN, the directory of PostgreSQL 18's programs. Fails if they cannot be had.
+# Exports PG18_BIN, the directory of PostgreSQL 18's programs, with pgvector if possible. Fails if they cannot be had.
 need_postgres_18() {
     export PG18_BIN=${PG18_BIN:-/usr/lib/postgresql/18/bin}
     [ ! -x "$PG18_BIN/initdb" ] || return 0
     # Under root the server runs as another user, who cannot read root's home.
     local prefix=$cache/postgresql-18
     [ "$(id -u)" != 0 ] || prefix=/var/cache/cairn/postgresql-18
-    conda_install "$prefix" postgresql=18 && PG18_BIN=$prefix/bin
+    { conda_install "$prefix" postgresql=18 pgvector || conda_install "$prefix" postgresql=18; } && PG18_BIN=$prefix/bin
 }
 
 # need_python PACKAGE...: installs packages, in the versions of requirements.txt, into a virtual environment in the build

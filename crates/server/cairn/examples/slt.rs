@@ -4,8 +4,8 @@
 //! printed. Exit code 1 if any record failed. `SLT_FAST_PATHS` gives the sessions a value of `cairn.fast_paths`.
 #![expect(clippy::disallowed_methods, reason = "a test program is its own host")]
 
-#[path = "../tests/slt_runner/mod.rs"]
-mod slt_runner;
+#[path = "../tests/slt/runner.rs"]
+mod runner;
 
 use std::process::ExitCode;
 
@@ -18,10 +18,11 @@ async fn main() -> ExitCode {
     };
     let shown: usize = std::env::var("SHOW").ok().and_then(|text| text.parse().ok()).unwrap_or(3);
     let fast_paths = std::env::var("SLT_FAST_PATHS").unwrap_or_else(|_| "on".to_owned());
+    let target = runner::Target { engine: "cairn", fast_paths: Some(&fast_paths), epilogue: "" };
     let (mut passed, mut failed) = (0, 0);
     for file in arguments {
         let started = std::time::Instant::now();
-        match slt_runner::run_file(&url, file.as_ref(), &fast_paths, "", shown).await {
+        match runner::run_file(&url, file.as_ref(), &target, shown).await {
             Ok(count) => {
                 println!(
                     "{file}: {} of {} records, {:.1} s",

@@ -44,8 +44,6 @@ mod scaling;
 mod secure_cluster;
 mod shell;
 mod slowness;
-mod slt;
-mod slt_runner;
 mod subscription;
 mod terminal;
 mod tls;

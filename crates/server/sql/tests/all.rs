@@ -31,7 +31,6 @@ mod sessions;
 mod sharded;
 mod shared_snapshots;
 mod signals;
-mod slt;
 mod support;
 mod system_time;
 mod templates;

@@ -124,7 +124,10 @@ fn integration_tests_are_one_binary() {
             continue;
         }
         assert!(!autotests, "{}: set `autotests = false`, and declare the test files in tests/all.rs", member.name);
-        let targets = member.manifest.get("test").and_then(|targets| targets.as_array()).map_or(0, Vec::len);
+        let targets = member.manifest.get("test").and_then(|targets| targets.as_array()).into_iter().flatten();
+        // A binary with a harness of its own cannot be part of `all.rs`.
+        let targets =
+            targets.filter(|target| target.get("harness").and_then(|value| value.as_bool()) != Some(false)).count();
         assert_eq!(targets, 1, "{} must have one [[test]], tests/all.rs", member.name);
         let all = std::fs::read_to_string(folder.join("all.rs")).expect("the one binary is tests/all.rs");
         for (path, _) in files {

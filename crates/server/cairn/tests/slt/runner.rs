@@ -15,18 +15,20 @@ pub struct Count {
     pub failures: Vec<String>,
 }
 
-/// Runs all of a file's records in a new database named after it, and then those of `epilogue`.
-///
-/// Its sessions start with `fast_paths` as `cairn.fast_paths`, and records can name that mode: `skipif fast-paths-off`.
-pub async fn run_file(
-    url: &str,
-    file: &Path,
-    fast_paths: &str,
-    epilogue: &str,
-    failures_shown: usize,
-) -> Result<Count, String> {
+/// What a file runs on.
+pub struct Target<'a> {
+    /// The label by which records name the server, as in `onlyif cairn`.
+    pub engine: &'a str,
+    /// The sessions' value of `cairn.fast_paths`. Records can name it, as in `skipif fast-paths-off`.
+    pub fast_paths: Option<&'a str>,
+    /// Records that run after those of the file.
+    pub epilogue: &'a str,
+}
+
+/// Runs all of a file's records in a new database named after it.
+pub async fn run_file(url: &str, file: &Path, target: &Target<'_>, failures_shown: usize) -> Result<Count, String> {
     let mut records = sqllogictest::parse_file::<DefaultColumnType>(file).map_err(|error| error.to_string())?;
-    records.extend(sqllogictest::parse::<DefaultColumnType>(epilogue).map_err(|error| error.to_string())?);
+    records.extend(sqllogictest::parse::<DefaultColumnType>(target.epilogue).map_err(|error| error.to_string())?);
     let name: String = file
         .to_string_lossy()
         .chars()
@@ -40,7 +42,7 @@ pub async fn run_file(
     admin.batch_execute(&format!("CREATE DATABASE {database}")).await.map_err(text)?;
     let mut config: tokio_postgres::Config = url.parse().map_err(text)?;
     config.dbname(&database);
-    if fast_paths != "on" {
+    if let Some(fast_paths) = target.fast_paths.filter(|mode| *mode != "on") {
         let options = format!("{} -c cairn.fast_paths={fast_paths}", config.get_options().unwrap_or_default());
         config.options(options.trim());
     }
@@ -48,7 +50,10 @@ pub async fn run_file(
         let config = config.clone();
         async move { Connection::open(&config).await }
     });
-    runner.add_label(&format!("fast-paths-{fast_paths}"));
+    runner.add_label(target.engine);
+    if let Some(fast_paths) = target.fast_paths {
+        runner.add_label(&format!("fast-paths-{fast_paths}"));
+    }
     let mut count = Count::default();
     for record in records {
         let counts = matches!(record, Record::Statement { .. } | Record::Query { .. });
@@ -103,7 +108,7 @@ impl From<tokio_postgres::Error> for Failure {
     }
 }
 
-async fn connect(url: &str) -> Result<Client, String> {
+pub async fn connect(url: &str) -> Result<Client, String> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await.map_err(text)?;
     tokio::spawn(connection);
     Ok(client)
@@ -153,10 +158,6 @@ impl AsyncDB for Connection {
     }
 
     async fn shutdown(&mut self) {}
-
-    fn engine_name(&self) -> &str {
-        "cairn"
-    }
 
     async fn sleep(duration: Duration) {
         tokio::time::sleep(duration).await;
