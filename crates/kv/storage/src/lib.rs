@@ -48,5 +48,5 @@ pub use log_store::{LogChange, LogEntry, LogState, LogStore};
 pub use machine::memory_bytes;
 pub use memory::{MemoryDisk, MemoryEngine};
 pub use raftlog::RaftLog;
-pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory, allow_migration};
+pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory};
 pub use sorted::SortedBatch;

@@ -1,4 +1,4 @@
-//! The log's files after a power failure or disk damage, in both formats of a store, and the migration between them. The
+//! The log's files after a power failure or disk damage, and the conversion of a store of format 1 that has them. The
 //! unacknowledged tail may be torn in any way, and the loss of synced writes must be detected.
 
 use std::fs;
@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rocksdb::{DB, DBCompressionType, WriteBatch};
 use storage::{Batch, Durability, Engine, Error, Family, LogEntry, RaftLog, RocksEngine, RocksOptions, StoreDirectory};
 use tempfile::TempDir;
 
@@ -25,11 +26,10 @@ impl Store {
     /// 20 synced entries. Also returns the newest file of the log, and its synced bytes.
     fn filled(format: u32) -> (Store, PathBuf, Vec<u8>) {
         let store = Store::new(format);
-        let engine = store.open().unwrap();
-        append(&engine, 1..21);
-        engine.sync().unwrap();
+        let writer = store.writer();
+        writer.append_synced(1..21);
         let file = store.newest_file();
-        drop(engine);
+        drop(writer);
         let mut synced = fs::read(&file).unwrap();
         synced.truncate(synced.iter().rposition(|byte| *byte != 0).unwrap() + 1);
         (store, file, synced)
@@ -61,6 +61,10 @@ impl Store {
         RocksEngine::open(StoreDirectory::open(self.0.path())?, &OPTIONS)
     }
 
+    fn writer(&self) -> Box<dyn Writer> {
+        if self.has_format(1) { Box::new(Format1::open(self)) } else { Box::new(self.open().unwrap()) }
+    }
+
     /// The store opens and has this many entries, and what is synced from then on survives.
     fn check_continues_after(&self, count: Range<u64>, case: &str) {
         let engine = self.open().unwrap_or_else(|error| panic!("{case}: {error}"));
@@ -70,6 +74,66 @@ impl Store {
         engine.sync().unwrap();
         drop(engine);
         assert_eq!(found(&self.open().unwrap()), 40, "{case}");
+    }
+}
+
+trait Writer {
+    fn append_synced(&self, indexes: Range<u64>);
+}
+
+impl Writer for RocksEngine {
+    fn append_synced(&self, indexes: Range<u64>) {
+        append(self, indexes);
+        self.sync().unwrap();
+    }
+}
+
+/// Writes a store as the releases of format 1 did.
+struct Format1(DB);
+
+impl Format1 {
+    const FAMILIES: [&str; 3] = ["default", "local", "log"];
+
+    fn open(store: &Store) -> Format1 {
+        let mut options = rocksdb::Options::default();
+        options.create_if_missing(true);
+        options.create_missing_column_families(true);
+        options.set_track_and_verify_wals_in_manifest(true);
+        options.set_compression_type(DBCompressionType::None);
+        options.set_enable_blob_files(true);
+        options.set_min_blob_size(32 << 10);
+        let families = Format1::FAMILIES.map(|name| (name, options.clone()));
+        Format1(DB::open_cf_with_opts(&options, store.path("data"), families).unwrap())
+    }
+
+    /// Writes the batch `number`, with one value of the range's log.
+    fn put(&self, number: u64, suffix: &[u8], body: &[u8]) {
+        let (key, mut batch) = ([&RANGE.to_be_bytes()[..], suffix].concat(), WriteBatch::default());
+        let checksum = crc32fast::hash(&[&key[..], body].concat()).to_be_bytes();
+        batch.put_cf(self.0.cf_handle("log").unwrap(), key, [&checksum[..], body].concat());
+        batch.put("n", number.to_be_bytes());
+        self.0.write(batch).unwrap();
+    }
+
+    fn append(&self, indexes: Range<u64>) {
+        for LogEntry { index, term, kind, data } in indexes.map(entry) {
+            let body = [&[1][..], &term.to_be_bytes(), &[kind], &data].concat();
+            self.put(index, &[&[0x10][..], &index.to_be_bytes()].concat(), &body);
+        }
+    }
+
+    fn flush(&self) {
+        Format1::FAMILIES.iter().for_each(|name| self.0.flush_cf(self.0.cf_handle(name).unwrap()).unwrap());
+    }
+}
+
+impl Writer for Format1 {
+    fn append_synced(&self, indexes: Range<u64>) {
+        let number = (indexes.end - 1).to_be_bytes();
+        self.append(indexes);
+        self.0.flush_wal(true).unwrap();
+        let mark = [&number[..], &crc32fast::hash(&number).to_be_bytes()].concat();
+        fs::write(self.0.path().join("SYNCED"), mark).unwrap();
     }
 }
 
@@ -119,16 +183,14 @@ fn an_unsynced_tail_may_be_torn() {
     for (number, tear) in tears.into_iter().enumerate() {
         for (format, is_newest) in [(1, true), (1, false), (2, true)] {
             let store = Store::new(format);
-            let engine = store.open().unwrap();
-            append(&engine, 1..21);
-            engine.sync().unwrap();
+            let writer = store.writer();
+            writer.append_synced(1..21);
             let (file, mark) = (store.newest_file(), store.log_folder().join("SYNCED"));
             let synced = fs::read(&file).unwrap().iter().rposition(|byte| *byte != 0).unwrap() + 1;
             let earlier_mark = fs::read(&mark).unwrap();
             // The power fails during the next sync.
-            append(&engine, 21..31);
-            engine.sync().unwrap();
-            drop(engine);
+            writer.append_synced(21..31);
+            drop(writer);
             fs::write(&mark, earlier_mark).unwrap();
             let mut bytes = fs::read(&file).unwrap();
             tear(&mut bytes, synced);
@@ -148,12 +210,12 @@ fn a_wal_that_is_torn_from_its_beginning_lacks_nothing() {
         [|log| log.truncate(5), |log| log.truncate(50), |log| log.fill(0), |log| log[6] ^= 4];
     for (number, tear) in tears.into_iter().enumerate() {
         let store = Store::new(1);
-        let engine = store.open().unwrap();
-        append(&engine, 1..21);
+        let old = Format1::open(&store);
+        old.append_synced(1..21);
         // The synced writes are now in SST files, and a new log begins.
-        engine.flush().unwrap();
-        append(&engine, 21..31);
-        drop(engine);
+        old.flush();
+        old.append(21..31);
+        drop(old);
         let mut bytes = fs::read(store.newest_file()).unwrap();
         tear(&mut bytes);
         fs::write(store.newest_file(), bytes).unwrap();
@@ -236,6 +298,11 @@ fn a_loss_can_be_accepted() {
                 outcome.map(|()| note)
             })
         };
+        if format == 1 {
+            let refusal = accept(Ok(())).unwrap_err().to_string();
+            assert!(refusal.contains("repair it with release 0173976") && store.has_format(1), "{refusal}");
+            continue;
+        }
         assert!(accept(Err(Error::Unusable("interrupted".to_owned()))).is_err());
         assert!(matches!(store.open(), Err(Error::Corrupt(_))), "format {format}: it is not accepted yet");
         assert_eq!(accept(Ok(())), Ok(true));
@@ -251,16 +318,17 @@ fn a_loss_can_be_accepted() {
 #[test]
 fn a_damaged_blob_file_gives_no_wrong_entry() {
     let store = Store::new(1);
-    let engine = store.open().unwrap();
-    append(&engine, 1..5);
-    engine.flush().unwrap();
-    drop(engine);
+    let old = Format1::open(&store);
+    old.append_synced(1..5);
+    old.flush();
+    drop(old);
     let blob = files(&store.path("data"), "blob").next().unwrap();
     let whole = fs::read(&blob).unwrap();
     let is_noticed = |bytes: &[u8]| {
         fs::write(&blob, bytes).unwrap();
         let read = store.open().and_then(|engine| engine.logs().entries(RANGE, 4..5, 0));
         assert!(read.iter().all(|entries| *entries == [entry(4)]), "a wrong entry");
+        assert_eq!(store.has_format(2), read.is_ok(), "only an intact store is converted");
         matches!(read, Err(Error::Corrupt(_)))
     };
     for at in [0, 35, 63, 100, whole.len() / 2, whole.len() - 40, whole.len() - 1] {
@@ -273,21 +341,15 @@ fn a_damaged_blob_file_gives_no_wrong_entry() {
 }
 
 #[test]
-fn a_store_migrates_once_it_may_and_survives_a_crash_on_either_side_of_the_switch() {
-    let (store, ..) = Store::filled(1);
-    let engine = store.open().unwrap();
-    assert!(store.has_format(1), "an older release may still have to open it");
-    let (mut log, mut batch) = (log(&engine), Batch::new());
-    log.append(&[entry(15), entry(16)], &mut batch);
-    log.truncate_prefix(3, &mut batch).unwrap();
-    log.set_hard_state("vote".into(), &mut batch);
-    batch.put(Family::Local, "key", "value");
-    storage::allow_migration(&mut batch);
-    engine.write(&batch, Durability::Logged).unwrap();
-    engine.sync().unwrap();
-    let state = engine.logs().state(RANGE).unwrap();
-    assert_eq!((state.begin, state.last), ((3, 1), 16));
-    drop((log, engine));
+fn a_conversion_keeps_the_log_and_survives_a_crash_on_either_side_of_the_switch() {
+    let store = Store::new(1);
+    let old = Format1::open(&store);
+    old.0.put_cf(old.0.cf_handle("local").unwrap(), "key", "value").unwrap();
+    old.put(1, &[0x01], b"vote");
+    old.put(2, &[0x02], &[3_u64.to_be_bytes(), 1_u64.to_be_bytes()].concat());
+    old.append_synced(4..17);
+    drop(old);
+    let state = storage::LogState { hard_state: Some("vote".into()), begin: (3, 1), last: 16 };
 
     // A directory in the place of the new STORE file fails the switch, after the logs were copied.
     fs::create_dir(store.path("STORE.new")).unwrap();
@@ -308,6 +370,6 @@ fn a_store_migrates_once_it_may_and_survives_a_crash_on_either_side_of_the_switc
         assert_eq!(engine.logs().state(RANGE).unwrap(), state);
         assert_eq!(engine.get(Family::Local, b"key").unwrap().unwrap(), "value");
         drop(engine);
-        store.check_continues_after(16..17, "migrated");
+        store.check_continues_after(16..17, "converted");
     }
 }

@@ -25,7 +25,7 @@ const TITLE: &str = "cairn store";
 /// The format of everything below the directory. A new one is added when an older build could not read the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
-    /// The raft logs are a column family of RocksDB.
+    /// The raft logs are a column family of RocksDB. `upgrade` converts such a store when it is opened.
     LogInRocksDb = 1,
     SegmentedLog = 2,
     /// Format 2 on its way to format 4. Some files and log records are not encrypted yet.
@@ -121,9 +121,7 @@ impl StoreDirectory {
     pub fn unlock(&mut self, keys: &StoreKeys) -> Result<()> {
         let data_keys = match self.format {
             Format::LogInRocksDb => {
-                let why =
-                    "has format 1 and cannot be encrypted yet: finish the upgrade, and restart once without a key";
-                return Err(unusable(&self.path, why));
+                return Err(unusable(&self.path, "has format 1 and cannot be encrypted yet: start once without a key"));
             }
             Format::SegmentedLog => Vec::new(),
             Format::Encrypting | Format::Encrypted => match fs::read(self.path.join("KEYS")) {

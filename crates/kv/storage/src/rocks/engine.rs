@@ -15,9 +15,8 @@ use super::deleted_spans::DeletedSpans;
 use super::directory::StoreDirectory;
 use super::disk_reads::DiskReads;
 use super::encrypted_env::with_encryption;
-use super::legacy::{LegacyLog, LogFamily};
-use super::options::{BEHIND, Backlog, LOG_FAMILY, STALLED, data_file_options, family_name};
-use super::poison::{Poison, disk_error};
+use super::options::{BEHIND, Backlog, STALLED, data_file_options, family_name};
+use super::poison::Poison;
 use super::small_files::SMALL_FILES_MAX;
 use super::snapshot::RocksSnapshot;
 use crate::error::WHAT_TO_DO;
@@ -37,7 +36,7 @@ pub(super) struct Inner {
     /// Declared first so that it is dropped first, because its cursors borrow from the database.
     cursors: Cursors,
     pub(super) db: DB,
-    pub(super) log: Log,
+    pub(super) log: SegmentedLog,
     pub(super) poison: Poison,
     pub(super) deleted_spans: Mutex<DeletedSpans>,
     /// Numbers the files that are written for ingestion.
@@ -49,12 +48,6 @@ pub(super) struct Inner {
     pub(super) disk_reads: DiskReads,
     // Declared last so that it is dropped last, because the directory must stay locked until the database is closed.
     pub(super) directory: Mutex<StoreDirectory>,
-}
-
-/// Where the raft logs are.
-pub(super) enum Log {
-    Segments(Box<SegmentedLog>),
-    Legacy(LegacyLog),
 }
 
 impl RocksEngine {
@@ -89,10 +82,7 @@ impl Engine for RocksEngine {
     fn release_stale(&self) {
         self.inner.cursors.clear();
         self.inner.disk_reads.end_second();
-        match &self.inner.log {
-            Log::Segments(log) => log.write_mark_back_soon(),
-            Log::Legacy(log) => log.synced.write_the_file_back_soon(),
-        }
+        self.inner.log.write_mark_back_soon();
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
@@ -106,16 +96,13 @@ impl Engine for RocksEngine {
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
         let inner = &self.inner;
         inner.poison.check()?;
-        match (durability, &inner.log) {
-            (Durability::Unlogged, _) => {
+        match durability {
+            Durability::Unlogged => {
                 assert!(batch.log_changes().is_empty(), "changes of a raft log are logged");
                 inner.write_state(batch, None)
             }
-            (Durability::Logged, Log::Segments(log)) => {
-                inner.poison.watch(log.write(batch, |position| inner.write_state(batch, Some(position))))
-            }
-            (Durability::Logged, Log::Legacy(log)) => {
-                log.write(&inner.log_family(), batch.log_changes(), translate(&inner.db, batch))
+            Durability::Logged => {
+                inner.poison.watch(inner.log.write(batch, |position| inner.write_state(batch, Some(position))))
             }
         }
     }
@@ -130,27 +117,15 @@ impl Engine for RocksEngine {
     }
 
     fn sync(&self) -> Result<()> {
-        let Inner { db, log, poison, .. } = &*self.inner;
-        poison.check()?;
-        match log {
-            Log::Segments(log) => poison.watch(log.sync()),
-            Log::Legacy(log) => {
-                let covered = log.synced.written();
-                db.flush_wal(true).map_err(|error| poison.write_failed(&error))?;
-                log.synced.reached(covered).map_err(|error| poison.end(disk_error(&error.to_string())))
-            }
-        }
+        self.inner.poison.check()?;
+        self.inner.poison.watch(self.inner.log.sync())
     }
 
     fn flush(&self) -> Result<()> {
         let inner = &self.inner;
         inner.poison.check()?;
         let mut deleted = std::mem::take(&mut inner.deleted_spans.lock().unflushed);
-        match &inner.log {
-            Log::Segments(log) => inner.poison.watch(log.flush(|| inner.flush_families()))?,
-            // A family without unflushed entries is not flushed, so its last batch may be only in the WAL.
-            Log::Legacy(_) => inner.flush_families().and_then(|()| self.sync())?,
-        }
+        inner.poison.watch(inner.log.flush(|| inner.flush_families()))?;
         inner.deleted_spans.lock().flushed.append(&mut deleted);
         Ok(())
     }
@@ -158,13 +133,11 @@ impl Engine for RocksEngine {
     fn reclaim(&self) -> Result<()> {
         let inner = &self.inner;
         inner.poison.check()?;
-        if let Log::Segments(log) = &inner.log {
-            // A damaged entry cannot be moved, so the log would grow without end.
-            log.purge().map_err(|error| match error {
-                Error::Corrupt(what) => inner.poison.end(Error::Disk(format!("{what}. {WHAT_TO_DO}"))),
-                other => inner.poison.end(other),
-            })?;
-        }
+        // A damaged entry cannot be moved, so the log would grow without end.
+        inner.log.purge().map_err(|error| match error {
+            Error::Corrupt(what) => inner.poison.end(Error::Disk(format!("{what}. {WHAT_TO_DO}"))),
+            other => inner.poison.end(other),
+        })?;
         inner.compact_deleted_spans();
         inner.join_small_files(SMALL_FILES_MAX);
         Ok(())
@@ -231,30 +204,21 @@ const APPLIED: &[u8] = b"applied";
 impl LogStore for Inner {
     fn state(&self, range: u64) -> Result<LogState> {
         self.poison.check()?;
-        match &self.log {
-            Log::Segments(log) => log.state(range),
-            Log::Legacy(_) => self.log_family().state(range),
-        }
+        self.log.state(range)
     }
 
     fn entries(&self, range: u64, indexes: std::ops::Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>> {
         self.poison.check()?;
-        match &self.log {
-            Log::Segments(log) => self.poison.watch(log.entries(range, indexes, bytes_max)),
-            Log::Legacy(_) => self.log_family().entries(range, indexes, bytes_max),
-        }
+        self.poison.watch(self.log.entries(range, indexes, bytes_max))
     }
 
     fn bytes_through(&self, range: u64, index: u64) -> u64 {
-        match &self.log {
-            Log::Segments(log) => log.bytes_through(range, index),
-            Log::Legacy(_) => 0,
-        }
+        self.log.bytes_through(range, index)
     }
 }
 
 impl Inner {
-    pub(super) fn new(db: DB, log: Log, directory: StoreDirectory) -> Inner {
+    pub(super) fn new(db: DB, log: SegmentedLog, directory: StoreDirectory) -> Inner {
         let (cursors, poison, deleted_spans, disk_reads, files_written, joining) = Default::default();
         Inner {
             cursors,
@@ -270,21 +234,12 @@ impl Inner {
         }
     }
 
-    /// Closes the database, and keeps the directory locked.
-    pub(super) fn close(self) -> StoreDirectory {
-        self.directory.into_inner()
-    }
-
     pub(super) fn family(&self, family: Family) -> &ColumnFamily {
         family_of(&self.db, family)
     }
 
-    pub(super) fn log_family(&self) -> LogFamily<'_> {
-        LogFamily { db: &self.db, poison: &self.poison }
-    }
-
     fn all_families(&self) -> impl Iterator<Item = &ColumnFamily> {
-        let names = Family::ALL.map(family_name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME, LOG_FAMILY]);
+        let names = Family::ALL.map(family_name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
         names.filter_map(|name| self.db.cf_handle(name))
     }
 
@@ -309,13 +264,6 @@ impl Inner {
             }
         }
         Ok(())
-    }
-
-    /// Writes a whole batch of a store of format 1 to the memtables only.
-    pub(super) fn write_past_wal(&self, log: &LegacyLog, batch: &Batch) -> Result<()> {
-        let mut translated = translate(&self.db, batch);
-        log.translate(&self.log_family(), batch.log_changes(), &mut translated)?;
-        write_memtables(&self.db, translated).map_err(|error| self.poison.write_failed(&error))
     }
 
     pub(super) fn flush_families(&self) -> Result<()> {

@@ -28,15 +28,14 @@ mod encrypted_env;
 mod encrypted_files;
 mod engine;
 mod ingest;
-mod legacy;
 mod log_directory;
 mod open;
 mod options;
 mod poison;
 mod small_files;
 mod snapshot;
+mod upgrade;
 
 pub use directory::{Identity, Member, StoreDirectory};
 pub use engine::RocksEngine;
-pub use open::allow_migration;
 pub use options::RocksOptions;

@@ -5,7 +5,6 @@ use rocksdb::{
     DEFAULT_COLUMN_FAMILY_NAME, InfoLogger, LogLevel, Options, SliceTransform,
 };
 
-use super::directory::Format;
 use crate::log::LogOptions;
 use crate::{Family, SUFFIX_LEN, machine};
 
@@ -53,10 +52,7 @@ pub const BEHIND: Backlog = Backlog { memtables: 2, level0_files: 12, compaction
 /// thread that sends heartbeats.
 pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compaction_bytes: 256 << 30 };
 
-/// The column family of the raft logs in [`Format::LogInRocksDb`].
-pub const LOG_FAMILY: &str = "log";
-
-/// Legacy log entries and intents of at least this size go to blob files, which compaction does not copy.
+/// Intents of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
 /// The Bloom filters of larger memtables are sized as for this one, which is enough for five million keys. Even an empty
@@ -79,8 +75,8 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db.set_atomic_flush(true);
     db.set_manual_wal_flush(false);
     db.set_recycle_log_file_num(0);
-    // Only `Format::LogInRocksDb` uses the WAL. It is replayed up to the first record that is damaged, and
-    // `legacy/synced.rs` knows whether that had been synced.
+    // Only a store of format 1 has a WAL. It is replayed up to the first record that is damaged, and
+    // `upgrade/synced.rs` knows whether that had been synced.
     db.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     db.set_track_and_verify_wals_in_manifest(true);
     db.set_paranoid_checks(true);
@@ -100,7 +96,7 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db
 }
 
-pub fn family_descriptors(options: &RocksOptions, format: Format) -> Vec<ColumnFamilyDescriptor> {
+pub fn family_descriptors(options: &RocksOptions) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_hyper_clock_cache(options.cache_bytes, 0);
     let describe = |family| {
         let mut cf = family_options(family, options, &cache);
@@ -116,13 +112,6 @@ pub fn family_descriptors(options: &RocksOptions, format: Format) -> Vec<ColumnF
     let mut default = common_options(options);
     default.set_arena_block_size(16 << 10);
     families.push(ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, default));
-    if format == Format::LogInRocksDb {
-        let mut log = family_options(Family::Local, options, &cache);
-        log.set_compression_type(DBCompressionType::None);
-        log.set_enable_blob_files(true);
-        log.set_min_blob_size(BLOB_BYTES_MIN);
-        families.push(ColumnFamilyDescriptor::new(LOG_FAMILY, log));
-    }
     families
 }
 
