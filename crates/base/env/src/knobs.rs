@@ -165,8 +165,7 @@ impl Knobs {
         ticks(self.raft_tick, self.election_ticks)
     }
 
-    /// The ticks after a leader's message in which a follower promises not to vote. Before cluster version 5 it promises a
-    /// whole election timeout, because an older leader's lease is that long.
+    /// The ticks after a leader's message in which a follower promises not to vote.
     pub fn promise_ticks(&self) -> u64 {
         (self.election_ticks * 3).div_ceil(5)
     }

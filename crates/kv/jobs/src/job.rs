@@ -59,13 +59,12 @@ pub struct Job {
     /// The runs in a row that ended with the death of their node, without a new checkpoint.
     #[prost(uint32, tag = "20")]
     pub crashes: u32,
-    /// True if it has failed, and the failure was not [dismissed](crate::Jobs::dismiss). Failures under older releases
-    /// count as dismissed.
+    /// True if it has failed, and the failure was not [dismissed](crate::Jobs::dismiss).
     #[prost(bool, tag = "30")]
     pub needs_attention: bool,
     #[prost(message, optional, boxed, tag = "31")]
     pub retries: Option<Box<Retries>>,
-    /// See [`NewJob::role`]. Older releases neither set nor keep it.
+    /// See [`NewJob::role`].
     #[prost(uint32, optional, tag = "40")]
     pub role: Option<u32>,
 }

@@ -12,9 +12,7 @@ use crate::{DurableLock, Result, put_version};
 const FORMAT: u8 = 1;
 const DELETES: u8 = 1;
 const CHANGES_KEY: u8 = 2;
-/// Since cluster version 6.
 const IS_RUN: u8 = 4;
-/// Since cluster version 8.
 const IS_LOCK: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

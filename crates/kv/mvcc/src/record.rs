@@ -12,7 +12,6 @@ const PENDING: u8 = 1;
 const STAGING: u8 = 2;
 const COMMITTED: u8 = 3;
 const ABORTED: u8 = 4;
-/// Since cluster version 8.
 const PREPARED: u8 = 5;
 
 /// Pending → Staging or Prepared → Committed, or Aborted from any undecided state. A decision is final.

@@ -1,12 +1,11 @@
 //! The client for requests to the leader of the system range.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use env::sync::{Mutex, RwLock};
 use env::{Env, Mono};
-use keyspace::cluster_version::V8;
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE, Timestamp};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, Protection};
 use rpc::leader::{Backoff, Failure, LeaderSearch, Next, call_leader, call_once};
@@ -98,38 +97,8 @@ impl LeaderClient {
         Ok(reply.expect("requests to the system range are never rerouted"))
     }
 
-    /// Like [`LeaderClient::ask_within`] for a heartbeat or the cluster's state, which must not come from a deposed leader (rule 59).
-    /// A leader of an older release confirms its leadership for neither, but does for a timestamp. So before cluster version 8
-    /// a response counts only if its sender then issues one.
-    pub async fn ask_confirmed(
-        &self,
-        limit: Duration,
-        known_version: u32,
-        request: impl Fn() -> ClusterRequest,
-    ) -> KvResult<ClusterReply> {
-        let Shared { env, network, .. } = &*self.0;
-        let mut backoff = Backoff::until(env.now() + limit);
-        loop {
-            let mut search = self.search(&request);
-            let reply = call_leader(env, &**network, &mut search, &mut backoff).await?;
-            let (reply, node) = reply.zip(search.responder.take()).expect("a node has responded");
-            let version = if let ClusterReply::Heartbeat { version, .. } = &reply { *version } else { known_version };
-            if version >= V8 || self.issues_timestamps(node).await {
-                return Ok(reply);
-            }
-            if !backoff.pause(env).await {
-                return Err(KvError::OracleUnavailable);
-            }
-        }
-    }
-
-    async fn issues_timestamps(&self, node: NodeId) -> bool {
-        let mut search = self.search(|| ClusterRequest::Timestamps { count: Timestamp::SPACING });
-        matches!(call_once(&self.0.env, &*self.0.network, &mut search, node).await, Ok(Ok(_)))
-    }
-
     fn search<F: Fn() -> ClusterRequest>(&self, request: F) -> SystemSearch<'_, F> {
-        SystemSearch { shared: &self.0, request, responder: OnceLock::new() }
+        SystemSearch { shared: &self.0, request }
     }
 
     /// See [`ClusterRequest::Protect`].
@@ -156,7 +125,7 @@ impl LeaderClient {
         }
     }
 
-    /// Sends a request once and ignores the result. A leader of an older release may reject it.
+    /// Sends a request once and ignores the result.
     pub async fn tell(&self, request: ClusterRequest) {
         if let Some(leader) = self.leader() {
             let mut search = self.search(|| request.clone());
@@ -169,7 +138,6 @@ impl LeaderClient {
 struct SystemSearch<'s, F> {
     shared: &'s Shared,
     request: F,
-    responder: OnceLock<NodeId>,
 }
 
 impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
@@ -204,7 +172,6 @@ impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
     }
 
     fn on_success(&self, node: NodeId) {
-        self.responder.get_or_init(|| node);
         *self.shared.last_leader.lock() = LeaderHint { leader: Some(node), lost_at: None };
     }
 

@@ -33,6 +33,7 @@ mod registry;
 mod replicas;
 mod system_range;
 mod timestamps;
+mod upgrade;
 pub mod version;
 
 pub use client::{LeaderClient, Peers};

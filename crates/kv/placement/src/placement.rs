@@ -361,6 +361,7 @@ impl Shared {
     }
 
     async fn begin(self: &Arc<Self>, term: u64) -> KvResult<()> {
+        crate::upgrade::to_version_8(&*self.range, term).await?;
         let leading = Arc::new(Leading::load(term, &*self.range, &self.env, self.versions)?);
         leading.settle_version(self).await?;
         leading.persist_lost_nodes(self).await?;

@@ -7,6 +7,9 @@ use keyspace::Timestamp;
 use rpc::retention::{Hold, Retention};
 use rpc::{KvError, KvResult};
 
+/// The metadata key of the protections.
+pub const HOLDS: &str = "holds";
+
 #[derive(Debug, Default)]
 pub struct Protections {
     /// An owner has more than one hold only while it is unknown which of them is persisted.

@@ -23,11 +23,10 @@ pub type LastTimestamps = BTreeMap<NodeId, (Timestamp, Mono)>;
 
 pub const NODES: &str = "nodes";
 
-/// The metadata key of the nodes that operators drain or decommission. It is separate so that older releases can ignore
-/// it.
+/// The metadata key of the nodes that operators drain or decommission.
 pub const NODE_MODES: &str = "duties";
 
-/// The metadata key of the nodes' localities. It is separate for the same reason.
+/// The metadata key of the nodes' localities.
 pub const LOCALITIES: &str = "localities";
 
 /// The metadata key of the nodes that an offline recovery has excluded.
@@ -269,10 +268,6 @@ impl Registry {
     pub fn low_disks(&self, now: Mono) -> BTreeMap<NodeId, u64> {
         let live = self.nodes.iter().filter(|(_, member)| now.since(member.heard) < self.expiry);
         live.filter_map(|(node, member)| Some((*node, member.low_disk?))).collect()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty()
     }
 
     /// The highest version that all members except `without` support. `None` until all have reported.

@@ -14,7 +14,8 @@ use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM
 use placement::version::VERSIONS;
 use placement::{CatalogKey, LeaderClient, Peers, Placement, SystemRange};
 use rpc::cluster::{
-    ClusterReply, ClusterRequest, IdKind, JoinRequest, NodeInfo, NodeMode, NodeStatus, ReplicaStatus, Versions,
+    ClusterReply, ClusterRequest, IdKind, JoinRequest, NodeInfo, NodeMode, NodeStatus, Protection, ReplicaStatus,
+    Versions,
 };
 use rpc::range::RangeDescriptor;
 use rpc::retention::RetentionRequest;
@@ -395,7 +396,7 @@ async fn the_founder_is_a_member_even_if_a_node_joins_before_its_first_heartbeat
 #[tokio::test]
 async fn the_active_version_is_the_one_that_all_members_know() {
     let build = |min, max| Versions { min, max };
-    let cluster = Cluster::of_builds(&[build(1, 1), build(1, 2)]);
+    let cluster = Cluster::of_builds(&[build(8, 8), build(8, 9)]);
     cluster.elect(1).await;
     let leader = cluster.placements[0].leader();
     let join = async |token: u64, versions| {
@@ -413,26 +414,44 @@ async fn the_active_version_is_the_one_that_all_members_know() {
             Err(error) => Err(error.to_string()),
         }
     };
-    assert_eq!(version_told_to(1, build(1, 1)).await, Ok(1));
-    join(2, build(1, 2)).await.unwrap();
-    let too_new = join(3, build(2, 3)).await.unwrap_err();
-    assert!(too_new.to_string().contains("this build is too new: it knows versions 2 to 3"), "{too_new}");
+    assert_eq!(version_told_to(1, build(8, 8)).await, Ok(8));
+    join(2, build(8, 9)).await.unwrap();
+    let too_new = join(3, build(9, 10)).await.unwrap_err();
+    assert!(too_new.to_string().contains("this build is too new: it knows versions 9 to 10"), "{too_new}");
 
     // One node was upgraded, and leads. The other counts as old until it reports its build.
     cluster.elect(2).await;
-    assert_eq!(version_told_to(2, build(1, 2)).await, Ok(1));
+    assert_eq!(version_told_to(2, build(8, 9)).await, Ok(8));
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    assert_eq!(version_told_to(1, build(1, 1)).await, Ok(1));
+    assert_eq!(version_told_to(1, build(8, 8)).await, Ok(8));
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    assert_eq!(version_told_to(1, build(1, 2)).await, Ok(1));
-    while version_told_to(2, build(1, 2)).await != Ok(2) {
+    assert_eq!(version_told_to(1, build(8, 9)).await, Ok(8));
+    while version_told_to(2, build(8, 9)).await != Ok(9) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let too_old = "this build is too old: it knows version 1, and the cluster works at version 2; start a newer build";
-    assert!(join(4, build(1, 1)).await.unwrap_err().to_string().contains(too_old));
-    assert!(version_told_to(1, build(1, 1)).await.unwrap_err().contains(too_old));
-    join(5, build(2, 3)).await.unwrap();
-    assert_eq!(version_told_to(1, build(1, 2)).await, Ok(2));
+    let too_old = "this build is too old: it knows version 8, and the cluster works at version 9; start a newer build";
+    assert!(join(4, build(8, 8)).await.unwrap_err().to_string().contains(too_old));
+    assert!(version_told_to(1, build(8, 8)).await.unwrap_err().contains(too_old));
+    join(5, build(9, 10)).await.unwrap();
+    assert_eq!(version_told_to(1, build(8, 9)).await, Ok(9));
+}
+
+#[tokio::test]
+async fn the_first_leader_converts_an_old_cluster_and_keeps_its_protections() {
+    let (at, expires) = (Timestamp(5), Timestamp::MAX);
+    let protections = vec![Protection { owner: "slot".into(), at, expires }];
+    for version in [2, 7, 8_u64] {
+        let cluster = Cluster::start(3);
+        cluster.group.metadata_entries.lock().extend([
+            ("version".to_owned(), version.to_be_bytes().to_vec().into()),
+            ("protections".to_owned(), rpc::codec::encode_record(&protections, 0)),
+        ]);
+        // The next attempt continues a conversion that is interrupted.
+        *cluster.group.refused.lock() = Some("holds");
+        cluster.elect(1).await;
+        assert_eq!(cluster.placements[0].leader().protections().await.unwrap(), protections);
+        assert_eq!(cluster.replicas[0].number("version").unwrap(), 8);
+    }
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use env::sync::{Mutex, ReadMostly, RwLock};
 use env::{Env, Mono, PinnedMemory};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use keyspace::cluster_version::V5;
+use keyspace::cluster_version::FLOOR;
 use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, TxnId};
 use rpc::cluster::TimestampReply;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
@@ -34,11 +34,6 @@ use crate::status_index::StatusIndex;
 
 /// Ticks between two rounds of the log loop's housekeeping.
 pub const HOUSEKEEPING_TICKS: u64 = 10;
-
-/// The cluster version from which on every leader's lease is short enough for the followers' short promise (rule 24).
-const FAST_FAILOVER: u32 = V5;
-/// The cluster version from which on a command may delete a span.
-pub const SPAN_DELETIONS: u32 = V5;
 
 /// A store's access to the rest of the cluster. The node implements it with its router and its oracle client.
 pub trait ClusterAccess: Send + Sync + 'static {
@@ -141,7 +136,7 @@ impl Shared {
             ingesting: RwLock::default(),
             replicas_catching_up: AtomicUsize::new(0),
             replayed_at: Mutex::new(None),
-            cluster_version: AtomicU32::new(0),
+            cluster_version: AtomicU32::new(FLOOR),
             metrics,
             disk_space: DiskSpace::new(node),
             admission: Admission::default(),
@@ -211,19 +206,18 @@ impl Shared {
         replicas.by_start.values().filter_map(|range| replicas.by_id.get(range).cloned()).collect()
     }
 
-    /// The cluster version, or 0 while it is not known. Formats that are newer must not be written or sent.
+    /// The cluster version as far as this node knows it. Formats that are newer must not be written or sent.
     pub fn cluster_version(&self) -> u32 {
         self.cluster_version.load(Ordering::Relaxed)
     }
 
     pub fn timing(&self) -> Timing {
         let knobs = self.env.knobs();
-        let is_fast = self.cluster_version() >= FAST_FAILOVER;
         Timing {
             election_ticks: knobs.election_ticks,
             heartbeat_ticks: knobs.heartbeat_ticks,
-            silence: if is_fast { knobs.promise() } else { knobs.election_timeout() },
-            promise_ticks: is_fast.then(|| knobs.promise_ticks()),
+            silence: knobs.promise(),
+            promise_ticks: Some(knobs.promise_ticks()),
         }
     }
 

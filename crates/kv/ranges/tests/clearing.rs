@@ -116,7 +116,6 @@ async fn late_writers_leave_nothing_behind() {
 async fn a_large_span_is_cleared_with_one_range_deletion() {
     let cluster = Cluster::new(1, 3, |_| {});
     cluster.bootstrap(3).await;
-    (1..=3).for_each(|node| cluster.store(node).learn_cluster_version(5));
     let client = cluster.client();
     client.put("s", "before").await.unwrap();
     client.put("u", "after").await.unwrap();

@@ -79,8 +79,6 @@ async fn versions_below_the_gc_threshold_are_compared() {
     store.raise_gc_threshold(RANGE, client.put("k07", "newer").await.unwrap()).await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.falsify_version(follower, "k07", 1);
-    assert_eq!(store.compare_replicas(RANGE).await.unwrap().agree.len(), 3, "older nodes could not take part");
-    store.learn_cluster_version(keyspace::cluster_version::V8);
     assert_eq!(store.compare_replicas(RANGE).await.unwrap().differ, [ReplicaId(200 + follower)]);
 }
 

@@ -80,7 +80,6 @@ async fn the_log_loop_of_a_leader_never_waits_for_the_disk() {
 async fn new_replicas_share_flushes_and_survive_a_crash_before_the_next() {
     let mut cluster = Cluster::new(2, 2, |_| {});
     let ranges = bootstrap(&cluster, 1, 40).await;
-    cluster.store(1).learn_cluster_version(keyspace::cluster_version::V8);
     join_all(ranges.iter().map(|range| add_learner(&cluster, *range, 2))).await;
     for range in &ranges {
         cluster.client().put(&key(*range), "newer").await.unwrap();

@@ -63,30 +63,26 @@ async fn an_isolated_leader_serves_until_its_lease_expires() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn followers_shorten_their_promise_only_with_the_cluster_version() {
-    for (version, failover_ms) in [(4, 800..4_000), (5, 450..900)] {
-        for seed in 0..10 {
-            let (cluster, client, old) = three_nodes(seed).await;
-            (1..=3).for_each(|node| cluster.store(node).learn_cluster_version(version));
-            sleep(Duration::from_millis(1_000 + 37 * seed)).await;
-            client.put("a", "2").await.unwrap();
-            client.get("a").await.unwrap();
-            cluster.isolate(old, true);
-            let begin = Instant::now();
-            while !others(old).iter().any(|node| cluster.elected(*node, RANGE).is_some()) {
-                sleep(Duration::from_millis(1)).await;
-            }
-            check_one_lease(&cluster, 1..=3);
-            let took = begin.elapsed().as_millis();
-            assert!(failover_ms.contains(&took), "version {version}, seed {seed}: {took} ms");
+async fn a_lost_leader_is_replaced_after_the_short_promise() {
+    for seed in 0..10 {
+        let (cluster, client, old) = three_nodes(seed).await;
+        sleep(Duration::from_millis(1_000 + 37 * seed)).await;
+        client.put("a", "2").await.unwrap();
+        client.get("a").await.unwrap();
+        cluster.isolate(old, true);
+        let begin = Instant::now();
+        while !others(old).iter().any(|node| cluster.elected(*node, RANGE).is_some()) {
+            sleep(Duration::from_millis(1)).await;
         }
+        check_one_lease(&cluster, 1..=3);
+        let took = begin.elapsed().as_millis();
+        assert!((450..900).contains(&took), "seed {seed}: {took} ms");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_short_silence_of_the_leader_causes_no_election() {
     let (cluster, client, leader) = three_nodes(1).await;
-    (1..=3).for_each(|node| cluster.store(node).learn_cluster_version(5));
     let term = cluster.elected(leader, RANGE);
     for round in 0..20 {
         sleep(Duration::from_millis(1_000 + 7 * round)).await;

@@ -602,7 +602,6 @@ async fn the_locks_of_a_failed_statement_can_be_released() {
 async fn the_intents_of_a_short_commit_expire_as_soon_as_no_node_claims_it() {
     let cluster = Cluster::new(1, 1, |knobs| knobs.txn_expiry = Duration::from_secs(600));
     cluster.bootstrap(1).await;
-    cluster.store(1).learn_cluster_version(keyspace::cluster_version::V8);
     let client = cluster.client();
     let read =
         async |key: &str| tokio::time::timeout(Duration::from_secs(1), client.get(key)).await.ok().map(Result::unwrap);

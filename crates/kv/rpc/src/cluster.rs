@@ -40,14 +40,14 @@ pub enum ClusterRequest {
     /// starts with the waiter.
     BreakWait { edge: WaitEdge, cycle: Vec<TxnId> },
     /// To a node: returns the edge from this wait to a member of `cycle` that holds its key. If there is none, the wait
-    /// bypasses the waiters ahead of it. Requires cluster version 8.
+    /// bypasses the waiters ahead of it.
     BypassQueue { edge: WaitEdge, cycle: Vec<TxnId> },
     /// To a node: create a replica that waits for a snapshot or log from its leader.
     CreateReplica { range: RangeDescriptor, replica: ReplicaId },
     /// To a node: checks whether its transaction is still open and may hold locks.
     MayHoldLocks { txn: TxnId },
     /// To a node: returns those of `keys` that its transaction has written without an explicit lock. They ascend and are in
-    /// one index. Requires cluster version 8.
+    /// one index.
     ImplicitLocks { txn: TxnId, keys: Vec<Key> },
     /// Drains, decommissions or recommissions a node. The system range persists it.
     SetNodeMode { node: NodeId, mode: NodeMode },
@@ -59,7 +59,7 @@ pub enum ClusterRequest {
     PlacementLog,
     /// To a node: reject new sessions for the next few seconds.
     RefuseSessions,
-    /// To a node: stop rejecting new sessions. An older node does not know it, and lets the last order expire.
+    /// To a node: stop rejecting new sessions.
     AcceptSessions,
     /// Reports quarantined replicas of the sender, which must be replaced.
     Damaged { replicas: Vec<(RangeId, ReplicaId)> },
@@ -68,15 +68,15 @@ pub enum ClusterRequest {
     /// Reports a node's locality. The response has those of all nodes.
     Locality { node: NodeId, locality: Locality },
     /// Keeps the GC threshold below `at` for `ttl` (rule 42). It replaces an earlier protection of `owner`, and fails with
-    /// [`KvError::BelowGcThreshold`](crate::KvError::BelowGcThreshold) if it comes too late. Requires cluster version 5.
+    /// [`KvError::BelowGcThreshold`](crate::KvError::BelowGcThreshold) if it comes too late.
     Protect { owner: String, at: Timestamp, ttl: Duration },
     /// Releases the protected timestamp of `owner`, if there is one.
     Unprotect { owner: String },
     /// Lists the protected timestamps that have not expired.
     Protections,
-    /// Reads the GC thresholds, after an optional change. Requires cluster version 8.
+    /// Reads the GC thresholds, after an optional change.
     Retention(Box<RetentionRequest>),
-    /// To a node: starts or polls a step of a garbage collection on demand. Requires cluster version 8.
+    /// To a node: starts or polls a step of a garbage collection on demand.
     CollectionStep(StepRequest),
     /// Reports which gateways the keys of [`ClusterRequest::Loads`] were requested by.
     Demand { counted: Vec<Demand> },
@@ -84,20 +84,19 @@ pub enum ClusterRequest {
     Violations,
     /// Ranges that have fewer voters than they should.
     LackingVoters,
-    /// Lists the voters that are damaged or have not caught up with their leaders. Requires cluster version 8.
+    /// Lists the voters that are damaged or have not caught up with their leaders.
     LaggingVoters,
     /// Reports a node's free bytes if its disk is low. The response lists all low disks.
     Disk { node: NodeId, free_bytes: Option<u64> },
     /// To a node: a request to its SQL layer, encoded by `sql`.
     Sessions { question: Bytes },
-    /// To a node: runs a statement in a transaction of its own. A copy is not run again. Requires cluster version 8.
+    /// To a node: runs a statement in a transaction of its own. A copy is not run again.
     Forward(ForwardRequest),
-    /// To a node: lists its traffic samples that end after `after_ms`. Requires cluster version 6.
+    /// To a node: lists its traffic samples that end after `after_ms`.
     Traffic { after_ms: u64 },
-    /// To a node: its replicas of these ranges were removed. Each comes with the later descriptor that shows it. A node of an
-    /// older release rejects this, which does no harm.
+    /// To a node: its replicas of these ranges were removed. Each comes with the later descriptor that shows it.
     RemovedReplicas { replicas: Vec<(ReplicaId, RangeDescriptor)> },
-    /// To a node: reads its wall clock. Requires cluster version 8.
+    /// To a node: reads its wall clock.
     WallClock,
     /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
     /// `from`.

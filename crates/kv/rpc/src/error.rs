@@ -30,7 +30,14 @@ pub enum AskError {
     /// The process at the address rejected us, or is not a Cairn node.
     #[error("{address} refused: {why}")]
     Refused { address: String, why: String },
+    /// The node at the address runs a release that must not run beside this one.
+    #[error("{address} runs an older release or cluster version, and {UPGRADE_ADVICE}")]
+    OlderNode { address: String },
 }
+
+/// Why an older node is refused, and what its operator can do.
+pub(crate) const UPGRADE_ADVICE: &str = "this release runs only beside release 0173976 at cluster version 8: upgrade to that release \
+    and version first, or stop all nodes and start them with this one";
 
 /// Why a request to a range has failed. It had no effect and never will, except for `Ambiguous`, `Unavailable` and
 /// `Stopping`, where that is unknown.

@@ -283,6 +283,9 @@ impl Transport for InProcessEndpoint {
         self.node.store(node.0, Ordering::Release);
     }
 
+    /// All nodes of this network are of one build, so there is none to refuse.
+    fn require_floor(&self, _is_required: bool) {}
+
     fn learn(&self, nodes: &[NodeInfo]) {
         let mut addresses = self.addresses.lock();
         for info in nodes {

@@ -72,19 +72,19 @@ pub enum RangeBody {
     Ingest(IngestRequest),
     PrewriteRun(PrewriteRunRequest),
     /// A read of one key with a blocking lock, for a statement that can restart (protocol.md, rule 46). The leader waits for
-    /// the lock before it reads, and may respond with [`RangeReply::Reread`]. Requires cluster version 6.
+    /// the lock before it reads, and may respond with [`RangeReply::Reread`].
     LockRow(ReadRequest),
-    /// Reads one key at a fresh timestamp, which the leader fetches. Requires cluster version 6.
+    /// Reads one key at a fresh timestamp, which the leader fetches.
     FreshGet {
         key: Key,
     },
-    /// [`RangeBody::FreshGet`] with the row that the key inherits. Requires cluster version 8.
+    /// [`RangeBody::FreshGet`] with the row that the key inherits.
     FreshGetInBranch {
         key: Key,
         layer: Box<Layer>,
     },
     /// Begins a transaction at a fresh timestamp, which the leader fetches, and locks one row for it unless that is locked. A
-    /// copy leaves an orphaned lock, which the next waiter removes. Requires cluster version 8.
+    /// copy leaves an orphaned lock, which the next waiter removes.
     FreshLock {
         key: Key,
         mode: LockMode,
@@ -94,7 +94,7 @@ pub enum RangeBody {
     /// The response is [`RangeReply::Prewritten`].
     StoreLocks(crate::prepared::StoreLocks),
     /// Announces that `txn` inserts into an index without explicit locks, beginning with `keys`, which ascend and are in that
-    /// index (protocol.md, rule 50). It is idempotent. Requires cluster version 8.
+    /// index (protocol.md, rule 50). It is idempotent.
     IntendInserts {
         txn: TxnId,
         keys: Vec<Key>,
@@ -302,7 +302,7 @@ pub struct KeyValue {
 
 /// Locks the first candidates that are available (protocol.md, rule 38). A row is available if no other transaction has
 /// locked it, is writing it, or has changed it above `at`. Only the rows returned count as read at `at`. A repeated request
-/// may lock further rows, which are released with the transaction. Requires cluster version 3.
+/// may lock further rows, which are released with the transaction.
 #[derive(Clone, Debug)]
 pub struct SkipLockedRequest {
     pub at: Timestamp,
@@ -454,7 +454,7 @@ pub struct PrewriteRequest {
     /// In the anchor's range, for a one-round commit: the Staging record, which lists the keys of all ranges.
     pub stage: Option<StageRecord>,
     /// True if the intents may be written below reads of their keys. This attempt is then not staged, and the transaction commits
-    /// at a timestamp that is fetched while these keys have intents (rule 11). A leader of an older release still rejects it.
+    /// at a timestamp that is fetched while these keys have intents (rule 11).
     pub ignores_pushes: bool,
 }
 
@@ -476,7 +476,7 @@ pub enum RecordOp {
     /// Commits a Pending record, or a Staging one of this attempt and timestamp or of an earlier attempt. `at` must not
     /// be below any intent.
     Commit { at: Timestamp, attempt: u32 },
-    /// Makes a missing or Pending record Prepared. Requires cluster version 8.
+    /// Makes a missing or Pending record Prepared.
     Prepare,
     /// Copies the decision of a prepared transaction to its record, once its intents are resolved. `None` aborts.
     Conclude { commit_at: Option<Timestamp> },
@@ -574,7 +574,7 @@ pub enum AdminRequest {
     },
     /// Measures the range's size and finds its middle key.
     Measure,
-    /// Estimates the size of these spans within the range. Requires cluster version 8.
+    /// Estimates the size of these spans within the range.
     Estimate {
         spans: Vec<Span>,
     },
@@ -587,7 +587,7 @@ pub enum AdminRequest {
         threshold: Timestamp,
     },
     /// Raises the GC threshold to a value that is valid only for the keys `within`. It fails if the range has other keys, or
-    /// takes part in a merge (rule 42). Requires cluster version 8.
+    /// takes part in a merge (rule 42).
     RaiseGcThreshold {
         within: Span,
         threshold: Timestamp,

@@ -1,5 +1,4 @@
-//! Creating, measuring and detaching branches. The router merges a branch with its bases (`route/merge.rs`). Everything
-//! here except reading links requires cluster version 8.
+//! Creating, measuring and detaching branches. The router merges a branch with its bases (`route/merge.rs`).
 
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use crate::error::unexpected;
 use crate::{TxnClient, TxnResult};
 
 impl TxnClient {
-    /// Fetches one page. Requires cluster version 6.
+    /// Fetches one page.
     pub async fn changes(&self, request: ChangesRequest) -> TxnResult<ChangesReply> {
         let key = request.spans.first().map_or(Key::MIN, |span| span.start.clone());
         match self.ask(&key, RangeBody::Changes(request)).await? {

@@ -209,8 +209,7 @@ impl TxnClient {
         Some(fresh)
     }
 
-    /// Reads one key at a fresh timestamp that its leader fetches, in one round trip if that is also the oracle. It requires
-    /// cluster version 6.
+    /// Reads one key at a fresh timestamp that its leader fetches, in one round trip if that is also the oracle.
     pub async fn read_fresh(&self, key: &Key) -> TxnResult<(CatalogTimestamp, Option<Bytes>)> {
         let _protection = self.shared.router.readers.protect_future();
         match self.ask(key, RangeBody::FreshGet { key: key.clone() }).await? {

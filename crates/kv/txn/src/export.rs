@@ -6,7 +6,7 @@ use crate::error::unexpected;
 use crate::{TxnClient, TxnResult};
 
 impl TxnClient {
-    /// Fetches one page. Requires cluster version 5.
+    /// Fetches one page.
     pub async fn export(&self, request: ExportRequest) -> TxnResult<ExportReply> {
         let key = request.span.start.clone();
         match self.ask(&key, RangeBody::Export(request)).await? {

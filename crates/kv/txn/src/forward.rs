@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::{BoxFuture, Mono, probe};
-use keyspace::cluster_version::V8;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::forward::{ForwardRequest, ForwardResponse, Status};
@@ -62,9 +61,9 @@ pub struct ProxyTicket {
 }
 
 impl TxnClient {
-    /// False on a single node, and while the cluster has nodes that cannot begin a transaction for another.
+    /// False on a single node.
     pub fn may_begin_elsewhere(&self) -> bool {
-        self.shared.router.has_peers() && self.cluster_version() >= V8
+        self.shared.router.has_peers()
     }
 
     /// True if another node is known to lead the key's range.

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use env::BoxFuture;
-use keyspace::cluster_version::V8;
 use keyspace::{Key, TxnId, index_prefix};
 use rpc::range::{LockMode, RangeBody, RangeReply};
 
@@ -19,12 +18,9 @@ use crate::{CommandId, Transaction, TxnClient, TxnResult};
 
 impl Transaction {
     /// Makes other transactions wait for `keys`, which ascend, from the moment at which they are written. Returns false if
-    /// another transaction has locked one of them. It does nothing before cluster version 8.
+    /// another transaction has locked one of them.
     pub fn lock_implicitly<'a>(&'a self, keys: &'a [&'a [u8]]) -> BoxFuture<'a, TxnResult<bool>> {
         Box::pin(async move {
-            if self.core().client.router.cluster_version() < V8 {
-                return Ok(true);
-            }
             let mut rest = keys;
             while let Some(first) = rest.first() {
                 let of_index;

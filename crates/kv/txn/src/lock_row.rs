@@ -5,7 +5,6 @@
 //! restart takes both from here.
 
 use bytes::Bytes;
-use keyspace::cluster_version::V6;
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
@@ -19,9 +18,7 @@ impl Core {
     /// True if [`Core::lock_row`] may be used. A transaction with a fixed snapshot must fail after it has waited for a writer,
     /// so its read has to push that writer.
     pub fn may_queue_for(&self, lock: LockSpec) -> bool {
-        matches!(lock.wait, LockWait::Block { .. })
-            && self.client.router.cluster_version() >= V6
-            && !self.keeps_snapshot()
+        matches!(lock.wait, LockWait::Block { .. }) && !self.keeps_snapshot()
     }
 
     /// Returns the row's value at `at`, and its newest version if that is above `at`.

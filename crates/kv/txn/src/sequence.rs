@@ -6,7 +6,7 @@ use crate::error::unexpected;
 use crate::{TxnClient, TxnResult};
 
 impl TxnClient {
-    /// Asks the leader of the sequence's range. Requires cluster version 3.
+    /// Asks the leader of the sequence's range.
     pub async fn allocate(&self, request: SequenceRequest) -> TxnResult<Allocation> {
         let key = request.key.clone();
         match self.ask(&key, RangeBody::Sequence(request)).await? {

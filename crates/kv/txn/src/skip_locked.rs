@@ -3,7 +3,7 @@
 //! `SKIP LOCKED` promises no consistent view of its table, so only the rows that it returns enter the read set
 //! (protocol.md, rule 38). The requests here also skip rows that were changed above the statement's timestamp. They are
 //! for statements with a [fresh snapshot](Transaction::is_fresh), for which the writer of such a row has held its
-//! lock while the statement ran. They require cluster version 3.
+//! lock while the statement ran.
 
 use std::collections::BTreeSet;
 

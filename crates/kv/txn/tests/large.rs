@@ -94,7 +94,7 @@ async fn owned_spans_are_written_ahead() {
 
         let traffic = fake.take_traffic();
         assert!(traffic.iter().all(|message| !message.starts_with("Prewrite")), "{traffic:?}");
-        assert!(traffic.iter().filter(|message| message.starts_with("Commit")).count() > 10, "{traffic:?}");
+        assert!(traffic.iter().filter(|message| message.starts_with("Ingest")).count() >= 2, "{traffic:?}");
         assert_eq!(present(&client).await, (OWNED_ROWS as usize, true, true, true));
     }
 }
@@ -185,14 +185,11 @@ async fn owned_rows(txn: &Transaction) -> usize {
 const PUSHED_KEYS: u32 = 17;
 
 /// Commits one key in each range. The prewrite of the n-th key is late n times, and a reader reads all late keys in each round.
-/// Returns the count of prewrites and of heartbeats.
-async fn commit_under_readers(is_older_release: bool) -> (usize, usize) {
+/// Returns the count of prewrites.
+async fn commit_under_readers() -> usize {
     const ROUND: Duration = Duration::from_millis(400);
     let env = fake::env();
     let fake = Fake::new(env.clone(), 1, (1..PUSHED_KEYS).map(|range| key(range * 10)));
-    if is_older_release {
-        fake.act_as_older_release();
-    }
     let client = fake.client(NodeId(1));
     let writer = client.begin(TxnOptions::default()).await.unwrap();
     // A lock outside the anchor's range: the commit is not staged.
@@ -218,24 +215,13 @@ async fn commit_under_readers(is_older_release: bool) -> (usize, usize) {
     for (read_at, values) in reads {
         assert!(values.iter().all(|value| value.is_some() == (read_at > committed_at)), "at {read_at}: {values:?}");
     }
-    let traffic = fake.take_traffic();
-    let count = |kind| traffic.iter().filter(|message| message.starts_with(kind)).count();
-    (count("Prewrite"), count("Heartbeat"))
+    fake.take_traffic().iter().filter(|message| message.starts_with("Prewrite")).count()
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_fourth_attempt_writes_its_intents_below_reads_and_commits_above_them() {
-    let (prewrites, _) = commit_under_readers(false).await;
+    let prewrites = commit_under_readers().await;
     assert!(prewrites <= 4 * PUSHED_KEYS as usize, "{prewrites}");
-}
-
-/// Leaders of an older release accept one more intent in each round. That makes more rejections than a commit takes without progress,
-/// in more time than it may be silent, and no round is as long as the pause between two heartbeats.
-#[tokio::test(start_paused = true)]
-async fn a_commit_that_makes_progress_survives_pushes_and_heartbeats() {
-    let (prewrites, heartbeats) = commit_under_readers(true).await;
-    assert!(prewrites >= (1..=PUSHED_KEYS as usize).sum(), "{prewrites}");
-    assert!(heartbeats >= 5, "{heartbeats}");
 }
 
 /// With the changes key alone, it would deadlock with a commit that has locked the version key and waits for the changes key.

@@ -71,15 +71,6 @@ impl Cluster {
 
     /// As [`Cluster::start`], with the clock, tasks and randomness of `host`.
     pub async fn start_on(host: Arc<dyn Host>, options: ClusterOptions) -> Result<Cluster, NodeError> {
-        Cluster::start_with_versions(host, options, VERSIONS).await
-    }
-
-    /// As [`Cluster::start_on`], with nodes that act as a build that supports `versions`.
-    pub async fn start_with_versions(
-        host: Arc<dyn Host>,
-        options: ClusterOptions,
-        versions: Versions,
-    ) -> Result<Cluster, NodeError> {
         let env = Env::new(host.clone(), options.knobs.clone());
         let network = InProcessNetwork::new(scheduler(&env));
         let mut cluster = Cluster {
@@ -88,7 +79,7 @@ impl Cluster {
             env,
             network,
             slots: Vec::new(),
-            versions,
+            versions: VERSIONS,
             locality: Locality::default(),
             external_dir: None,
         };

@@ -63,6 +63,14 @@ pub enum Formation {
 }
 
 impl Formation {
+    /// The addresses of `--join`.
+    pub(crate) fn seeds(&self) -> &[String] {
+        match self {
+            Formation::Alone => &[],
+            Formation::Join(addresses) | Formation::Together(addresses) => addresses,
+        }
+    }
+
     /// From `--join a,b,c` and `--expect n`; the error is a sentence about the flags.
     pub fn from_flags(join: Vec<String>, expect: Option<usize>) -> Result<Formation, String> {
         let mut join = join;

@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use env::{Env, Mono};
 use keyspace::NodeId;
+use placement::version;
 use rpc::cluster::{ClusterReply, ClusterRequest, JoinRequest, NodeInfo};
-use rpc::{KvError, Transport, codec};
+use rpc::{AskError, KvError, Transport, codec};
 use storage::{Identity, Member};
 
 use crate::{Formation, Home, NodeConfig, NodeError};
@@ -100,10 +101,7 @@ pub async fn check_directory(
     let Some(Member { cluster, node }) = home.identity().and_then(|identity| identity.member) else { return Ok(()) };
     let ours = NodeId(node);
     let discovery = Discovery { config, env, transport, token: 0 };
-    let asked = match &config.formation {
-        Formation::Alone => &[][..],
-        Formation::Join(addresses) | Formation::Together(addresses) => addresses.as_slice(),
-    };
+    let asked = config.formation.seeds();
     let addresses: BTreeSet<String> = known.iter().map(|info| &info.rpc_address).chain(asked).cloned().collect();
     let mut responders = discovery.responders_among(&addresses).await;
     // If the node has moved since the copy was made, only its peers know its address.
@@ -142,6 +140,11 @@ pub fn settle(home: &dyn Home, place: &Place) -> Result<(), NodeError> {
     let identity = home.identity().expect("the store token was generated first");
     let member = Member { cluster: place.cluster, node: place.node.0 };
     Ok(home.set_identity(Identity { member: Some(member), ..identity })?)
+}
+
+/// The greeting of a process at `address` that does not say which cluster it belongs to.
+pub fn anonymous_hello(address: &str) -> ClusterRequest {
+    ClusterRequest::Hello { cluster: None, protocol: u32::from(codec::VERSION), address: address.to_owned() }
 }
 
 /// The id of the node that creates a cluster.
@@ -218,7 +221,10 @@ impl Discovery<'_> {
         // The seed forwards the request to the leader, which may have to be elected first.
         let limit = self.env.knobs().range_unavailable;
         let answer = self.env.timeout(limit, self.transport.ask(address, ClusterRequest::Join(request))).await;
+        let older_node = || NodeError::Config(AskError::OlderNode { address: address.to_owned() }.to_string());
         Ok(match answer {
+            Some(Err(AskError::OlderNode { .. })) => return Err(older_node()),
+            Some(Ok(Err(KvError::Refused { why }))) if version::is_too_new(&why) => return Err(older_node()),
             Some(Ok(Err(KvError::Refused { why }))) => {
                 return Err(NodeError::Config(format!("the cluster at {address} takes no such node: {why}")));
             }
@@ -274,13 +280,12 @@ impl Discovery<'_> {
     }
 
     async fn hello(&self, address: &str) -> Peer {
-        let request = ClusterRequest::Hello {
-            cluster: None,
-            protocol: u32::from(codec::VERSION),
-            address: self.config.addresses.rpc.clone(),
-        };
+        let request = anonymous_hello(&self.config.addresses.rpc);
         match self.env.timeout(self.env.knobs().rpc_timeout, self.transport.ask(address, request)).await {
-            Some(Ok(Ok(ClusterReply::Hello { cluster: Some(_), .. }))) => Peer::Member,
+            // The request to join an older node then fails with advice.
+            Some(Ok(Ok(ClusterReply::Hello { cluster: Some(_), .. })) | Err(AskError::OlderNode { .. })) => {
+                Peer::Member
+            }
             Some(Ok(Ok(ClusterReply::Hello { cluster: None, .. }))) => Peer::Unaffiliated,
             Some(Ok(Ok(_))) => Peer::Silent(format!("{address} sent an unexpected response")),
             Some(Ok(Err(error))) => Peer::Silent(format!("{address}: {error}")),
@@ -297,11 +302,7 @@ impl Discovery<'_> {
     }
 
     async fn responder_at(&self, address: &str) -> Option<Responder> {
-        let request = ClusterRequest::Hello {
-            cluster: None,
-            protocol: u32::from(codec::VERSION),
-            address: self.config.addresses.rpc.clone(),
-        };
+        let request = anonymous_hello(&self.config.addresses.rpc);
         match self.env.timeout(PROBE_TIMEOUT, self.transport.ask(address, request)).await {
             Some(Ok(Ok(ClusterReply::Hello { cluster: Some(cluster), node, nodes, .. }))) => {
                 Some(Responder { address: address.to_owned(), cluster, node, peers: nodes })

@@ -1,5 +1,5 @@
 //! A node's reports to the system range's leader: its heartbeat, its replicas and its waits. The responses carry the
-//! peers, the ended sessions and the GC threshold.
+//! peers, the ended sessions and the cluster version.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use env::sync::Mutex;
 use env::{Env, Mono};
-use keyspace::cluster_version::V8;
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
 use placement::{Peers, Placement};
@@ -46,8 +45,10 @@ pub struct Contact {
     last: Mutex<Option<Mono>>,
     restored: Notify,
     life: Mutex<Timestamp>,
-    gc_threshold: Mutex<Timestamp>,
-    version: AtomicU32,
+    /// The cluster version that the store has recorded, or 0.
+    stored_version: AtomicU32,
+    /// The lowest cluster version that this build supports.
+    version_min: u32,
     /// The reason why the leader rejects this node.
     refusal: Mutex<Option<String>>,
     /// For each node, the timestamp before which its sessions have ended.
@@ -59,9 +60,9 @@ pub struct Contact {
 }
 
 impl Contact {
-    /// `version` is the stored cluster version ([`load_version`]), which never decreases.
-    pub fn new(version: u32) -> Contact {
-        Contact { version: AtomicU32::new(version), ..Contact::default() }
+    /// `stored_version` is the result of [`load_version`].
+    pub fn new(stored_version: u32, build: Versions) -> Contact {
+        Contact { stored_version: AtomicU32::new(stored_version), version_min: build.min, ..Contact::default() }
     }
 
     /// When the leader last responded.
@@ -85,14 +86,9 @@ impl Contact {
         self.restored.notified().await;
     }
 
-    /// The GC threshold, as reported by the leader.
-    pub fn gc_threshold(&self) -> Timestamp {
-        *self.gc_threshold.lock()
-    }
-
-    /// The cluster version, or 0 until it is known. Newer formats and messages are not used yet.
+    /// The cluster version as far as this node knows it. Newer formats and messages are not used yet.
     pub fn version(&self) -> u32 {
-        self.version.load(Ordering::Relaxed)
+        self.stored_version.load(Ordering::Relaxed).max(self.version_min)
     }
 
     pub fn refusal(&self) -> Option<String> {
@@ -191,18 +187,27 @@ impl Heartbeat {
             *backlog.lock() = left_out;
             report(versions, replicas)
         };
-        let offered = offer(self.versions, self.contact.version(), self.sql.cluster_version_max());
-        let mut answer = leader.ask_confirmed(env.knobs().node_expiry, self.contact.version(), || ask(offered)).await;
+        let limit = self.sql.cluster_version_max();
+        if let Some(limit) = limit.filter(|limit| *limit < self.versions.min)
+            && !std::mem::replace(&mut reported.has_logged_void_hold, true)
+        {
+            let lowest = self.versions.min;
+            tracing::error!(
+                "cairn.cluster_version_max is {limit}, but this release cannot work below cluster version {lowest}, and holds \
+                 that one instead; change the setting with ALTER SYSTEM"
+            );
+        }
+        let offered = offer(self.versions, self.contact.version(), limit);
+        let mut answer = leader.ask_within(env.knobs().node_expiry, || ask(offered)).await;
         if let Err(KvError::Refused { why }) = &answer
             && let Some(raised) = raised_offer(self.versions, offered, why)
         {
-            answer = leader.ask_confirmed(env.knobs().node_expiry, self.contact.version(), || ask(raised)).await;
+            answer = leader.ask_within(env.knobs().node_expiry, || ask(raised)).await;
         }
         match answer {
-            Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
+            Ok(ClusterReply::Heartbeat { nodes, sessions_over, version, .. }) => {
                 reported.replicas.record(leader.leader(), marks);
                 reported.replicas.backlog = std::mem::take(&mut *backlog.lock());
-                reported.may_have_died |= nodes.len() > 1 && self.may_have_missed_death();
                 let was_silent =
                     self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2);
                 self.contact.note_response(env.now());
@@ -210,7 +215,6 @@ impl Heartbeat {
                 let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);
                 self.store.learn_silent(silent.collect());
                 self.learn_version(version).await;
-                *self.contact.gc_threshold.lock() = gc_threshold;
                 for (node, before) in sessions_over {
                     if reported.sessions_over.get(&node).is_none_or(|known| *known < before) {
                         if node == self.node {
@@ -221,11 +225,8 @@ impl Heartbeat {
                         reported.sessions_over.insert(node, before);
                     }
                 }
-                if reported.may_have_died {
-                    reported.may_have_died = !self.end_all_sessions().await;
-                }
                 let sent = *sent.lock();
-                if !reported.may_have_died && (self.txn.lease().renew(sent) || was_silent) {
+                if self.txn.lease().renew(sent) || was_silent {
                     self.contact.restored.notify_one();
                 }
                 self.learn(&nodes).await;
@@ -260,22 +261,6 @@ impl Heartbeat {
         }
     }
 
-    /// True if the lease has lapsed while a node of an older release may have led the system range. Such a leader persists no
-    /// death, so its successors cannot report it. The lapse before the first renewal does not count.
-    fn may_have_missed_death(&self) -> bool {
-        let lease = self.txn.lease();
-        self.contact.version() < V8 && lease.lapses() > 0 && lease.has_lapsed()
-    }
-
-    /// Acts as if this node had just been declared dead. Returns false if it gets no timestamp for that.
-    async fn end_all_sessions(&self) -> bool {
-        let fresh = self.env.timeout(self.env.knobs().rpc_timeout, self.placement.timestamps().fresh()).await;
-        let Some(Ok(fresh)) = fresh else { return false };
-        tracing::warn!("this node may have been declared dead: its sessions lose their locks");
-        self.sql.end_lost_sessions(fresh.first);
-        true
-    }
-
     /// Reports the locality before the heartbeat that attracts replicas. It is repeated, because the response has the
     /// other nodes' localities.
     async fn report_locality(&self, report: &mut LocalityReport) {
@@ -289,7 +274,6 @@ impl Heartbeat {
                 self.contact.set_localities(nodes);
                 *report = LocalityReport { heartbeats_left: FULL_REPORT_HEARTBEATS, failures: 0 };
             }
-            // A leader of an older release never accepts this.
             Ok(_) | Err(_) => {
                 report.heartbeats_left = report.failures.min(FULL_REPORT_HEARTBEATS);
                 report.failures += 1;
@@ -313,7 +297,6 @@ impl Heartbeat {
                 self.store.learn_low_disks(nodes.iter().map(|(node, _)| *node).collect());
                 *self.contact.low_disks.lock() = nodes;
             }
-            // A leader of an older release never accepts this.
             Ok(_) | Err(_) => {
                 report.is_low = free_bytes.is_some();
                 report.heartbeats_left = report.failures.min(FULL_REPORT_HEARTBEATS);
@@ -325,20 +308,15 @@ impl Heartbeat {
     /// The version is persisted before it is used. It never decreases, since a late response may come from an earlier
     /// leader.
     async fn learn_version(&self, version: u32) {
-        if version <= self.contact.version() {
+        if version <= self.contact.stored_version.load(Ordering::Relaxed) {
             return;
         }
-        let mut batch = Batch::new();
-        batch.put(Family::Local, VERSION, version.to_be_bytes().to_vec());
-        if version >= placement::version::SEGMENTED_LOG {
-            storage::allow_migration(&mut batch);
-        }
-        let engine = self.engine.clone();
-        let kept = self.env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync()));
-        match kept.await {
+        match keep_version(&self.env, self.engine.clone(), version).await {
             Ok(()) => {
                 self.store.learn_cluster_version(version);
-                self.contact.version.store(version, Ordering::Relaxed);
+                // A leader that accepts this build works at the floor or above.
+                self.transport.require_floor(false);
+                self.contact.stored_version.store(version, Ordering::Relaxed);
             }
             // The log loop will hit the same disk error, and stop the node.
             Err(error) => tracing::error!(%error, "the cluster's version could not be written"),
@@ -443,9 +421,15 @@ struct Reported {
     disk: DiskReport,
     replicas: ReportedReplicas,
     waits: bool,
-    /// True until the sessions have been ended after a death that may not be reported. The lease is not renewed meanwhile.
-    may_have_died: bool,
+    has_logged_void_hold: bool,
     sessions_over: BTreeMap<NodeId, Timestamp>,
+}
+
+/// Stores the cluster version durably.
+pub async fn keep_version(env: &Env, engine: Arc<dyn Engine>, version: u32) -> storage::Result<()> {
+    let mut batch = Batch::new();
+    batch.put(Family::Local, VERSION, version.to_be_bytes().to_vec());
+    env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
 }
 
 /// Stores the addresses of the peers durably.

@@ -41,6 +41,7 @@ mod service;
 mod status;
 mod system_range;
 mod timeline;
+mod upgrade;
 
 pub use cluster::{Cluster, ClusterOptions, Disk};
 pub use config::{Addresses, Formation, NodeConfig};

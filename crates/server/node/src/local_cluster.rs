@@ -2,10 +2,8 @@
 
 use std::net::SocketAddr;
 
-use env::{Env, Knobs, Os};
+use env::{Env, Knobs};
 use pgfront::{Front, Limits};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use security::{Security, SecurityConfig};
 use tokio::sync::watch;
 
@@ -46,26 +44,16 @@ struct Port {
 impl LocalCluster {
     /// Starts at least one node. Returns when all accept clients and, from three nodes on, any one may be lost.
     pub async fn start(nodes: usize) -> Result<LocalCluster, NodeError> {
-        LocalCluster::start_with_versions(nodes, VERSIONS).await
-    }
-
-    /// As [`LocalCluster::start`], with nodes that act as a build that supports these cluster versions.
-    pub async fn start_with_versions(nodes: usize, versions: Versions) -> Result<LocalCluster, NodeError> {
         if nodes == 0 {
             return Err(NodeError::Config("a cluster needs at least one node".into()));
         }
         let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
-        let cluster = Cluster::start_with_versions(std::sync::Arc::new(Os::new()), options, versions).await?;
+        let cluster = Cluster::start(options).await?;
         let mut ports = Vec::new();
         for node in cluster.running() {
             ports.push(Port::open(node).await?);
         }
         Ok(LocalCluster { cluster, ports })
-    }
-
-    /// See [`Cluster::set_versions`].
-    pub fn set_versions(&mut self, versions: Versions) {
-        self.cluster.set_versions(versions);
     }
 
     /// The URL of a node, for the user `root` and the database `cairn`. It stays the same across restarts.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use env::Env;
 use futures::future::{join, join_all};
-use keyspace::cluster_version::V8;
 use keyspace::{NodeId, RangeId};
 use placement::{LeaderClient, SystemRange};
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeInfo, NodeMode, RangeSummary};
@@ -34,7 +33,7 @@ pub struct Quorums {
 /// The ranges and their voters, as the system range's leader sees them.
 pub struct Replication {
     pub state: ClusterState,
-    /// The voters that are damaged or behind. Empty before cluster version 8.
+    /// The voters that are damaged or behind.
     pub lagging: BTreeSet<(RangeId, NodeId)>,
 }
 
@@ -78,13 +77,7 @@ impl Quorums {
     }
 
     pub async fn replication(&self) -> Result<Replication, String> {
-        let lagging = async {
-            match self.contact.version() {
-                1..V8 => Some(ClusterReply::LaggingVoters { voters: Vec::new() }),
-                _ => self.ask(ClusterRequest::LaggingVoters).await,
-            }
-        };
-        match join(self.ask(ClusterRequest::ClusterState), lagging).await {
+        match join(self.ask(ClusterRequest::ClusterState), self.ask(ClusterRequest::LaggingVoters)).await {
             (Some(ClusterReply::ClusterState(state)), Some(ClusterReply::LaggingVoters { voters })) => {
                 Ok(Replication { state, lagging: voters.into_iter().collect() })
             }

@@ -39,6 +39,7 @@ use storage::{
 
 use crate::NodeError;
 use crate::heartbeat::{PEERS_KEY, load_peers, load_version};
+use crate::upgrade::converted_version;
 use file::{Action, Bounds, Hex, Known, Place, Replica, Step};
 pub use file::{Plan, Report};
 pub use plan::plan;
@@ -114,10 +115,7 @@ impl Stopped {
             return Err(refused(data, "belongs to no cluster yet"));
         };
         let engine: Arc<dyn Engine> = Arc::new(RocksEngine::open(directory, &RocksOptions::default())?);
-        let known = load_version(&*engine)?;
-        if known > 0 {
-            version::check(VERSIONS, known).map_err(NodeError::Config)?;
-        }
+        version::check(VERSIONS, converted_version(load_version(&*engine)?)).map_err(NodeError::Config)?;
         Ok(Stopped { env: env.clone(), engine, token, cluster, node: NodeId(node) })
     }
 

@@ -326,6 +326,10 @@ impl Transport for RelayingTransport {
         self.transport.identify(cluster, node);
     }
 
+    fn require_floor(&self, is_required: bool) {
+        self.transport.require_floor(is_required);
+    }
+
     fn learn(&self, nodes: &[NodeInfo]) {
         for info in nodes.iter().filter(|info| info.node != self.this_node()) {
             let mut peers = self.peers.write();

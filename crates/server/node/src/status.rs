@@ -35,7 +35,7 @@ pub struct StatusInput<'a> {
     /// Why this node does not accept clients.
     pub not_ready: Option<String>,
     pub node: NodeId,
-    /// The cluster version; 0 if unknown.
+    /// The cluster version.
     pub version: u32,
     /// Names, by storage ids.
     pub tables: &'a BTreeMap<TableId, String>,
@@ -70,7 +70,7 @@ impl StatusInput<'_> {
             "problems": self.problem_rows(),
             "node": self.node.0,
             "history": self.history,
-            "cluster_version": Some(self.version).filter(|version| *version > 0),
+            "cluster_version": self.version,
             "nodes": self.cluster_state.nodes.iter().map(|info| self.node_row(info)).collect::<Vec<_>>(),
             "ranges": ranges.into_iter().map(|range| self.range_row(range, labels)).collect::<Vec<_>>(),
         })

@@ -17,7 +17,6 @@ mod health;
 mod host;
 mod incremental_views;
 mod index_advice;
-mod key_formats;
 mod large_values;
 mod local_cluster;
 #[cfg(debug_assertions)]

@@ -5,11 +5,8 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
-use keyspace::cluster_version::V7;
 use keyspace::{FIRST_USER_TABLE, Key, RangeId, Span, table_span};
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use tokio_postgres::Client;
 
 use crate::host::TestHost;
@@ -112,9 +109,9 @@ async fn each_branch_of_a_chain_equals_a_copy() {
 /// The node of three that leads nothing.
 const GATEWAY: usize = 2;
 
-async fn three_nodes(versions: Versions) -> Cluster {
+async fn three_nodes() -> Cluster {
     let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster
 }
@@ -203,24 +200,22 @@ async fn an_insert_waits_for_the_deletion_of_an_inherited_row() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_point_read_costs_one_request_for_each_layer_and_version_7_copies() {
-    for (versions, layers) in [(VERSIONS, 2), (Versions { max: V7, ..VERSIONS }, 1)] {
-        let cluster = three_nodes(versions).await;
-        execute(&connect(cluster.node(0)).await, &[TEN_ROWS, "CREATE DATABASE b TEMPLATE cairn"]).await;
-        let branch = connect_to(cluster.node(GATEWAY), "b").await;
-        execute(&branch, &["DELETE FROM t WHERE id = 2; UPDATE t SET n = 5 WHERE id = 3"]).await;
-        for (id, expected) in [(1, "1"), (2, "0 rows"), (3, "5")] {
-            let query = format!("SELECT n FROM t WHERE id = {id}");
-            execute(&branch, &[&query, &query]).await;
-            let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
-            assert_eq!((&*found, sent), (expected, vec!["range"; layers]));
-        }
+async fn a_point_read_costs_one_request_for_each_layer() {
+    let cluster = three_nodes().await;
+    execute(&connect(cluster.node(0)).await, &[TEN_ROWS, "CREATE DATABASE b TEMPLATE cairn"]).await;
+    let branch = connect_to(cluster.node(GATEWAY), "b").await;
+    execute(&branch, &["DELETE FROM t WHERE id = 2; UPDATE t SET n = 5 WHERE id = 3"]).await;
+    for (id, expected) in [(1, "1"), (2, "0 rows"), (3, "5")] {
+        let query = format!("SELECT n FROM t WHERE id = {id}");
+        execute(&branch, &[&query, &query]).await;
+        let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
+        assert_eq!((&*found, sent), (expected, vec!["range"; 2]));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_queue_does_not_fetch_its_deleted_rows_again() {
-    let cluster = three_nodes(VERSIONS).await;
+    let cluster = three_nodes().await;
     let fill = "INSERT INTO t SELECT generate_series(11, 5000)";
     execute(&connect(cluster.node(0)).await, &[TEN_ROWS, fill, "CREATE DATABASE b TEMPLATE cairn"]).await;
     let (branch, old) = (connect_to(cluster.node(GATEWAY), "b").await, connect_to(cluster.node(GATEWAY), "b").await);

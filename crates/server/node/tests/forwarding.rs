@@ -4,11 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use keyspace::cluster_version::V7;
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
 use rpc::Fate;
-use rpc::cluster::Versions;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
@@ -26,9 +23,9 @@ const SCHEMA: &str = "
     INSERT INTO t SELECT i, 0, i, 'a' FROM generate_series(1, 4) i; INSERT INTO child VALUES (1, 3)";
 
 /// The gateway has a spare id, and the counter is 1.
-async fn start(versions: Versions) -> (Cluster, Client) {
+async fn start() -> (Cluster, Client) {
     let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
     let client = connect(cluster.node(GATEWAY)).await;
     client.batch_execute(SCHEMA).await.unwrap();
     sleep(Duration::from_secs(2)).await;
@@ -49,7 +46,7 @@ fn set_fate(cluster: &Cluster, of_response: bool, fate: Fate) {
 
 #[tokio::test(start_paused = true)]
 async fn an_update_is_one_request_and_a_block_begins_with_its_lock() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     let sent =
         async |text: &str| requests(&cluster, GATEWAY, async { client.batch_execute(text).await.unwrap() }).await.1;
     assert_eq!(sent(INCREMENT).await, ["forward"]);
@@ -65,18 +62,10 @@ async fn an_update_is_one_request_and_a_block_begins_with_its_lock() {
 
 #[tokio::test(start_paused = true)]
 async fn a_holder_of_an_advisory_lock_commits_on_its_own_node() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     client.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
     let (outcome, sent) = requests(&cluster, GATEWAY, run(&client, INCREMENT)).await;
     assert_eq!((&outcome[..], sent.last()), ("1 rows", Some(&"commit")));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_cluster_of_version_7_gets_only_its_own_requests() {
-    let (cluster, client) = start(Versions { max: V7, ..VERSIONS }).await;
-    for text in [INCREMENT, BLOCK] {
-        assert_eq!(requests(&cluster, GATEWAY, run(&client, text)).await.1, ["timestamp", "lock", "commit"]);
-    }
 }
 
 /// Each statement with its result, and whether it runs at the leader.
@@ -119,7 +108,7 @@ const CASES: &[(&str, &str, bool)] = &[
 #[tokio::test(start_paused = true)]
 async fn both_paths_give_the_same_results() {
     for mode in ["on", "off"] {
-        let (_cluster, client) = start(VERSIONS).await;
+        let (_cluster, client) = start().await;
         client.batch_execute(&format!("SET cairn.fast_paths = {mode}")).await.unwrap();
         let mut count = forwarded(&client).await;
         for (text, result, is_forwarded) in CASES {
@@ -134,7 +123,7 @@ async fn both_paths_give_the_same_results() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_or_late_message_neither_repeats_nor_loses_a_write() {
-    let (mut cluster, client) = start(VERSIONS).await;
+    let (mut cluster, client) = start().await;
     let increment = format!("{INCREMENT} RETURNING n");
     let faults = [(true, Fate::Refuse), (false, Fate::Refuse), (false, Fate::Delay(Duration::from_secs(3)))];
     for (expected, (of_response, fate)) in (2..).zip(faults) {
@@ -160,7 +149,7 @@ async fn a_lost_or_late_message_neither_repeats_nor_loses_a_write() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_can_be_seen_and_cancelled_and_other_sessions_take_effect() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     let (other, pid) = (connect(cluster.node(1)).await, run(&client, "SELECT pg_backend_pid()").await);
     other.batch_execute(&format!("BEGIN; {INCREMENT}")).await.unwrap();
     for (after_ms, condition) in
@@ -181,7 +170,7 @@ async fn a_wait_can_be_seen_and_cancelled_and_other_sessions_take_effect() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_cut_off_learns_which_table_locks_have_begun_and_ended() {
-    let (cluster, _client) = start(VERSIONS).await;
+    let (cluster, _client) = start().await;
     let other = connect(cluster.node(0)).await;
     other.batch_execute("BEGIN; LOCK t").await.unwrap();
     cluster.network().isolate(&[cluster.address(GATEWAY)]);

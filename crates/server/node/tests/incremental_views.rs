@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
-use keyspace::cluster_version::V7;
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use tokio_postgres::Client;
 
 use crate::host::TestHost;
@@ -221,14 +218,6 @@ async fn only_refresh_computes_a_view_that_can_no_longer_be_maintained() {
         assert_eq!(run(&client, rows).await, "1 0 2 0");
     }
     execute(&client, &["CHECK TABLE v"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn version_7_refuses_the_view() {
-    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() };
-    let versions = Versions { max: V7, ..VERSIONS };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
-    assert_eq!(run(&connect(cluster.node(0)).await, &format!("{CREATE} SELECT 1")).await, "0A000");
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use env::Knobs;
 use futures::future::join_all;
-use keyspace::cluster_version::V7;
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
-use rpc::cluster::{ClusterRequest, Versions};
+use rpc::cluster::ClusterRequest;
 use rpc::{Fate, Request};
 use tokio::time::sleep;
 use tokio_postgres::Client;
@@ -231,40 +229,6 @@ async fn an_outage_of_the_whole_cluster_ends_no_transaction() {
     cluster.network().heal();
     sleep(Duration::from_secs(10)).await;
     assert_eq!(run(&holder, "INSERT INTO t VALUES (50, 0, 50); COMMIT; SELECT count(*) FROM t").await, "20");
-}
-
-/// No leader reports a death, as when one of an older release has declared it and then lost its leadership.
-#[tokio::test(start_paused = true)]
-async fn before_version_8_a_node_takes_a_lapse_of_its_lease_for_a_death() {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let previous = Versions { max: V7, ..VERSIONS };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, previous).await.unwrap();
-    let (holder, bystander) = (connect(cluster.node(1)).await, connect(cluster.node(1)).await);
-    holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
-    cluster.network().set_message_filter(|_| Fate::Drop);
-    sleep(Duration::from_secs(10)).await;
-    cluster.network().heal();
-    sleep(Duration::from_secs(10)).await;
-    assert!(holder.is_closed());
-    assert_eq!(run(&bystander, "SET lock_timeout = '20s'; SELECT 'locked' FROM pg_advisory_lock(1)").await, "locked");
-}
-
-/// A deposed leader of an older release acknowledges heartbeats, but issues no timestamps.
-#[tokio::test(start_paused = true)]
-async fn before_version_8_a_heartbeat_alone_renews_no_lease() {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let previous = Versions { max: V7, ..VERSIONS };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, previous).await.unwrap();
-    let holder = connect(cluster.node(1)).await;
-    holder.batch_execute("SELECT pg_advisory_lock(1)").await.unwrap();
-    cluster.network().set_message_filter(|passage| match passage.request {
-        Some(Request::Cluster(ClusterRequest::Timestamps { .. })) => Fate::Refuse,
-        _ => Fate::Deliver,
-    });
-    sleep(Duration::from_secs(10)).await;
-    cluster.network().heal();
-    sleep(Duration::from_secs(10)).await;
-    assert!(holder.is_closed());
 }
 
 #[tokio::test(start_paused = true)]

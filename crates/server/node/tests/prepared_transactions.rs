@@ -4,11 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use keyspace::cluster_version::V7;
 use keyspace::{IndexId, Key, TableId, index_span};
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
@@ -20,10 +17,10 @@ const SCHEMA: &str = "
     CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES t);
     INSERT INTO t SELECT i, 0 FROM generate_series(1, 9) i";
 
-async fn start(versions: Versions) -> (Cluster, Client) {
+async fn start() -> (Cluster, Client) {
     let knobs = Knobs { gc_ttl: Duration::from_secs(1), ..Knobs::default() };
     let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
     let client = connect(cluster.node(0)).await;
     client.batch_execute(SCHEMA).await.unwrap();
     sleep(Duration::from_secs(2)).await;
@@ -42,7 +39,7 @@ async fn check(client: &Client, cases: &[(&str, &str)]) {
 
 #[tokio::test(start_paused = true)]
 async fn locks_and_writes_outlive_restarts_splits_and_old_versions() {
-    let (mut cluster, client) = start(VERSIONS).await;
+    let (mut cluster, client) = start().await;
     let work = "UPDATE t SET n = 1 WHERE id = 1; INSERT INTO child VALUES (1, 2); SELECT pg_advisory_xact_lock(7);
         SELECT sum(n) FROM t WHERE id BETWEEN 4 AND 7; CREATE TABLE new AS SELECT 5 AS n";
     // The new table is then written ahead of the commit.
@@ -87,7 +84,7 @@ async fn locks_and_writes_outlive_restarts_splits_and_old_versions() {
 
 #[tokio::test(start_paused = true)]
 async fn schema_changes_and_writers_wait_for_each_other() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     let other = connect(cluster.node(1)).await;
     for (prepared, waiting, expected) in [
         ("INSERT INTO t VALUES (10, 10)", "CREATE INDEX CONCURRENTLY ON t (n)", "0 rows"),
@@ -108,7 +105,7 @@ async fn schema_changes_and_writers_wait_for_each_other() {
 
 #[tokio::test(start_paused = true)]
 async fn a_block_waits_for_a_prepared_schema_change_whose_node_has_restarted() {
-    let (mut cluster, client) = start(VERSIONS).await;
+    let (mut cluster, client) = start().await;
     prepare(&client, "ALTER TABLE t ALTER n SET DEFAULT 7").await;
     drop(client);
     cluster.stop(0).await;
@@ -131,15 +128,8 @@ async fn a_block_waits_for_a_prepared_schema_change_whose_node_has_restarted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_of_version_7_prepares_nothing() {
-    let (_cluster, client) = start(Versions { max: V7, ..VERSIONS }).await;
-    let cases = [("BEGIN; DELETE FROM t; PREPARE TRANSACTION 'x'", "0A000"), ("SELECT count(*) FROM t", "9")];
-    check(&client, &cases).await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn the_limit_counts_for_the_cluster() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     prepare(&client, "SELECT").await;
     let cases = [
         ("ALTER SYSTEM SET max_prepared_transactions = 1", "0 rows"),
@@ -153,7 +143,7 @@ async fn the_limit_counts_for_the_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_does_not_weaken_the_lock_on_its_row_or_descriptor() {
-    let (_cluster, client) = start(VERSIONS).await;
+    let (_cluster, client) = start().await;
     client.batch_execute("SET lock_timeout = 50").await.unwrap();
     prepare(&client, "SELECT FROM t WHERE id = 1 FOR UPDATE; UPDATE t SET n = 1 WHERE id IN (1, 2)").await;
     let children = [("INSERT INTO child VALUES (1, 1)", "55P03"), ("INSERT INTO child VALUES (2, 2)", "1 rows")];
@@ -167,7 +157,7 @@ async fn a_write_does_not_weaken_the_lock_on_its_row_or_descriptor() {
 
 #[tokio::test(start_paused = true)]
 async fn an_exclusive_table_lock_keeps_out_row_locks() {
-    let (_cluster, client) = start(VERSIONS).await;
+    let (_cluster, client) = start().await;
     client.batch_execute("SET lock_timeout = 50").await.unwrap();
     for (mode, expected) in [("SHARE", "0"), ("EXCLUSIVE", "55P03")] {
         prepare(&client, &format!("LOCK t IN {mode} MODE")).await;
@@ -178,7 +168,7 @@ async fn an_exclusive_table_lock_keeps_out_row_locks() {
 
 #[tokio::test(start_paused = true)]
 async fn an_insert_that_locks_no_key_waits_within_lock_timeout() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     let other = connect(cluster.node(1)).await;
     client.batch_execute("CREATE TABLE keyless (n int)").await.unwrap();
     let insert = "INSERT INTO keyless VALUES (1)";
@@ -197,7 +187,7 @@ async fn an_insert_that_locks_no_key_waits_within_lock_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn repeated_and_abandoned_requests_do_not_go_on_waiting() {
-    let (cluster, client) = start(VERSIONS).await;
+    let (cluster, client) = start().await;
     client.batch_execute("CALL cairn.move_leader(2, 1)").await.unwrap();
     prepare(&client, "UPDATE t SET n = 1 WHERE id = 1").await;
     let (other, update) = (connect(cluster.node(1)).await, "UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n");

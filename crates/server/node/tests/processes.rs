@@ -7,7 +7,7 @@ use bytes::Bytes;
 use env::{Env, Knobs, Os};
 use keyspace::{Key, TableId, table_span};
 use node::{Formation, Listeners, ListenersConfig, NodeConfig, NodeError, Process};
-use storage::StoreDirectory;
+use storage::{Batch, Durability, Engine, Family, RocksEngine, RocksOptions, StoreDirectory};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use txn::{Isolation, TxnOptions};
 
@@ -172,6 +172,33 @@ fn three_started_at_once_form_one_cluster_and_come_back() {
         write(&again[1], "two").await;
         assert_eq!(read(&again[0]).await.as_deref(), Some(&b"two"[..]));
         limited("stopping", futures::future::join_all(again.iter().map(Process::stop))).await;
+    });
+}
+
+#[test]
+fn a_store_of_an_old_cluster_version_works_at_version_8_and_then_records_it() {
+    const VERSION: &[u8] = b"n/version";
+    let open = async |data: &Path| loop {
+        // The node's last tasks may still hold its directory.
+        match StoreDirectory::open(data) {
+            Ok(directory) => break RocksEngine::open(directory, &RocksOptions::default()).unwrap(),
+            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
+        }
+    };
+    crate::on_disk::run(async |folder| {
+        for _start in 0..2 {
+            let process = start(listeners().await, folder, Formation::Alone).await.unwrap();
+            assert_eq!((process.node().cluster_version(), process.node().txn().cluster_version()), (8, 8));
+            assert!(limited("becoming ready", process.node().until_ready()).await);
+            write(&process, "one").await;
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            limited("stopping", process.stop()).await;
+            drop(process);
+            let (engine, mut batch) = (limited("letting go", open(folder)).await, Batch::new());
+            assert_eq!(engine.get(Family::Local, VERSION).unwrap().unwrap()[..], 8_u32.to_be_bytes());
+            batch.put(Family::Local, VERSION, 7_u32.to_be_bytes().to_vec());
+            engine.write(&batch, Durability::Logged).and_then(|()| engine.sync()).unwrap();
+        }
     });
 }
 

@@ -4,10 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use keyspace::cluster_version::V7;
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
@@ -18,9 +15,9 @@ const USE: &str = "SELECT running, queued FROM cairn.resource_groups";
 const DONE: &str = "0 rows";
 const SECOND: Duration = Duration::from_secs(1);
 
-async fn start_with(nodes: usize, versions: Versions) -> (Cluster, Client) {
+async fn start_with(nodes: usize) -> (Cluster, Client) {
     let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_with_versions(Arc::new(TestHost::new(1)), options, versions).await.unwrap();
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
     sleep(2 * SECOND).await;
     let root = connect(cluster.node(0)).await;
     (cluster, root)
@@ -28,7 +25,7 @@ async fn start_with(nodes: usize, versions: Versions) -> (Cluster, Client) {
 
 /// A superuser on the first node, and two members of the group `g` on the last.
 async fn start(nodes: usize, limits: &str) -> (Cluster, [Client; 3]) {
-    let (cluster, root) = start_with(nodes, VERSIONS).await;
+    let (cluster, root) = start_with(nodes).await;
     set(&root, limits).await;
     let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0); GRANT ALL ON t TO PUBLIC;
         CREATE ROLE free; CREATE ROLE analyst LOGIN IN ROLE free; ALTER ROLE analyst SET cairn.resource_group = g";
@@ -133,10 +130,4 @@ async fn definitions_are_checked_and_are_not_settings() {
     check(&root, &[("ALTER SYSTEM RESET ALL", DONE), (groups, "g low 4 1073741824")]).await;
     check(&root, &[("ALTER ROLE analyst RESET ALL", DONE), (remove, DONE), (remove, "42704"), (groups, DONE)]).await;
     check(&member, &[("SELECT 1", "1")]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn groups_need_cluster_version_8() {
-    let (_cluster, root) = start_with(1, Versions { max: V7, ..VERSIONS }).await;
-    check(&root, &[("CALL cairn.set_resource_group('g')", "0A000")]).await;
 }

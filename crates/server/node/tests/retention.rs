@@ -1,58 +1,21 @@
-//! History and its protections across an upgrade, and across a change of leader.
+//! History and its protections across a change of leader.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use keyspace::cluster_version::V7;
 use keyspace::{NodeId, RangeId, Timestamp};
-use node::{Cluster, LocalCluster};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
+use node::Cluster;
 use rpc::range::{RangeBody, RangeReply, RecordOp, RecordRequest, TxnState};
 use rpc::retention::retention_request::Change;
 use rpc::{Fate, KvError, Request};
-use tokio_postgres::{Client, NoTls};
 use txn::TxnOptions;
 
 use crate::cluster::{key, limited, options, read, start_in_virtual_time, until, write};
 
 const USER_RANGE: RangeId = RangeId(2);
 
-async fn connect(cluster: &LocalCluster) -> Client {
-    let (client, connection) = tokio_postgres::connect(&cluster.url(0), NoTls).await.unwrap();
-    tokio::spawn(connection);
-    client
-}
-
 fn versions(cluster: &Cluster) -> u64 {
     cluster.node(0).store().status(USER_RANGE).unwrap().keys
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slot_of_version_7_keeps_its_history() {
-    let mut cluster = LocalCluster::start_with_versions(1, Versions { max: V7, ..VERSIONS }).await.unwrap();
-    let client = connect(&cluster).await;
-    let slot = "SELECT pg_create_logical_replication_slot('s', 'test_decoding')";
-    for statement in ["CREATE TABLE t (id int PRIMARY KEY)", slot, "INSERT INTO t VALUES (1)", "DELETE FROM t"] {
-        client.batch_execute(statement).await.unwrap();
-    }
-    let collect = "CALL cairn.collect_garbage()";
-    for statement in [collect, "ALTER SYSTEM SET cairn.history_retention = '1h'"] {
-        assert_eq!(client.batch_execute(statement).await.unwrap_err().code().unwrap().code(), "0A000");
-    }
-    cluster.set_versions(VERSIONS);
-    cluster.restart(0).await.unwrap();
-    cluster.until_ready(0).await;
-    let client = connect(&cluster).await;
-    limited("upgrading", async {
-        while client.batch_execute(collect).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    })
-    .await;
-    let changes = "SELECT data FROM pg_logical_slot_peek_changes('s', NULL, NULL) WHERE data LIKE 'table%'";
-    assert_eq!(client.query(changes, &[]).await.unwrap().len(), 2);
-    cluster.shut_down().await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,22 +1,27 @@
-//! A held cluster version survives restarts, lets the previous release return, and keeps newer definitions and values out.
+//! A held cluster version survives restarts and lets the previous release return.
 
-use keyspace::cluster_version::V7;
-use node::LocalCluster;
+use std::time::Duration;
+
 use placement::version::VERSIONS;
 use rpc::cluster::Versions;
 
-use crate::key_formats::run_script;
+use crate::cluster::{options, start_in_virtual_time, until};
+use crate::sql_client::{connect, run};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_previous_release_starts_until_the_version_is_released() {
-    let previous = Versions { max: V7, ..VERSIONS };
-    let mut cluster = LocalCluster::start_with_versions(1, previous).await.unwrap();
-    run_script(&cluster.url(0), "hold").await;
-    for (versions, script) in [(VERSIONS, "held"), (previous, "hold"), (VERSIONS, "released")] {
+    let (held, next) = (VERSIONS.max, Versions { max: VERSIONS.max + 1, ..VERSIONS });
+    let hold = |version: u32| format!("ALTER SYSTEM SET cairn.cluster_version_max = {version}");
+    let mut cluster = start_in_virtual_time(options(1)).await;
+    let client = connect(cluster.node(0)).await;
+    assert_eq!([run(&client, &hold(held - 1)).await, run(&client, &hold(held)).await], ["22023", "0 rows"]);
+    for versions in [next, VERSIONS, next] {
+        cluster.stop(0).await;
         cluster.set_versions(versions);
         cluster.restart(0).await.unwrap();
-        cluster.until_ready(0).await;
-        run_script(&cluster.url(0), script).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(cluster.node(0).cluster_version(), held);
     }
-    cluster.shut_down().await;
+    assert_eq!(run(&connect(cluster.node(0)).await, &hold(next.max)).await, "0 rows");
+    until("raising the version", || cluster.node(0).cluster_version() == next.max).await;
 }

@@ -31,7 +31,7 @@ impl Service {
         let (owned, stage) = (load.clone(), load.plan.position.stage);
         let keeps_order = load.plan.relocations.iter().flat_map(|it| &it.oids).all(|oids| oids.keys.is_empty());
         // Only the first stage writes into empty storage.
-        let run_bytes_max = self.txn.run_bytes_max().filter(|_| stage == 0 && keeps_order);
+        let run_bytes_max = (stage == 0 && keeps_order).then(|| self.txn.run_bytes_max());
         for piece in self.env.blocking(move || pieces(&owned, run_bytes_max)).await? {
             self.jobs.retry(|| self.write(lease, stage, &piece)).await?;
         }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use keyspace::Timestamp;
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::oneshot;
 
@@ -83,7 +82,7 @@ impl SlotHold {
     pub(super) async fn add_reader(&self, options: &PluginOptions) -> SqlResult<Timestamp> {
         let Lease { service, slot: held, .. } = &*self.lease;
         // A temporary slot may have moved since its lease was taken.
-        if service.txn.cluster_version() < V8 || !held.is_temporary && held.known_options().contains(options) {
+        if !held.is_temporary && held.known_options().contains(options) {
             return Ok(held.read_from());
         }
         let change = |stored: &mut Option<Slot>, _| {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyspace::Timestamp;
-use keyspace::cluster_version::V8;
 use sqlstate::SqlResult;
 use txn::CatalogTimestamp;
 use types::Oid;
@@ -35,7 +34,7 @@ pub(super) async fn advance(
     retention: Duration,
 ) -> SqlResult<Slot> {
     let is_due = slot.lag(now) >= slot::warning_age(retention) / 2 && slot.backlog_at != Some(slot.position);
-    if !is_due || slot.is_lost || service.txn.cluster_version() < V8 {
+    if !is_due || slot.is_lost {
         return Ok(slot.clone());
     }
     let (database, catalog) = (Oid(slot.database), service.catalog_at(now).await?);

@@ -8,7 +8,6 @@ use std::time::Duration;
 use env::BoxFuture;
 use env::sync::Mutex;
 use keyspace::Timestamp;
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::{Semaphore, oneshot};
 use txn::TxnOptions;
@@ -72,9 +71,6 @@ impl SlotSession {
     pub async fn create(&self, new: &NewSlot, snapshot: Timestamp) -> SqlResult<Lsn> {
         check_name(&new.name)?;
         plugin_registry::check_exists(&new.plugin)?;
-        if new.plugin == "wal2json" && self.service.txn.cluster_version() < V8 {
-            return Err(SqlError::not_supported("a slot with the plugin wal2json before cluster version 8"));
-        }
         if new.is_two_phase {
             return Err(SqlError::not_supported("two-phase decoding"));
         }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keyspace::cluster_version::V8;
 use keyspace::{NodeId, ReplicaId};
 use rpc::cluster::{ClusterReply, ClusterRequest, IdKind, WaitEdge};
 use rpc::range::{
@@ -146,9 +145,6 @@ impl Shared {
     /// The deadlock among the members of `cycle` that remains in any order of the lock queues. Waits that only a queue keeps
     /// in the cycle bypass it.
     async fn hard_cycle(&self, cycle: Cycle) -> Option<Cycle> {
-        if self.cluster_version().ok()? < V8 {
-            return Some(cycle);
-        }
         let members = &cycle.txns();
         let hard_edge = |(node, edge): (NodeId, WaitEdge)| async move {
             match self.ask_node(node, ClusterRequest::BypassQueue { edge, cycle: members.clone() }).await {

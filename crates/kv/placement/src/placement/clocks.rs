@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::cluster_version::V8;
 use keyspace::{NodeId, Timestamp};
 use rpc::KvResult;
 use rpc::cluster::{ClusterReply, ClusterRequest};
@@ -25,7 +24,7 @@ impl Shared {
     /// timestamps forward, so a failover in a busy cluster does not wait.
     pub(super) async fn starting_time(&self) -> KvResult<Reading> {
         let (own, bound_ms) = (self.oracle.own_clock(), Timestamp(self.range.number(BOUND)?).unix_ms());
-        if bound_ms == 0 || !self.compares_clocks() {
+        if bound_ms == 0 || env::sabotage("trust_the_own_wall_clock") {
             return Ok(own);
         }
         let last_known_ms = bound_ms.saturating_sub(self.env.knobs().oracle_window.as_millis() as u64);
@@ -64,13 +63,9 @@ impl Shared {
         }
     }
 
-    fn compares_clocks(&self) -> bool {
-        self.cluster_version().is_ok_and(|version| version >= V8) && !env::sabotage("trust_the_own_wall_clock")
-    }
-
     /// The nodes whose clocks count, and the readings of all live nodes.
     async fn read_clocks(&self) -> (Vec<NodeId>, BTreeMap<NodeId, Reading>) {
-        if !self.compares_clocks() {
+        if env::sabotage("trust_the_own_wall_clock") {
             return (vec![self.node], BTreeMap::from([(self.node, self.oracle.own_clock())]));
         }
         let voters = self.range.voters();

@@ -165,10 +165,8 @@ impl Leading {
             directory.load(descriptor).map_err(corrupt)?;
         }
         let version = match range.number(VERSION)? {
-            // No node has joined or reported yet, so a node of this build has just created the cluster.
-            0 if registry.is_empty() => build.max,
-            // The cluster is older than the version key.
-            0 => 1,
+            // A node of this build has just created the cluster.
+            0 => build.max,
             version => u32::try_from(version).unwrap_or(u32::MAX),
         };
         version::check(build, version).map_err(|why| KvError::Refused { why })?;

@@ -348,12 +348,6 @@ impl Consensus {
         stepped
     }
 
-    /// The timing changes with the cluster version.
-    pub fn set_timing(&mut self, timing: Timing) {
-        self.timing = timing;
-        self.refusal.set_silence(timing.silence);
-    }
-
     /// True if this follower has not heard its leader for the ticks of a short promise. Ticks, unlike the clock, do not
     /// advance while this replica sleeps or its process is stalled.
     fn has_missed_leader(&self) -> bool {

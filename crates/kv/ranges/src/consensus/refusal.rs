@@ -41,11 +41,6 @@ impl Refusal {
         Refusal { silence, until, any_until: until }
     }
 
-    /// Changes the length of future promises.
-    pub fn set_silence(&mut self, silence: Duration) {
-        self.silence = silence;
-    }
-
     /// Records a message from the leader of this term or a later one.
     pub fn heard(&mut self, now: Mono) {
         self.until = self.until.max(now + self.silence);

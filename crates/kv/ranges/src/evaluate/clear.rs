@@ -17,7 +17,6 @@ use storage::Snapshot;
 
 use super::garbage::{VERSIONS_PER_COMMAND, raise_gc_threshold, remove};
 use super::{Evaluation, Obstacle, WaitPolicy, recovery};
-use crate::shared::SPAN_DELETIONS;
 
 /// The leader counts the versions first, to keep the range's size exact. This many take well under a request's timeout.
 const VERSIONS_PER_SPAN_DELETION: u64 = 200_000;
@@ -33,11 +32,11 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) 
     }
     raise_gc_threshold(request, &ticket, threshold).await?;
     wait_for_writers(request, &span).await?;
-    let (within, may_delete_span) = (span.clone(), request.shared.cluster_version() >= SPAN_DELETIONS);
+    let within = span.clone();
     let few = if env::buggify!(&request.shared.env, "few_keys_are_many", 0.5) { 1 } else { VERSIONS_PER_COMMAND };
     let search = move |engine: &dyn Snapshot| match mvcc::clear_versions(engine, &within, few)? {
         // A range deletion slows down reads until it is compacted, so small spans do without.
-        found if found.resume.is_none() && found.value_bytes < SMALL_SPAN_BYTES || !may_delete_span => Ok(found),
+        found if found.resume.is_none() && found.value_bytes < SMALL_SPAN_BYTES => Ok(found),
         _ => mvcc::clear_versions_at_once(engine, &within, VERSIONS_PER_SPAN_DELETION),
     };
     let found = remove(request, &ticket, Priority::Normal, search).await?;

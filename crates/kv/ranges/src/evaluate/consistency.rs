@@ -19,7 +19,6 @@ use bytes::Bytes;
 use env::probe;
 use futures::future::join_all;
 use keyspace::RangeId;
-use keyspace::cluster_version::V8;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply, RangeRequest, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult, Request, Response};
 
@@ -76,7 +75,7 @@ impl Checker<'_> {
         let _turn = replica.comparisons.turn.lock().await;
         let ticket = request.admit().await?;
         let id = self.shared.env.random_u64();
-        let value = Bytes::from(ChecksumRequest { id, has_all_versions: self.shared.cluster_version() >= V8 }.encode());
+        let value = Bytes::from(ChecksumRequest { id }.encode());
         let body = Body::Metadata { name: Bytes::from_static(COMPARED), change: MetadataChange::Put(value) };
         let encoded = body.encode(ticket.term, ticket.epoch);
         request.send_proposal(&ticket, encoded, Held::default(), Input::propose).await?;

@@ -10,7 +10,7 @@ use rpc::{KvError, KvResult};
 
 use super::{Evaluation, engine_error};
 use crate::format::command::{Body, MetadataChange};
-use crate::format::merging::{KEPT_APART, Merging, Step, may_merge};
+use crate::format::merging::{KEPT_APART, Merging, Step, are_colocated};
 use crate::format::state;
 use crate::input::Input;
 use crate::proposal::{Held, Proposal};
@@ -124,7 +124,7 @@ async fn subsume(
     let before = request.replica.descriptor();
     let is_done = |now: &RangeDescriptor| now.span.contains(&right.span.start);
     if !is_done(&before) {
-        if !may_merge(&before, &right, request.shared.cluster_version()) {
+        if !are_colocated(&before, &right) {
             return Err(refused("the replicas of the two ranges are not on the same nodes"));
         }
         let step = Step::Subsume { right: right.clone(), low_water, attempt };

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use env::probe;
-use keyspace::cluster_version::V8;
 use keyspace::{Key, Timestamp, TxnId};
 use mvcc::Record;
 use rpc::range::{RecordOp, RecordRequest, TxnRecord, TxnState};
@@ -185,10 +184,10 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
 }
 
 /// Looks for the coordinator in the background, and lets the transaction expire at once if no node claims it (rule 47). An expiry is
-/// safe at any time. Older nodes do not claim a transaction that has requested no lock.
+/// safe at any time.
 fn check_coordinator(request: &Evaluation<'_>, txn: TxnId) {
     let (shared, records, now) = (request.shared, &request.replica.records, request.shared.env.now());
-    if shared.cluster_version() < V8 || !records.is_due_for_check(txn, now, CHECK_INTERVAL) {
+    if !records.is_due_for_check(txn, now, CHECK_INTERVAL) {
         return;
     }
     let (env, records, Some(cluster)) = (shared.env.clone(), records.clone(), shared.cluster.get().cloned()) else {

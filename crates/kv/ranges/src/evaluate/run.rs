@@ -8,7 +8,6 @@ use std::pin::pin;
 use bytes::Bytes;
 use env::{hesitate, probe};
 use keyspace::branch::INHERITED;
-use keyspace::cluster_version::V7;
 use keyspace::{Block, BlockBuilder, PackedWrite, Timestamp, TxnId};
 use mvcc::Intent;
 use rpc::range::{IngestRequest, PrewriteRunRequest, RunOutcome};
@@ -52,7 +51,7 @@ pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run, is_inheri
         }
         check_disk_space(request, &rows)?;
         probe!("run_ingested");
-        let run = Run { at, writer, rows, resolves_intent: false, is_compressed: compresses_runs(request) };
+        let run = Run { at, writer, rows, resolves_intent: false };
         return propose_run(request, &ticket, run, holding(in_flight_write)).await;
     }
 }
@@ -72,8 +71,7 @@ async fn copy_inherited(
     let Some(rows) = rows else { return Ok(()) };
     check_disk_space(request, &rows)?;
     probe!("inherited_rows_copied");
-    let (writer, is_compressed) = (INHERITED.into(), compresses_runs(request));
-    let run = Run { at: INHERITED, writer, rows, resolves_intent: false, is_compressed };
+    let run = Run { at: INHERITED, writer: INHERITED.into(), rows, resolves_intent: false };
     propose_run(request, ticket, run, holding(in_flight_write)).await
 }
 
@@ -169,10 +167,6 @@ pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: 
     let (encoded, prepared) = shared.env.blocking(encode).await;
     let (bytes, held) = (expanded_len(&encoded), Held { pending, prepared, ..held });
     request.when_admitted(bytes, pin!(request.send_proposal(ticket, encoded, held, Input::propose))).await
-}
-
-pub(super) fn compresses_runs(request: &Evaluation<'_>) -> bool {
-    request.shared.cluster_version() >= V7
 }
 
 pub(super) fn holding(in_flight_write: InFlightWrite) -> Held {

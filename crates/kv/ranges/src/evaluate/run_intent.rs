@@ -8,7 +8,7 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::resolve::INTENT_INDEX_LAG;
-use super::run::{compresses_runs, holding, propose_run};
+use super::run::{holding, propose_run};
 use super::{Evaluation, engine_error};
 use crate::format::command::Run;
 use crate::proposal::Held;
@@ -34,7 +34,7 @@ pub async fn resolve(request: &Evaluation<'_>, run: &RunIntent, commit_at: Optio
         return request.propose(&ticket, batch, held).await;
     };
     probe!("run_resolved");
-    let run = Run { at, writer: run.txn, rows, resolves_intent: true, is_compressed: compresses_runs(request) };
+    let run = Run { at, writer: run.txn, rows, resolves_intent: true };
     propose_run(request, &ticket, run, held).await
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The stored state of a sequence is an ordinary version, and an upper bound of all values handed out. The leader
 //! counts in memory below a bound that it has stored itself, as long as that version is the newest. Any other write
-//! (`setval`, another leader, a gateway of an older release) therefore voids the counter, with no further protocol.
+//! (`setval`, another leader) therefore voids the counter, with no further protocol.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

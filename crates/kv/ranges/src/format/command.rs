@@ -24,7 +24,6 @@ const VERSION: u8 = 1;
 pub const HEADER_LEN: usize = 1 + 8 + 16 + 8 + 1;
 const SEQUENCE_AT: usize = 1 + 8 + 16;
 const DELETES: u8 = 0x80;
-/// Since cluster version 5.
 const DELETES_SPAN: u8 = 0x40;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +59,6 @@ pub enum Body {
         descriptor: RangeDescriptor,
     },
     Merge(Step),
-    /// Since cluster version 6.
     Run(Run),
 }
 
@@ -72,8 +70,6 @@ pub struct Run {
     pub rows: Block,
     /// The intent at the first key, which holds the run, is removed.
     pub resolves_intent: bool,
-    /// How the command stores the rows. Since cluster version 7.
-    pub is_compressed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +86,7 @@ const MEMBERS: u8 = 4;
 const GC_THRESHOLD: u8 = 5;
 const LOCKS: u8 = 6;
 const MERGE: u8 = 7;
+/// A run without compression. It is never written, but the entries that a log already has cannot be converted.
 const RUN: u8 = 8;
 const COMPRESSED_RUN: u8 = 9;
 
@@ -149,16 +146,12 @@ impl Body {
                 step.put(&mut out);
             }
             Body::Run(run) => {
-                out.push(if run.is_compressed { COMPRESSED_RUN } else { RUN });
+                out.push(COMPRESSED_RUN);
                 put_u64(&mut out, run.at.0);
                 put_u64(&mut out, run.writer.0);
                 out.push(u8::from(run.resolves_intent));
-                if run.is_compressed {
-                    put_u64(&mut out, run.rows.bytes().len() as u64);
-                    put_bytes(&mut out, &lz4_flex::block::compress(run.rows.bytes()));
-                } else {
-                    put_bytes(&mut out, run.rows.bytes());
-                }
+                put_u64(&mut out, run.rows.bytes().len() as u64);
+                put_bytes(&mut out, &lz4_flex::block::compress(run.rows.bytes()));
             }
         }
         out
@@ -167,7 +160,6 @@ impl Body {
     fn size_hint(&self) -> usize {
         match self {
             Body::Writes(batch) => batch.bytes() + batch.operations().len() * 7,
-            Body::Run(run) if !run.is_compressed => run.rows.bytes().len() + 128,
             _ => 128,
         }
     }
@@ -297,7 +289,7 @@ fn read_run(reader: &mut Reader, is_compressed: bool) -> Result<Run> {
     let (at, writer, resolves_intent) = (Timestamp(reader.u64()?), TxnId(reader.u64()?), reader.bool()?);
     let block = if is_compressed { decompress(reader.u64()?, &reader.bytes()?) } else { Some(reader.bytes()?) };
     let rows = block.and_then(Block::decode).ok_or_else(|| reader.malformed("has a run that is not a sorted block"))?;
-    Ok(Run { at, writer, rows, resolves_intent, is_compressed })
+    Ok(Run { at, writer, rows, resolves_intent })
 }
 
 fn decompress(len: u64, compressed: &[u8]) -> Option<Bytes> {
@@ -337,23 +329,32 @@ mod tests {
             Body::GcThreshold(Timestamp(12)),
             Body::Members { descriptor },
             Body::Merge(Step::Cancel { attempt: 5 }),
-            run(false),
-            run(true),
+            run(),
         ]
     }
 
-    fn run(is_compressed: bool) -> Body {
+    fn run() -> Body {
         let rows = Block::of_monotonic_keys(["a", "b"].map(|letter| Key::from(letter.repeat(1000).as_bytes())).iter())
             .unwrap();
-        Body::Run(Run { at: Timestamp(8), writer: TxnId(7), rows, resolves_intent: true, is_compressed })
+        Body::Run(Run { at: Timestamp(8), writer: TxnId(7), rows, resolves_intent: true })
     }
 
     #[test]
     fn a_compressed_run_counts_with_its_full_size() {
-        let mut encoded = run(true).encode(4, Epoch { config: 5, span: 6 });
+        let mut encoded = run().encode(4, Epoch { config: 5, span: 6 });
         assert!(encoded.len() < 200 && expanded_len(&encoded) > 2000);
         encoded[BLOCK_LEN_AT] = 0x7f;
         assert!(Command::decode(encoded.into()).is_err(), "an absurd length allocates nothing");
+    }
+
+    #[test]
+    fn a_stored_run_without_compression_is_read() {
+        let Body::Run(Run { rows, .. }) = run() else { unreachable!("it is a run") };
+        let mut encoded = run().encode(4, Epoch::default());
+        encoded.truncate(BLOCK_LEN_AT);
+        encoded[HEADER_LEN - 1] = RUN;
+        put_bytes(&mut encoded, rows.bytes());
+        assert_eq!(Command::decode(encoded.into()).unwrap().body, run());
     }
 
     #[test]

@@ -24,7 +24,7 @@
 //! because both epochs have changed.
 
 use keyspace::{Epoch, Key, RangeId, Timestamp};
-use rpc::range::{RangeDescriptor, ReplicaRole};
+use rpc::range::RangeDescriptor;
 
 use crate::format::codec::{Reader, Result, put_bytes, put_descriptor, put_u64, put_varint};
 
@@ -209,13 +209,6 @@ pub fn are_colocated(left: &RangeDescriptor, right: &RangeDescriptor) -> bool {
             .replicas
             .iter()
             .all(|one| right.replicas.iter().any(|other| (one.node, one.role) == (other.node, other.role)))
-}
-
-/// Like [`are_colocated`], before a merge is proposed. Nodes of earlier versions would not apply one with learners.
-pub fn may_merge(left: &RangeDescriptor, right: &RangeDescriptor, cluster_version: u32) -> bool {
-    are_colocated(left, right)
-        && (cluster_version >= keyspace::cluster_version::V8
-            || left.replicas.iter().all(|replica| replica.role == ReplicaRole::Voter))
 }
 
 fn put_epoch(out: &mut Vec<u8>, epoch: Epoch) {

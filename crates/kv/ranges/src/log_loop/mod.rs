@@ -143,7 +143,7 @@ impl LogLoop {
         let replicas = Replicas::new(shared);
         LogLoop {
             inbox,
-            ticker: Ticker::new(replicas.shared.timing(), now),
+            ticker: Ticker::new(now),
             pool: Pool::new(&replicas),
             replicas,
             lifecycle: Lifecycle::default(),

@@ -127,7 +127,7 @@ impl Sleeper {
         if replicas.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) {
             self.heartbeats.send(&mut replicas.outbox);
         }
-        let silence = replicas.shared.timing().promise_ticks.unwrap_or(knobs.election_ticks);
+        let silence = knobs.promise_ticks();
         for node in self.heartbeats.take_silent_before(replicas.ticks.saturating_sub(silence)) {
             wake_followers_of(replicas, node);
         }

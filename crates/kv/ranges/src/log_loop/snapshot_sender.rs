@@ -139,9 +139,7 @@ impl Transfers {
         let id = shared.env.random_u64() & (u64::MAX << 16) | self.next_id & 0xffff;
         let (acknowledge, acknowledged) = mpsc::unbounded_channel();
         self.active.insert(id, acknowledge);
-        // An older receiver flushes twice for each snapshot, however small.
-        let shares_flushes = shared.cluster_version() >= keyspace::cluster_version::V8;
-        if !shares_flushes || head.applied.bytes >= shared.env.knobs().snapshot_rate.get() / SMALL_PER_SECOND {
+        if head.applied.bytes >= shared.env.knobs().snapshot_rate.get() / SMALL_PER_SECOND {
             self.large.insert(id);
         }
         self.streams.retain(|_, streams| !streams.is_closed());

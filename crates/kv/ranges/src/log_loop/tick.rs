@@ -8,21 +8,18 @@ use keyspace::RangeId;
 use super::peer::Peer;
 use super::replicas::Replicas;
 use super::sleep;
-use crate::consensus::Timing;
 use crate::shared::HOUSEKEEPING_TICKS;
 
 /// How long the heartbeats of transactions are remembered.
 const HEARTBEATS_KEPT: Duration = Duration::from_secs(600);
 
 pub struct Ticker {
-    /// The timing that the replicas were last given.
-    timing: Timing,
     ticked_at: Mono,
 }
 
 impl Ticker {
-    pub fn new(timing: Timing, now: Mono) -> Ticker {
-        Ticker { timing, ticked_at: now }
+    pub fn new(now: Mono) -> Ticker {
+        Ticker { ticked_at: now }
     }
 
     pub fn tick(&mut self, replicas: &mut Replicas, now: Mono) {
@@ -38,10 +35,6 @@ impl Ticker {
         if stalled {
             probe!("stepped_down_on_a_stalled_disk");
             tracing::warn!("a sync takes longer than an election: stepping down where others can lead");
-        }
-        let timing = replicas.shared.timing();
-        if std::mem::replace(&mut self.timing, timing) != timing {
-            replicas.peers.values_mut().for_each(|peer| peer.consensus.set_timing(timing));
         }
         let housekeeping = replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS);
         if housekeeping {

@@ -11,23 +11,20 @@ pub const COMPARED: &[u8] = b"compared";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChecksumRequest {
     pub id: u64,
-    /// True if the versions below the GC threshold count too, some of which branches read. It needs cluster version 8.
-    pub has_all_versions: bool,
 }
 
-/// Follows the id if the request is for all versions.
+/// Follows the id, and says that the versions below the GC threshold count too, some of which branches read.
 const ALL_VERSIONS: u8 = 1;
 
 impl ChecksumRequest {
     pub fn encode(self) -> Vec<u8> {
-        self.id.to_be_bytes().into_iter().chain(self.has_all_versions.then_some(ALL_VERSIONS)).collect()
+        self.id.to_be_bytes().into_iter().chain([ALL_VERSIONS]).collect()
     }
 
-    /// `None` for a request of a later release, in which this replica takes no part.
+    /// `None` for another kind of request, in which this replica takes no part.
     pub fn decode(value: &[u8]) -> Option<ChecksumRequest> {
         let (id, rest) = value.split_first_chunk()?;
-        let request = ChecksumRequest { id: u64::from_be_bytes(*id), has_all_versions: !rest.is_empty() };
-        matches!(rest, [] | [ALL_VERSIONS]).then_some(request)
+        (rest == [ALL_VERSIONS]).then_some(ChecksumRequest { id: u64::from_be_bytes(*id) })
     }
 }
 

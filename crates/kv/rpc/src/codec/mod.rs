@@ -32,6 +32,7 @@ mod wire;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use keyspace::cluster_version::FLOOR;
 use thiserror::Error;
 
 pub use wire::{Input, Output, Wire};
@@ -42,16 +43,13 @@ use crate::{Lane, RaftEnvelope, Request, Response};
 pub const VERSION: u8 = 3;
 
 /// The lowest version that this build can still read and write.
-pub const VERSION_MIN: u8 = 2;
-
-/// The oldest version in which a record on disk may have been written.
-const RECORD_VERSION_MIN: u8 = 1;
+pub const VERSION_MIN: u8 = 3;
 
 /// The versions in which records are written, oldest first, each with the cluster version that allows it.
 ///
 /// Any member of the cluster may read a record later, so raising [`VERSION`] does not change records. A field that has to
-/// be persisted needs a row here as well.
-const RECORD_VERSIONS: &[(u8, u32)] = &[(2, 0)];
+/// be persisted needs a row here as well. A record of version 2 has the same fields as a message of version 3.
+const RECORD_VERSIONS: &[(u8, u32)] = &[(2, FLOOR)];
 
 /// Why a message cannot be decoded.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -148,9 +146,9 @@ fn record_version(versions: &[(u8, u32)], cluster_version: u32) -> u8 {
     allowed.unwrap_or(&versions[0]).0
 }
 
-/// Decodes a stored record of any version since [`RECORD_VERSION_MIN`].
+/// Decodes a stored record of any version in which records are written.
 pub fn decode_record<T: Wire>(bytes: Bytes) -> Result<T, DecodeError> {
-    decode_within(RECORD_VERSION_MIN..=record_version(RECORD_VERSIONS, u32::MAX), bytes)
+    decode_within(RECORD_VERSIONS[0].0..=record_version(RECORD_VERSIONS, u32::MAX), bytes)
 }
 
 /// Encodes a message for a peer that speaks `version`.
@@ -257,18 +255,25 @@ mod tests {
 
     #[test]
     fn an_older_peer_gets_no_newer_field() {
-        let result = crate::range::ReadResult { filtered: 7, ..Default::default() };
-        assert_eq!(encode(&result, 2)[..], [2, 0, 0]);
-        let received = |version| decode::<crate::range::ReadResult>(encode(&result, version)).unwrap().filtered;
-        assert_eq!([2, 3].map(received), [0, 7]);
+        struct Extended {
+            old: u64,
+            new: u64,
+        }
+        wire::wire_struct!(Extended { old } since 4 { new });
+        for (version, sent, received) in [(3, &[1][..], 0), (4, &[1, 7][..], 7)] {
+            let mut bytes = Vec::new();
+            Extended { old: 1, new: 7 }.put(&mut Output { bytes: &mut bytes, version });
+            assert_eq!(bytes, sent);
+            assert_eq!(Extended::take(&mut Input::new(bytes.into(), version)).unwrap().new, received);
+        }
     }
 
     #[test]
     fn records_change_with_the_cluster_version_only() {
-        let written_at = |cluster_version| record_version(&[(2, 0), (3, 5)], cluster_version);
-        assert_eq!([0, 4, 5, 6].map(written_at), [2, 2, 3, 3]);
-        // Builds that work at cluster version 2 read no record above version 2.
-        for cluster_version in 0..=2 {
+        let written_at = |cluster_version| record_version(&[(2, 8), (4, 10)], cluster_version);
+        assert_eq!([0, 9, 10, 11].map(written_at), [2, 2, 4, 4]);
+        // The previous release reads no record above version 2.
+        for cluster_version in [0, FLOOR] {
             let record = encode_record(&7_u64, cluster_version);
             assert_eq!(record[..], [2, 7]);
             assert_eq!(decode_record::<u64>(record), Ok(7));

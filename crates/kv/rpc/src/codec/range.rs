@@ -62,7 +62,7 @@ wire_enum!(RangeReply {
     22 => Intended(intention),
 });
 
-wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max } since 3 { layer });
+wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max, layer });
 wire_protobuf!(Layer);
 wire_enum!(ReadOp {
     1 => Get { key, program },
@@ -91,14 +91,14 @@ wire_enum!(LockWait {
     2 => NoWait,
     3 => SkipLocked,
 });
-wire_struct!(ReadReply { results, newer, waited, waits, lock_table } since 3 { overwritten_at });
+wire_struct!(ReadReply { results, newer, waited, waits, lock_table, overwritten_at });
 wire_struct!(Reread { first, timestamp, second });
 wire_struct!(Newer { at, key, by });
 wire_struct!(Waits { locks, writers });
-wire_struct!(ReadResult { rows, resume } since 3 { filtered });
+wire_struct!(ReadResult { rows, resume, filtered });
 wire_struct!(KeyValue { key, value, at });
 
-wire_struct!(SkipLockedRequest { at, txn, mode, candidates } since 3 { layer });
+wire_struct!(SkipLockedRequest { at, txn, mode, candidates, layer });
 wire_enum!(Candidates {
     1 => Scan(scan),
     2 => Keys { keys, rows_max },
@@ -109,7 +109,7 @@ wire_struct!(SequenceOptions { start, increment, min, max, cycle });
 wire_struct!(SequenceState { last_value, is_called });
 wire_struct!(Allocation { state, count });
 
-wire_struct!(IngestRequest { at, run } since 3 { is_inherited });
+wire_struct!(IngestRequest { at, run, is_inherited });
 wire_struct!(PrewriteRunRequest { txn, at, attempt, anchor, unchanged_since, lock_table, run });
 wire_enum!(RunOutcome {
     1 => Accepted,
@@ -137,7 +137,7 @@ wire_struct!(Writes { txn, at, snapshot, mutations, locked, attempt });
 wire_struct!(CommitRequest { writes });
 wire_struct!(ColocatedRequest { parts });
 wire_struct!(ColocatedPart { range, epoch, writes });
-wire_struct!(PrewriteRequest { writes, anchor, stage } since 3 { ignores_pushes });
+wire_struct!(PrewriteRequest { writes, anchor, stage, ignores_pushes });
 wire_struct!(StageRecord { keys });
 
 wire_protobuf!(StoreLocks);

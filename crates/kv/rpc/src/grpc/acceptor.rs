@@ -135,6 +135,8 @@ impl Acceptor {
         let Some(Frame { content: Some(Content::Greeting(greeting)) }) = first else {
             return Err(Status::failed_precondition("it did not greet"));
         };
+        // A node decides whom it refuses before it serves.
+        self.shared.service().ok_or_else(|| Status::unavailable("the node is not ready"))?;
         let known = self.shared.identity().accept_node(&greeting).map_err(|why| {
             // The peer retries every second, and logs the reason itself.
             tracing::debug!(peer = greeting.node, why, "refused a peer");

@@ -2,15 +2,20 @@
 
 use env::TaskPriority;
 use keyspace::NodeId;
+use keyspace::cluster_version::FLOOR;
 
 use super::proto;
 use crate::codec;
+use crate::error::UPGRADE_ADVICE;
 
 /// Zeros until the process belongs to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: u64,
     pub node: NodeId,
+    /// True while this node's cluster may be below the floor. A peer whose build has no floor may then still work at that
+    /// version, or replicate to nodes that do.
+    pub requires_floor: bool,
 }
 
 /// The result of a handshake.
@@ -32,14 +37,24 @@ impl Identity {
             node: self.node.0,
             to: to.0,
             is_low_priority: false,
+            cluster_version_min: FLOOR,
         }
+    }
+
+    /// True if the sender of `greeting` is too old to run beside this node.
+    pub fn is_ahead_of(self, greeting: &proto::Greeting) -> bool {
+        greeting.protocol_max < u32::from(codec::VERSION_MIN)
+            || self.requires_floor && greeting.cluster_version_min < FLOOR
     }
 
     /// Checks that the sender of `greeting` may connect. The error is a message for its operator.
     pub fn accept(self, greeting: &proto::Greeting) -> Result<Handshake, String> {
+        if self.is_ahead_of(greeting) {
+            return Err(UPGRADE_ADVICE.to_owned());
+        }
         let (low, high) = (u32::from(codec::VERSION_MIN), u32::from(codec::VERSION));
         let version = high.min(greeting.protocol_max);
-        if version < low || version < greeting.protocol_min {
+        if version < greeting.protocol_min {
             return Err(format!(
                 "it speaks the protocol versions {} to {}, this node speaks {low} to {high}",
                 greeting.protocol_min, greeting.protocol_max,
@@ -72,12 +87,18 @@ impl Identity {
     }
 }
 
+/// True if a peer has sent `refusal` because it speaks only older protocol versions. All releases word that alike.
+pub fn is_from_older_peer(refusal: &str) -> bool {
+    let spoken = refusal.split_once(", this node speaks ").and_then(|(_, range)| range.split_once(" to "));
+    spoken.and_then(|(_, high)| high.parse::<u8>().ok()).is_some_and(|high| high < codec::VERSION_MIN)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn check(ours: (u64, u64), greeting: proto::Greeting) -> String {
-        let identity = Identity { cluster: ours.0, node: NodeId(ours.1) };
+        let identity = Identity { cluster: ours.0, node: NodeId(ours.1), requires_floor: false };
         match identity.accept_node(&greeting) {
             Ok(known) => format!("{} in version {}", known.peer, known.version),
             Err(why) => why,
@@ -86,7 +107,7 @@ mod tests {
 
     #[test]
     fn only_compatible_peers_are_accepted() {
-        let greeting = Identity { cluster: 0xab, node: NodeId(2) }.greeting(NodeId(1));
+        let greeting = Identity { cluster: 0xab, node: NodeId(2), requires_floor: false }.greeting(NodeId(1));
         assert_eq!(check((0xab, 1), greeting), format!("n2 in version {}", codec::VERSION));
         assert_eq!(check((0xab, 3), greeting), "it looks for n1, this is n3");
         assert_eq!(check((0xcd, 1), greeting), "it belongs to the cluster ab, this node to cd");
@@ -102,5 +123,24 @@ mod tests {
         );
         let overlapping = proto::Greeting { protocol_max: 9, ..greeting };
         assert_eq!(check((0xab, 1), overlapping), format!("n2 in version {}", codec::VERSION));
+    }
+
+    #[test]
+    fn older_peers_are_refused_with_advice() {
+        let identity = |requires_floor| Identity { cluster: 0xab, node: NodeId(1), requires_floor };
+        let current = Identity { node: NodeId(2), ..identity(true) }.greeting(NodeId(1));
+        let previous = proto::Greeting { protocol_min: 2, cluster_version_min: 0, ..current };
+        let older = proto::Greeting { protocol_max: 2, ..previous };
+        let refusals = |identity: Identity| [current, previous, older].map(|peer| identity.accept_node(&peer).err());
+        let advice = || Some(UPGRADE_ADVICE.to_owned());
+        assert_eq!(refusals(identity(false)), [None, None, advice()]);
+        assert_eq!(refusals(identity(true)), [None, advice(), advice()]);
+    }
+
+    #[test]
+    fn the_refusal_of_an_older_peer_is_recognized() {
+        assert!(is_from_older_peer("it speaks the protocol versions 3 to 3, this node speaks 2 to 2"));
+        assert!(!is_from_older_peer("it speaks the protocol versions 3 to 3, this node speaks 4 to 5"));
+        assert!(!is_from_older_peer("it belongs to the cluster ab, this node to cd"));
     }
 }

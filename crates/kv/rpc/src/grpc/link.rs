@@ -23,11 +23,13 @@ use keyspace::NodeId;
 use tokio::sync::{Notify, oneshot, watch};
 use tonic::Streaming;
 
+use super::greeting::is_from_older_peer;
 use super::proto::frame::Content;
 use super::proto::peer_client::PeerClient;
 use super::proto::{Frame, Greeting};
 use super::{Class, Shared, endpoint, reason, socket};
 use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, OUTBOX_BYTES_MAX, Outbox};
+use crate::error::UPGRADE_ADVICE;
 use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
@@ -306,19 +308,16 @@ impl Link {
         };
         let greeted = scheduler.timeout(GREETING_TIMEOUT, greet).await.ok_or(NetworkError::Timeout(self.peer))?;
         let (first, incoming) = greeted.map_err(|status| match status.code() {
-            tonic::Code::FailedPrecondition => {
-                let why = status.message();
-                if self.refusal.lock().replace(why.to_owned()).as_deref() != Some(why) {
-                    tracing::warn!(peer = %self.peer, %address, why, "a peer refused us");
-                }
-                self.refused(why.to_owned())
+            tonic::Code::FailedPrecondition if is_from_older_peer(status.message()) => {
+                self.log_refusal(&address, UPGRADE_ADVICE)
             }
+            tonic::Code::FailedPrecondition => self.log_refusal(&address, status.message()),
             _ => unreachable.clone(),
         })?;
         let Some(Frame { content: Some(Content::Greeting(greeting)) }) = first else {
             return Err(self.refused("it did not greet".into()));
         };
-        let known = identity.accept_node(&greeting).map_err(|why| self.refused(why))?;
+        let known = identity.accept_node(&greeting).map_err(|why| self.log_refusal(&address, &why))?;
         if known.peer != self.peer {
             return Err(self.refused(format!("{} answers at {address}", known.peer)));
         }
@@ -331,6 +330,14 @@ impl Link {
             waiting: Mutex::new(Some(BTreeMap::new())),
         };
         Ok((Arc::new(connection), incoming))
+    }
+
+    /// Logs why a handshake has failed, unless the last one failed in the same way.
+    fn log_refusal(&self, address: &str, why: &str) -> NetworkError {
+        if self.refusal.lock().replace(why.to_owned()).as_deref() != Some(why) {
+            tracing::warn!(peer = %self.peer, %address, why, "a connection to a peer was refused");
+        }
+        self.refused(why.to_owned())
     }
 
     /// Dispatches responses until the connection ends or the network is closed.

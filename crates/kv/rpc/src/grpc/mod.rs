@@ -26,7 +26,7 @@ mod socket;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::TaskPriority;
@@ -87,6 +87,7 @@ struct Shared {
     security: Arc<Security>,
     cluster: AtomicU64,
     node: AtomicU64,
+    requires_floor: AtomicBool,
     service: ReadMostly<Option<Arc<dyn Service>>>,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: RwLock<BTreeMap<(NodeId, Class), Arc<Link>>>,
@@ -109,6 +110,7 @@ impl GrpcNetwork {
             security,
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
+            requires_floor: AtomicBool::new(false),
             service: ReadMostly::default(),
             addresses: RwLock::default(),
             links: RwLock::default(),
@@ -143,7 +145,13 @@ impl GrpcNetwork {
 
 impl Shared {
     fn identity(&self) -> Identity {
-        Identity { cluster: self.cluster.load(Ordering::Acquire), node: NodeId(self.node.load(Ordering::Acquire)) }
+        let cluster = self.cluster.load(Ordering::Acquire);
+        let requires_floor = self.requires_floor.load(Ordering::Acquire);
+        Identity { cluster, node: self.node(), requires_floor }
+    }
+
+    fn node(&self) -> NodeId {
+        NodeId(self.node.load(Ordering::Acquire))
     }
 
     fn service(&self) -> Option<Arc<dyn Service>> {
@@ -215,7 +223,7 @@ fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
 
 impl Network for GrpcNetwork {
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
-        if to == self.0.identity().node {
+        if to == self.0.node() {
             return match self.0.service() {
                 Some(service) if TaskPriority::current() == TaskPriority::Low && !keeps_priority(&request) => {
                     Box::pin(async move { Ok(env::urgent(service.call(to, request)).await) })
@@ -232,7 +240,7 @@ impl Network for GrpcNetwork {
     }
 
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
-        if to == self.0.identity().node {
+        if to == self.0.node() {
             if let Some(service) = self.0.service() {
                 service.raft(to, envelopes);
             }
@@ -253,6 +261,10 @@ impl Transport for GrpcNetwork {
     fn identify(&self, cluster: u64, node: NodeId) {
         self.0.cluster.store(cluster, Ordering::Release);
         self.0.node.store(node.0, Ordering::Release);
+    }
+
+    fn require_floor(&self, is_required: bool) {
+        self.0.requires_floor.store(is_required, Ordering::Release);
     }
 
     fn learn(&self, nodes: &[NodeInfo]) {
@@ -281,11 +293,13 @@ impl Transport for GrpcNetwork {
 async fn ask(shared: &Shared, address: String, request: Request) -> Result<ClusterResponse, AskError> {
     let no_answer = |why: String| AskError::NoAnswer { address: address.clone(), why };
     let refused = |why: String| AskError::Refused { address: address.clone(), why };
+    let older_node = || AskError::OlderNode { address: address.clone() };
     let endpoint = endpoint(&address).map_err(|error| refused(reason(&error)))?;
     let channel = socket::connect(&endpoint, &address, shared.security.clone()).await;
     let channel = channel.map_err(|error| no_answer(reason(&error)))?;
     let mut client = PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let greeting = Some(shared.identity().greeting(NodeId(0)));
+    let identity = shared.identity();
+    let greeting = Some(identity.greeting(NodeId(0)));
     // A node rejects an unknown version before it executes the request, so retrying with an older one is safe.
     let mut outcome = None;
     for version in codec::versions_newest_first() {
@@ -296,11 +310,16 @@ async fn ask(shared: &Shared, address: String, request: Request) -> Result<Clust
         }
     }
     let answer = outcome.expect("this build speaks a version").map_err(|status| match status.code() {
+        tonic::Code::FailedPrecondition if greeting::is_from_older_peer(status.message()) => older_node(),
         tonic::Code::FailedPrecondition => refused(status.message().to_owned()),
         tonic::Code::Unavailable => no_answer(status.message().to_owned()),
         _ => refused(format!("no Cairn node answers there ({})", status.message())),
     })?;
-    match codec::decode_response(answer.into_inner().response) {
+    let proto::Answer { greeting, response } = answer.into_inner();
+    if greeting.is_some_and(|greeting| identity.is_ahead_of(&greeting)) {
+        return Err(older_node());
+    }
+    match codec::decode_response(response) {
         Ok(Response::Cluster(response)) => Ok(response),
         Ok(Response::Range(_)) => Err(refused("the response has an unexpected type".into())),
         Err(error) => Err(refused(error.to_string())),

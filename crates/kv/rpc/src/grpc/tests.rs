@@ -315,3 +315,69 @@ async fn only_reads_run_at_the_low_priority_of_their_sender() {
     until(|| seen.0.lock().len() == 4).await;
     assert_eq!(*seen.0.lock(), [TaskPriority::Low, TaskPriority::Normal].repeat(2));
 }
+
+/// A node of release 0173976, or one that speaks only protocol version 2. It responds as those releases do.
+struct OlderNode {
+    protocol_max: u32,
+}
+
+impl OlderNode {
+    fn greeting(&self) -> proto::Greeting {
+        proto::Greeting { protocol_min: 2, protocol_max: self.protocol_max, cluster: 7, node: 2, ..Default::default() }
+    }
+
+    fn check(&self) -> Result<(), tonic::Status> {
+        let refusal = "it speaks the protocol versions 3 to 3, this node speaks 2 to 2";
+        if self.protocol_max < 3 { Err(tonic::Status::failed_precondition(refusal)) } else { Ok(()) }
+    }
+
+    fn frames(&self) -> Frames {
+        let greeting = proto::Frame { content: Some(proto::frame::Content::Greeting(self.greeting())) };
+        futures::stream::iter([Ok(greeting)]).chain(futures::stream::pending()).boxed()
+    }
+}
+
+type Frames = futures::stream::BoxStream<'static, Result<proto::Frame, tonic::Status>>;
+type Incoming = tonic::Request<tonic::Streaming<proto::Frame>>;
+
+#[tonic::async_trait]
+impl proto::peer_server::Peer for OlderNode {
+    type RequestsStream = Frames;
+    type RaftStream = Frames;
+
+    async fn requests(&self, _: Incoming) -> Result<tonic::Response<Frames>, tonic::Status> {
+        self.check().map(|()| tonic::Response::new(self.frames()))
+    }
+
+    async fn raft(&self, incoming: Incoming) -> Result<tonic::Response<Frames>, tonic::Status> {
+        self.requests(incoming).await
+    }
+
+    async fn ask(&self, _: tonic::Request<proto::Question>) -> Result<tonic::Response<proto::Answer>, tonic::Status> {
+        let response = codec::encode_response(&Response::Cluster(Ok(crate::cluster::ClusterReply::Done)));
+        self.check().map(|()| tonic::Response::new(proto::Answer { greeting: Some(self.greeting()), response }))
+    }
+}
+
+#[tokio::test]
+async fn a_node_with_old_data_reaches_the_previous_release_only_after_its_conversion() {
+    for protocol_max in [2, 3] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let server = Server::builder().add_service(PeerServer::new(OlderNode { protocol_max }));
+        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+
+        let network = start(7, 1).await.network;
+        network.require_floor(true);
+        network.0.addresses.write().insert(NodeId(2), address.clone());
+
+        let refusal = Some(AskError::OlderNode { address: address.clone() });
+        assert_eq!(network.ask(&address, ClusterRequest::ClusterState).await.err(), refusal);
+        let error = Echo::ask(&network, NodeId(2), 1).await.unwrap_err().to_string();
+        assert!(error.ends_with("or stop all nodes and start them with this one"), "{error}");
+
+        network.require_floor(false);
+        let outcome = network.ask(&address, ClusterRequest::ClusterState).await;
+        assert_eq!(outcome.err(), refusal.filter(|_| protocol_max == 2));
+    }
+}

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};
 
 /// Asks the range in which the first span starts for one page of the changes in `(after, at]` (protocol.md, rule 41). The spans
-/// may extend beyond that range. It is idempotent, and requires cluster version 6.
+/// may extend beyond that range. It is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangesRequest {
     /// Sorted and disjoint.

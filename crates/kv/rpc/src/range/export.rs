@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};
 
 /// Asks the range that holds `span.start` for one page of versions (protocol.md, rule 41). The span may extend beyond that
-/// range. It is idempotent, and requires cluster version 5.
+/// range. It is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportRequest {
     pub span: Span,

@@ -1,5 +1,4 @@
-//! The requests of large commits, which carry their writes as sorted runs (protocol.md, rules 48 and 49). They require
-//! cluster version 6.
+//! The requests of large commits, which carry their writes as sorted runs (protocol.md, rules 48 and 49).
 //!
 //! A run is a [`keyspace::Block`] whose values are [`keyspace::PackedWrite`]s. All its keys are in one range.
 
@@ -15,7 +14,7 @@ pub struct IngestRequest {
     pub at: Timestamp,
     pub run: Bytes,
     /// The rows are those that a branch inherits, and are written at [`keyspace::branch::INHERITED`]. Its link was attached at
-    /// `at`. Requires cluster version 8.
+    /// `at`.
     pub is_inherited: bool,
 }
 

@@ -10,7 +10,7 @@ use crate::{KvError, KvResult};
 const FORMAT: u8 = 1;
 
 /// Allocates consecutive values of the sequence whose state is stored at `key` (protocol.md, rule 37). A repeated request
-/// leaves a gap. Requires cluster version 3.
+/// leaves a gap.
 #[derive(Clone, Debug)]
 pub struct SequenceRequest {
     pub key: Key,

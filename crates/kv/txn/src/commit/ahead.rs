@@ -15,7 +15,6 @@
 use bytes::Bytes;
 use env::{BoxFuture, FastPath};
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::cluster_version::V6;
 use keyspace::{Block, Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{IngestRequest, RangeBody, RangeReply};
@@ -39,7 +38,7 @@ type Row = (Key, Write);
 /// The rows of one request.
 enum Piece {
     Run(Block),
-    /// Before cluster version 6, and for a row that is larger than a run.
+    /// For a row that is larger than a run.
     Rows(Vec<Row>),
 }
 
@@ -48,9 +47,9 @@ fn put(value: Option<Bytes>) -> Write {
 }
 
 impl TxnClient {
-    /// The size limit of a run for [`TxnClient::ingest`]. `None` before cluster version 6, which has no runs.
-    pub fn run_bytes_max(&self) -> Option<usize> {
-        (self.shared.router.cluster_version() >= V6).then(|| RUN_ENTRIES * self.shared.env.knobs().entry_bytes_max)
+    /// The size limit of a run for [`TxnClient::ingest`].
+    pub fn run_bytes_max(&self) -> usize {
+        RUN_ENTRIES * self.shared.env.knobs().entry_bytes_max
     }
 
     /// Writes rows that no reader can reach yet, as versions at `at`. That timestamp must serve no other write to these
@@ -154,16 +153,15 @@ impl Commit<'_> {
     /// The first rows of `span`, and the key to resume at.
     fn next_piece(&self, span: &Span) -> TxnResult<(Piece, Option<Key>)> {
         let buffer = &self.core.state.lock().buffer;
-        if let Some(bytes_max) = self.client().run_bytes_max() {
-            let (run, rest) = pack(buffer, span, bytes_max, |_, write| match write.value {
-                Some(_) => Packing::Take { is_locked: false },
-                None => Packing::Skip,
-            })?;
-            match run {
-                Some(run) => return Ok((Piece::Run(run), rest)),
-                None if rest.as_ref() != Some(&span.start) => return Ok((Piece::Rows(Vec::new()), rest)),
-                None => {}
-            }
+        let bytes_max = self.client().run_bytes_max();
+        let (run, rest) = pack(buffer, span, bytes_max, |_, write| match write.value {
+            Some(_) => Packing::Take { is_locked: false },
+            None => Packing::Skip,
+        })?;
+        match run {
+            Some(run) => return Ok((Piece::Run(run), rest)),
+            None if rest.as_ref() != Some(&span.start) => return Ok((Piece::Rows(Vec::new()), rest)),
+            None => {}
         }
         let mut batch = Batch::new(REQUEST_BYTES_MAX);
         let rest = buffer.fill_batch(span, &mut batch, |key, write| (key, write))?;

@@ -4,7 +4,6 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use env::FastPath;
-use keyspace::cluster_version::V6;
 use keyspace::{Block, BlockBuilder, Key, PackedWrite, Span, Timestamp, index_prefix, system_span};
 use rpc::KvResult;
 use rpc::leader::Backoff;
@@ -83,9 +82,8 @@ impl Commit<'_> {
     /// worthwhile.
     pub(super) fn next_run(&self, from: &Key, anchor: &Key) -> TxnResult<Option<(RunShare, Option<Key>)>> {
         let Some(threshold) = self.core.fast_paths.threshold(FastPath::SortedRun) else { return Ok(None) };
-        let has_runs = self.core.client.router.cluster_version() >= V6;
         // The transaction reads the catalog while it commits, and does not see its own runs.
-        let Some(prefix) = index_prefix(from).filter(|_| has_runs && !system_span().contains(from)) else {
+        let Some(prefix) = index_prefix(from).filter(|_| !system_span().contains(from)) else {
             return Ok(None);
         };
         let span = Span::new(from.clone(), Key::from(prefix).prefix_end());

@@ -45,7 +45,7 @@ use crate::error::unexpected;
 use crate::resolve::{Written, record};
 use crate::route::{Route, Sent};
 use crate::state::Core;
-use crate::{Conflict, Isolation, TxnError, TxnResult, resolve};
+use crate::{Isolation, TxnError, TxnResult, resolve};
 
 /// The most concurrent prewrites of one commit. With [`super::REQUEST_BYTES_MAX`] this bounds its memory.
 const PARALLEL_MAX: usize = 16;
@@ -458,8 +458,6 @@ impl Commit<'_> {
                 Ok(self.is_committed(at))
             }
             Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => Err(self.is_aborted(KvError::TxnAborted.into())),
-            // A leader of an older release commits a staged record only at the staged timestamp.
-            Ok(TxnState::Staging { .. }) => self.abort(TxnError::serialization(Conflict::Attempts, None, None)).await,
             Ok(other) => {
                 let what = format!("the record of {} is {other:?} after its commit", self.core.id);
                 self.abort(TxnError::Corrupt { what }).await

@@ -8,17 +8,17 @@ use std::time::Duration;
 use env::sync::Mutex;
 use env::{BoxFuture, Env};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
-use rpc::cluster::{ClusterReply, ClusterRequest};
+use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::range::{
     AdminReply, AdminRequest, Candidates, FollowerReadRequest, LockWait, RangeBody, RangeDescriptor, RangeReply,
-    RangeRequest, RangeResponse, ReplicaDescriptor, ReplicaRole,
+    RangeRequest, RangeResponse, ReadOp, ReadRequest, ReplicaDescriptor, ReplicaRole, RunOutcome,
 };
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use tokio::sync::Notify;
 
 use super::store::{Stop, Store};
 use super::{Evaluator, FakeOracle, Shared};
-use crate::{Directory, TxnError, TxnResult};
+use crate::{CatalogTimestamp, Directory, Oracle, TxnError, TxnResult};
 
 /// The kinds of messages into which a fault can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +28,7 @@ pub enum Step {
     ReleaseLocks,
     CommitOneRange,
     Prewrite,
+    Ingest,
     CommitRecord,
     AbortRecord,
     Heartbeat,
@@ -140,11 +141,6 @@ impl Fake {
         self.store.lock().evaluator = Some(evaluator);
     }
 
-    /// Makes all leaders reject every pushed prewrite, as those of cluster version 7 do.
-    pub fn act_as_older_release(&self) {
-        self.store.lock().is_older_release = true;
-    }
-
     // ---- faults ----
 
     /// Delays each request and each response by up to `latency_max`. The default is no delay, so a task runs without
@@ -219,9 +215,36 @@ impl Fake {
 
     async fn call(self: Arc<Self>, to: NodeId, request: Request) -> Result<Response, NetworkError> {
         self.travel().await;
-        let answer = self.deliver(to, request).await;
+        let answer = match request {
+            Request::Range(request) => self.deliver_in_steps(to, request).await,
+            request @ Request::Cluster(_) => self.deliver(to, request).await,
+        };
         self.travel().await;
         answer
+    }
+
+    /// Serves the requests that save a round trip as the separate steps that they stand for.
+    async fn deliver_in_steps(self: &Arc<Self>, to: NodeId, request: RangeRequest) -> Result<Response, NetworkError> {
+        let RangeRequest { range, epoch, body } = request;
+        let deliver = |body| self.deliver(to, Request::Range(RangeRequest { range, epoch, body }));
+        let key = match body {
+            RangeBody::LockRow(read) => return deliver(RangeBody::Read(read)).await,
+            RangeBody::FreshGet { key } => key,
+            body => return deliver(body).await,
+        };
+        let Ok(CatalogTimestamp { at, catalog, unsettled }) = self.oracle().fresh().await else {
+            return Ok(Response::Range(Err(KvError::OracleUnavailable)));
+        };
+        let timestamp = TimestampReply { first: at, count: 1, catalog, unsettled };
+        let reads = vec![ReadOp::Get { key, program: None }];
+        let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max: usize::MAX, layer: None };
+        Ok(match deliver(RangeBody::Read(read)).await? {
+            Response::Range(Ok(RangeReply::Read(reply))) => {
+                let value = reply.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
+                Response::Range(Ok(RangeReply::FreshValue { timestamp, value }))
+            }
+            failure => failure,
+        })
     }
 
     async fn travel(&self) {
@@ -395,12 +418,16 @@ impl Fake {
             RangeBody::SkipLocked(wanted) => store.lock_available(wanted),
             RangeBody::Sequence(sequence) => store.allocate(sequence),
             RangeBody::Export(export) => store.export(&span, export),
+            RangeBody::Ingest(ingest) => Ok(store.ingest(ingest)),
+            // The coordinator then prewrites the keys one by one.
+            RangeBody::PrewriteRun(_) => Ok(RangeReply::RunPrewritten(RunOutcome::Declined)),
+            RangeBody::IntendInserts { txn, keys } => Ok(store.intend_inserts(*txn, keys)),
             RangeBody::Close(_) => {
                 let what = "closing a range of the fake, whose followers have all that its leader has".to_owned();
                 Err(Stop::from(KvError::NotSupported { what }))
             }
             RangeBody::Admin(_) => unreachable!("answered above"),
-            _ => Err(Stop::from(KvError::NotSupported { what: "requests of cluster version 6".to_owned() })),
+            other => Err(Stop::from(KvError::NotSupported { what: format!("{other:?} by the fake") })),
         }
     }
 
@@ -537,6 +564,7 @@ fn step_of(body: &RangeBody) -> Option<Step> {
         RangeBody::ReleaseLocks(_) | RangeBody::KeepLocks(_) => Step::ReleaseLocks,
         RangeBody::CommitOneRange(_) => Step::CommitOneRange,
         RangeBody::Prewrite(_) => Step::Prewrite,
+        RangeBody::Ingest(_) => Step::Ingest,
         RangeBody::Resolve(_) => Step::Resolve,
         RangeBody::CheckKeys(_) => Step::CheckKeys,
         RangeBody::Record(record) => match record.op {
@@ -553,7 +581,6 @@ fn step_of(body: &RangeBody) -> Option<Step> {
 }
 
 fn keys_of(body: &RangeBody) -> Vec<Key> {
-    use rpc::range::ReadOp;
     match body {
         RangeBody::Read(read) | RangeBody::FollowerRead(FollowerReadRequest { read, .. }) => {
             let first = |op: &'_ ReadOp| match op {

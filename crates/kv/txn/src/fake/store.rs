@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::Mono;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, PackedWrite, Span, Timestamp, TxnId};
 use rpc::range::{
-    CheckKeysReply, CheckKeysRequest, KeyValue, LockMode, LockSpec, LockTableId, LockWait, LockedKey, Mutation, Newer,
-    PrewriteRequest, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, RecordOp, RecordRequest, RefreshRequest,
-    ResolveKeys, ResolveRequest, ScanOp, TxnRecord, TxnState, Writes,
+    CheckKeysReply, CheckKeysRequest, IngestRequest, Intention, KeyValue, LockMode, LockSpec, LockTableId, LockWait,
+    LockedKey, Mutation, Newer, PrewriteRequest, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, RecordOp,
+    RecordRequest, RefreshRequest, ResolveKeys, ResolveRequest, ScanOp, TxnRecord, TxnState, Writes,
 };
 use rpc::{KvError, KvResult};
 
@@ -70,8 +70,6 @@ pub(super) struct Store {
     oracle: Arc<FakeOracle>,
     pub evaluator: Option<Arc<dyn Evaluator>>,
     pub txn_expiry: Duration,
-    /// True if a pushed prewrite is rejected in spite of [`PrewriteRequest::ignores_pushes`].
-    pub is_older_release: bool,
     pub now: Mono,
     /// Newest first.
     versions: BTreeMap<Key, Vec<Version>>,
@@ -87,7 +85,6 @@ impl Store {
             oracle,
             evaluator: None,
             txn_expiry,
-            is_older_release: false,
             now: Mono::default(),
             versions: BTreeMap::new(),
             intents: BTreeMap::new(),
@@ -291,6 +288,13 @@ impl Store {
         self.versions.get(key)?.iter().filter(counts).find(|newest| newest.at > at)
     }
 
+    /// The keys stay unlocked, so a conflict with them shows only at the commit.
+    pub fn intend_inserts(&self, txn: TxnId, keys: &[Key]) -> RangeReply {
+        let are_keys_free = keys.iter().all(|key| self.locks.in_the_way(key, txn, LockMode::NoKeyUpdate).is_none());
+        let span = crate::read::hull(keys.iter()).expect("a request has keys");
+        RangeReply::Intended(Intention { span, are_keys_free, is_span_free: false })
+    }
+
     // ---- refresh ----
 
     pub fn refresh(&mut self, request: &RefreshRequest) -> Outcome<RangeReply> {
@@ -356,7 +360,7 @@ impl Store {
                     return Err(KvError::Pushed { key: mutation.key.clone(), above: intent.at }.into());
                 }
                 _ => match self.check_write(writes, mutation, true) {
-                    Err(Stop::Fail(KvError::Pushed { .. })) if request.ignores_pushes && !self.is_older_release => {}
+                    Err(Stop::Fail(KvError::Pushed { .. })) if request.ignores_pushes => {}
                     outcome => outcome?,
                 },
             }
@@ -381,6 +385,29 @@ impl Store {
             self.intents.insert(mutation.key.clone(), intent);
         }
         Ok(RangeReply::Prewritten)
+    }
+
+    pub fn ingest(&mut self, request: &IngestRequest) -> RangeReply {
+        let (rows, writer) = (Block::decode(request.run.clone()).expect("a run is a block"), request.at.into());
+        for (key, write) in rows.entries().iter() {
+            let (key, PackedWrite { value, changes_key, .. }) = (Key::from(key), PackedWrite::decode(write));
+            if self.own_version(writer, [&key].into_iter()).is_none() {
+                let value = value.map(Bytes::copy_from_slice);
+                self.apply(
+                    writer,
+                    request.at,
+                    Mutation {
+                        key,
+                        value,
+                        changes_key,
+                        must_be_absent: false,
+                        seen: None,
+                        lock_table: LockTableId::NONE,
+                    },
+                );
+            }
+        }
+        RangeReply::Ingested
     }
 
     fn own_version<'a>(&self, txn: TxnId, mut keys: impl Iterator<Item = &'a Key>) -> Option<Timestamp> {

@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use env::sync::{ReadMostly, RwLock};
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::cluster_version::V5;
+use keyspace::cluster_version::FLOOR;
 use keyspace::{Key, NodeId, RangeId, Span};
 use rpc::leader::{Backoff, call_leader};
 use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
@@ -64,7 +64,7 @@ pub trait Directory: Send + Sync + 'static {
 
     /// The cluster version as far as this node knows it. Requests that a later version adds must not be sent.
     fn cluster_version(&self) -> u32 {
-        V5
+        FLOOR
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::ExternalDir;
+use keyspace::cluster_version::FLOOR;
 use node::{
     Directories, Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, MemoryPlan, NodeConfig,
     SQL_MEMORY_MIN,
@@ -366,6 +367,12 @@ impl Settings {
             return Err(Failure::new("--join-token needs --certs-dir, where the node stores its certificate"));
         }
         if let Some(version) = arguments.cluster_version_max.or(file.cluster_version_max) {
+            if u32::from(version.get()) < FLOOR {
+                return Err(Failure::new(format!(
+                    "--cluster-version-max is {version}, but this release cannot work below cluster version {FLOOR}: remove the \
+                     limit or raise it, or stay with release 0173976"
+                )));
+            }
             knobs.cluster_version_max.set(version.get().into());
         }
         let in_file = KeySource {
@@ -373,8 +380,8 @@ impl Settings {
             encryption_key_command: file.encryption_key_command,
         };
         let key_source = if arguments.key_source.is_given() { arguments.key_source } else { in_file };
-        if key_source.is_given() {
-            check_encryption(&disk, &knobs)?;
+        if key_source.is_given() && matches!(disk, Disk::Memory) {
+            return Err(Failure::new("--in-memory writes no files, so it takes no encryption key"));
         }
         let audit_log = arguments.audit_log.or(file.audit_log);
         Ok(Settings { disk, init, listeners, config, memory, knobs, security, join_token, key_source, audit_log })
@@ -389,18 +396,6 @@ fn is_on(flag: bool, variable: &str, in_file: bool) -> bool {
 /// An empty address counts as none, because a template may set a variable without having a value for it.
 fn advertised(flag: Option<String>, in_file: Option<String>) -> Option<String> {
     flag.into_iter().chain(in_file).find(|address| !address.is_empty())
-}
-
-fn check_encryption(disk: &Disk, knobs: &Knobs) -> Result<(), Failure> {
-    if matches!(disk, Disk::Memory) {
-        return Err(Failure::new("--in-memory writes no files, so it takes no encryption key"));
-    }
-    if knobs.cluster_version_max.get() < u64::from(keyspace::cluster_version::V8) {
-        return Err(Failure::new(
-            "the release that --cluster-version-max allows cannot open an encrypted store: finish the upgrade, and remove that flag",
-        ));
-    }
-    Ok(())
 }
 
 fn memory_plan(arguments: &Arguments, file: &File) -> Result<MemoryPlan, Failure> {

@@ -61,7 +61,7 @@ impl Checks {
             let (now, new_version) = (self.conditions(), contact.version());
             if self.history.leads_system_range() {
                 transitions::record(sql.events(), &before, &now);
-                if version > 0 && new_version > version {
+                if new_version > version {
                     sql.events().record(EventKind::Node, false, &format!("The cluster version is now {new_version}."));
                 }
             }

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use env::Env;
-use keyspace::cluster_version::V8;
 use storage::{Engine, Identity, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory, StoreKeys};
 
-use crate::heartbeat::load_version;
 use crate::{Disk, Home, MemoryHome, NodeError, RocksHome};
 
 pub(super) async fn open_store(
@@ -28,7 +26,8 @@ pub(super) async fn open_store(
         }
         if let Some(keys) = &keys {
             if !directory.is_encrypted() && directory.identity().is_some_and(|identity| identity.member.is_some()) {
-                check_upgrade_is_finished(directory)?;
+                // Only a store of the current format is encrypted, and a damaged one must stay as it is.
+                RocksEngine::open(directory, &RocksOptions::default())?;
                 directory = StoreDirectory::open(&path)?;
             }
             directory.unlock(keys)?;
@@ -41,38 +40,4 @@ pub(super) async fn open_store(
     });
     let engine = opening.await?;
     Ok((Arc::new(engine.clone()), Arc::new(RocksHome(engine))))
-}
-
-/// The previous release cannot open an encrypted store. Opening it first also keeps a damaged one from being converted.
-fn check_upgrade_is_finished(directory: StoreDirectory) -> storage::Result<()> {
-    let path = directory.path().display().to_string();
-    match load_version(&RocksEngine::open(directory, &RocksOptions::default())?)? {
-        version @ 1..V8 => Err(storage::Error::Unusable(format!(
-            "{path} cannot be encrypted at cluster version {version}: start without a key, and finish the upgrade first"
-        ))),
-        _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use storage::{Batch, Durability, Family, Member};
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_store_is_encrypted_only_after_the_upgrade() {
-        let (folder, env) = (tempfile::tempdir().unwrap(), Env::os());
-        let open = |keys: Option<StoreKeys>| open_store(Disk::Folder(folder.path().to_owned()), keys, 0, &env);
-        for version in [V8 - 1, V8] {
-            let ((engine, home), mut batch) = (open(None).await.unwrap(), Batch::new());
-            let member = Some(Member { cluster: 1, node: 1 });
-            home.set_identity(Identity { member, ..home.identity().unwrap() }).unwrap();
-            batch.put(Family::Local, b"n/version".as_slice(), version.to_be_bytes().to_vec());
-            engine.write(&batch, Durability::Logged).unwrap();
-            drop((engine, home));
-            assert_eq!(open("a".repeat(64).parse().ok()).await.is_ok(), version == V8);
-        }
-        assert!(open(None).await.is_err());
-    }
 }

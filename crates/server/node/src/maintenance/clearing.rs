@@ -28,7 +28,6 @@ use catalog::{Catalog, Table};
 use catalog_store::rows;
 use env::probe;
 use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, table_span};
-use rpc::KvError;
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
 use rpc::retention::Retention;
 use tokio::sync::watch;
@@ -297,11 +296,8 @@ impl Clearing {
         while at <= span.end {
             let range = self.history.txn.describe(&at).await.map_err(unavailable)?.span;
             if range.start >= span.start {
-                match self.history.txn.ask(&range.start, RangeBody::Admin(AdminRequest::LetMerge)).await {
-                    // Its leader is of an older release, which does not merge ranges.
-                    Ok(_) | Err(KvError::NotSupported { .. }) => {}
-                    Err(error) => return Err(unavailable(error)),
-                }
+                let let_merge = RangeBody::Admin(AdminRequest::LetMerge);
+                self.history.txn.ask(&range.start, let_merge).await.map_err(unavailable)?;
             }
             if range.end == Key::MAX {
                 break;

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::stream::{self, StreamExt};
-use keyspace::cluster_version::V8;
 use keyspace::{RangeId, Timestamp};
 use mvcc::Pins;
 use prost::Message;
@@ -220,7 +219,7 @@ impl GarbageCollection {
                 .encode_to_vec();
         let is_needed = match self.history.store.last_gc_pass(status.descriptor.id)? {
             Some(stored) => stored != encoded,
-            None => status.size_bytes >= STORED_BYTES_MIN && self.history.contact.version() >= V8,
+            None => status.size_bytes >= STORED_BYTES_MIN,
         };
         if is_needed {
             self.history.store.store_gc_pass(status.descriptor.id, encoded.into()).await?;

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use env::{Counter, Env};
 use futures::future::join;
-use keyspace::cluster_version::V8;
 use keyspace::{NodeId, Span, Timestamp};
 use placement::LeaderClient;
 use ranges::Store;
@@ -71,10 +70,6 @@ impl History {
     }
 
     pub async fn retention(&self) -> TxnResult<Retention> {
-        if self.contact.version() < V8 {
-            let threshold = self.contact.gc_threshold().0;
-            return Ok(Retention { threshold, oldest_read: u64::MAX, ..Retention::default() });
-        }
         Ok(self.leader.retention(None).await?)
     }
 
@@ -118,7 +113,7 @@ impl History {
 
     async fn expire(&self) -> SqlResult<()> {
         let now = self.txn.advance_read_horizon().await?;
-        if self.leads_system_range() && self.contact.version() >= V8 {
+        if self.leads_system_range() {
             // A stale setting would destroy history that an operator has just asked for.
             self.sql.load_settings().await?;
             let up_to =

@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use env::{Env, Mono, buggify, hesitate, moment, probe};
 use futures::future::{join, join_all};
-use keyspace::cluster_version::V8;
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::{Placement, colocating_move};
 use ranges::Store;
-use ranges::format::merging::{Merging, may_merge};
+use ranges::format::merging::{Merging, are_colocated};
 use rpc::cluster::{ClusterRequest, ManualMove};
 use rpc::range::{AdminReply, AdminRequest, MergeStep, RangeBody, RangeDescriptor, RangeReply, RangeRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};
@@ -25,9 +24,6 @@ use tokio::sync::watch;
 use txn::TxnClient;
 
 use crate::heartbeat::Contact;
-
-/// The cluster version that introduced merges.
-const VERSION: u32 = 2;
 
 /// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, after which requests to the
 /// right range fail.
@@ -71,8 +67,7 @@ impl Merges {
         let (shortest, mut tried) = (self.env.knobs().node_heartbeat, BTreeMap::new());
         let mut pause = shortest;
         while self.pause(pause, &mut stopping).await {
-            let may = !after.is_zero() && self.contact.version() >= VERSION;
-            let was_one = may && self.search_for_merges(&mut tried, after).await;
+            let was_one = !after.is_zero() && self.search_for_merges(&mut tried, after).await;
             // If no range has been idle long enough, none will be soon.
             pause = if was_one { shortest } else { (after / 60).min(SEARCH_INTERVAL_MAX).max(shortest) };
         }
@@ -146,9 +141,6 @@ impl Merges {
     /// Merges the range that holds `key` with the next one, and returns both old descriptors. With `quiet`, the right
     /// range must have been idle for that long and not be split manually.
     pub async fn merge(&self, key: &Key, quiet: Option<Duration>) -> KvResult<(RangeDescriptor, RangeDescriptor)> {
-        if self.contact.version() < VERSION {
-            return Err(refused("the cluster still has nodes that cannot merge ranges: upgrade all of them first"));
-        }
         let left = self.txn.describe(key).await?;
         if left.span.end == Key::MAX {
             return Err(refused("it is the last range and has no neighbour to take in"));
@@ -160,7 +152,7 @@ impl Merges {
         if right.span.start != left.span.end {
             return Err(changed());
         }
-        if !may_merge(&left, &right, self.contact.version()) {
+        if !are_colocated(&left, &right) {
             return Err(refused(&format!("the replicas of {} and {} are not on the same nodes", left.id, right.id)));
         }
         self.check_protections().await?;
@@ -218,9 +210,6 @@ impl Merges {
 
     /// A merged range has the higher of the two GC thresholds, which must be below every protection (rule 42).
     async fn check_protections(&self) -> KvResult<()> {
-        if self.contact.version() < V8 {
-            return Ok(());
-        }
         let retention = self.placement.leader().retention(None).await?;
         match retention.holds.iter().find(|hold| hold.at <= retention.published) {
             Some(hold) => {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::future::{join_all, join4};
 use keyspace::Timestamp;
-use keyspace::cluster_version::{V6, V8};
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
 use serde_json::Value;
 use types::Oid;
@@ -65,10 +64,8 @@ impl Node {
 
     /// The traffic of the cluster, with the latest samples of the nodes that respond.
     pub(crate) async fn cluster_traffic(&self) -> &Traffic {
-        if self.cluster_version() >= V6 {
-            let live = self.0.peers.list().into_iter().filter(|info| info.live);
-            self.0.traffic.fetch(live.map(|info| info.node), &*self.0.transport).await;
-        }
+        let live = self.0.peers.list().into_iter().filter(|info| info.live);
+        self.0.traffic.fetch(live.map(|info| info.node), &*self.0.transport).await;
         &self.0.traffic
     }
 
@@ -111,9 +108,6 @@ impl Node {
 
     /// Names the holders that keep history beyond the retention. While a disk is low, it names all holders.
     async fn history_note(&self) -> Option<String> {
-        if self.cluster_version() < V8 {
-            return None;
-        }
         let ClusterReply::Retention(retention) = self.ask_leader(|| ClusterRequest::Retention(Box::default())).await?
         else {
             return None;

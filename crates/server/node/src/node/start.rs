@@ -21,7 +21,7 @@ use super::{Inner, Node, Stage};
 use crate::checks::Checks;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
-use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
+use crate::heartbeat::{Contact, Heartbeat, keep_peers, keep_version, load_peers, load_version};
 use crate::job_runner::JobRunner;
 use crate::maintenance::clearing::Clearing;
 use crate::maintenance::collect_now::StepRunner;
@@ -39,7 +39,7 @@ use crate::service::{Membership, NodeService};
 use crate::status::view::ClusterSight;
 use crate::system_range::LocalSystemRange;
 use crate::timeline::{Collector, Meters, Recorder, Traffic};
-use crate::{Formation, Home, NodeConfig, NodeError};
+use crate::{Home, NodeConfig, NodeError, upgrade};
 
 /// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
 const WRITE_BUFFERS_DIVISOR: usize = 3;
@@ -71,8 +71,9 @@ impl Node {
     ) -> Result<Node, NodeError> {
         let version = load_version(&*engine)?;
         if version > 0 {
-            version::check(config.versions, version).map_err(NodeError::Config)?;
+            version::check(config.versions, upgrade::converted_version(version)).map_err(NodeError::Config)?;
         }
+        upgrade::refuse_older_nodes(&config, &env, &*engine, &*home, &*transport).await?;
         let relay = RelayingTransport::new(env.clone(), transport.clone());
         let memory = Budget::new(config.sql_memory_bytes);
         let pinned_memory = PinnedMemory::new(memory.clone(), config.pinned_memory_bytes);
@@ -133,10 +134,7 @@ impl Node {
             env: env.clone(),
             cluster: place.cluster,
             own: info.clone(),
-            seeds: match &config.formation {
-                Formation::Alone => Vec::new(),
-                Formation::Join(addresses) | Formation::Together(addresses) => addresses.clone(),
-            },
+            seeds: config.formation.seeds().to_vec(),
             greeters,
             lost_nodes: store.lost_nodes().clone(),
             peers: peers.clone(),
@@ -224,9 +222,15 @@ impl Parts {
             keep_peers(&self.env, self.engine.clone(), &peers).await?;
             // The membership is persisted only after the peers. A member does not join again, so after a crash it would
             // know no peer.
-            form::settle(&*self.home, place)?;
+            self.settle(place).await?;
         }
         Ok(peers)
+    }
+
+    /// Persists a new membership. A member's store that has no cluster version would count as that of an older release.
+    async fn settle(&self, place: &Place) -> Result<(), NodeError> {
+        keep_version(&self.env, self.engine.clone(), self.version.max(self.config.versions.min)).await?;
+        form::settle(&*self.home, place)
     }
 
     async fn open_store(&self, place: &Place) -> Result<(Store, Failure), NodeError> {
@@ -242,10 +246,10 @@ impl Parts {
                 failed.send_replace(Some(error));
             }),
         })?;
-        store.learn_cluster_version(self.version);
+        store.learn_cluster_version(self.version.max(self.config.versions.min));
         if place.founder {
             create_first_ranges(&store, place.node).await?;
-            form::settle(&*self.home, place)?;
+            self.settle(place).await?;
         }
         Ok((store, failure))
     }
@@ -289,7 +293,7 @@ impl Parts {
             memory: memory.clone(),
         });
         sql.register_directories(config.directories.clone());
-        let contact = Arc::new(Contact::new(*version));
+        let contact = Arc::new(Contact::new(*version, config.versions));
         let quorums = Arc::new(Quorums {
             env: env.clone(),
             cluster: place.cluster,

@@ -52,8 +52,7 @@ impl ClusterSight {
 
     /// Unlike the local state, this cannot come from a deposed leader.
     async fn confirmed_state(&self) -> SqlResult<ClusterState> {
-        let (limit, version) = (self.env.knobs().range_unavailable, self.contact.version());
-        match self.placement.leader().ask_confirmed(limit, version, || ClusterRequest::ClusterState).await {
+        match self.placement.leader().ask(|| ClusterRequest::ClusterState).await {
             Ok(ClusterReply::ClusterState(cluster_state)) => Ok(cluster_state),
             Ok(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "unexpected kind of response from the system range")),
             Err(error) => Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, error.to_string()).with_hint(sql::NO_QUORUM)),
@@ -245,7 +244,7 @@ impl ClusterView for ClusterSight {
     }
 
     fn version(&self) -> Option<u32> {
-        Some(self.contact.version()).filter(|version| *version > 0)
+        Some(self.contact.version())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keeps a node's timeline in its own store, outside all ranges, so that it survives a restart.
 //!
 //! A record never changes: a merged sample has another interval, and so another key. A save therefore writes the records whose
-//! keys are new, and deletes the keys that are gone. Older releases do not read these keys.
+//! keys are new, and deletes the keys that are gone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -86,12 +86,7 @@ impl Collector {
         let sent_at = self.env.now();
         let response = self.ask(node, Subject::Vitals(Nothing {}), limit).await?;
         let (received_ms, round_trip) = (self.env.wall_ms(), self.env.now().since(sent_at));
-        let mut probes = self.probes.lock();
-        let Some(vitals) = response.vitals else {
-            // The node runs an older release, perhaps again.
-            probes.remove(&node);
-            return Some(round_trip);
-        };
+        let (vitals, mut probes) = (response.vitals?, self.probes.lock());
         let probe = probes.entry(node).or_default();
         if round_trip <= CLOCK_ROUND_TRIP_MAX {
             let midway_ms = received_ms.saturating_sub(round_trip.as_millis() as u64 / 2);
@@ -115,7 +110,6 @@ impl Collector {
         }
     }
 
-    /// The response of an older release is empty.
     async fn ask(&self, node: NodeId, subject: Subject, limit: Duration) -> Option<TimelineResponse> {
         if node == self.node {
             return Some(self.own.respond(subject).await);
@@ -125,7 +119,7 @@ impl Collector {
         let Ok(Response::Cluster(Ok(ClusterReply::Sessions { answer }))) = self.env.timeout(limit, call).await? else {
             return None;
         };
-        TimelineResponse::decode(answer.strip_prefix(&[FORMAT]).unwrap_or_default()).ok()
+        TimelineResponse::decode(answer.strip_prefix(&[FORMAT])?).ok()
     }
 }
 

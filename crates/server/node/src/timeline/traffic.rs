@@ -82,7 +82,7 @@ impl Traffic {
         self.histories.lock().get(&self.node).map_or_else(Vec::new, |history| history.after(after_ms).to_vec())
     }
 
-    /// Fetches the new samples of those `nodes` that respond promptly. It needs cluster version 6.
+    /// Fetches the new samples of those `nodes` that respond promptly.
     pub async fn fetch(&self, nodes: impl Iterator<Item = NodeId>, network: &dyn Network) {
         join_all(nodes.filter(|node| *node != self.node).map(|node| self.fetch_from(node, network))).await;
     }

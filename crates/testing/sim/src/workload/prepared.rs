@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use env::BoxFuture;
 use env::sync::Mutex;
-use keyspace::cluster_version::V8;
 use keyspace::{Key, TableId, Timestamp};
 use txn::{NotPrepared, Preparation, PreparedTxn, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
@@ -85,7 +84,7 @@ impl Prepared {
         let entry = [vec![number, row, column], read_cells(&txn, row).await?].concat();
         txn.put(row_key(CELLS, &[row.into(), column.into()]), Some(encode(&[number])), false)?;
         txn.put(row_key(LOG, &[number.into()]), Some(encode(&entry)), false)?;
-        let outcome = if random.chance(0.4) || client.cluster_version() < V8 {
+        let outcome = if random.chance(0.4) {
             txn.commit().await.map(|_| self.note_decision(number, true))
         } else {
             self.prepare(txn, number).await

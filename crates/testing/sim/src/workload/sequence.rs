@@ -1,5 +1,5 @@
-//! Clients allocate values of one sequence: from its leader, and now and then in a transaction, as gateways do before cluster
-//! version 3.
+//! Clients allocate values of one sequence: from its leader, and now and then in a transaction, which writes the
+//! sequence as `setval` does.
 //!
 //! No value is returned twice, and each is above all values that were returned before it was requested.
 

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use super::bed::Bed;
 use super::restarts::restart_under_load;
-use super::upgrade::{VERSION, change_schemas, release_binary};
+use super::upgrade::{PREVIOUS_RELEASE, change_schemas, release_binary, until_upgraded, versions};
 use crate::cluster::{Cluster, Shape};
 use crate::error::{Result, ensure};
 use crate::load::{Bank, CONFLICTS};
-use crate::system::wait;
 
 /// Upgrade three nodes with the cluster version held, return to the previous release, and upgrade again
 #[derive(clap::Args)]
@@ -18,7 +17,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     old: Option<PathBuf>,
     /// The commit of the previous release, in the repository of the current directory
-    #[arg(long, default_value = "aaf1604", conflicts_with = "old")]
+    #[arg(long, default_value = PREVIOUS_RELEASE, conflicts_with = "old")]
     commit: String,
     /// Transfers per second
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
@@ -38,7 +37,7 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let (old, new) = (arguments.old_binary()?, bed.shape(3).binary);
     let mut cluster = bed.start(Shape { binary: old.clone(), ..bed.shape(3) })?;
     let bank = Bank::create(&cluster, 1000, 4)?;
-    let version: u32 = cluster.session(1)?.value(VERSION)?;
+    let version = versions(&cluster)?[0];
     let plain = cluster.shape.flags.clone();
     let held = [plain.clone(), vec![format!("--cluster-version-max={version}")]].concat();
 
@@ -65,16 +64,12 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
 
     let next = version + 1;
     cluster.session(1)?.execute(&format!("ALTER SYSTEM SET cairn.cluster_version_max = {next}"))?;
-    wait::until("a new cluster version", 60, || Ok(versions(&cluster)? == [next; 3]))?;
+    until_upgraded(&cluster)?;
     errors += restart_under_load(bed, &cluster, &bank, 1, arguments.rate, || Ok(()))?.errors_except(CONFLICTS);
     bed.say(bank.audit(&cluster)?);
     bed.claim(cluster.replicas_agree()?, "the replicas agree");
     bed.none("errors at the other gateways, other than conflicts", errors);
     Ok(())
-}
-
-fn versions(cluster: &Cluster) -> Result<Vec<u32>> {
-    cluster.shape.nodes().map(|node| cluster.session(node)?.value(VERSION)).collect()
 }
 
 /// Writes values and indexes whose formats depend on the cluster version.

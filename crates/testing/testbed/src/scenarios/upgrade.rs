@@ -1,4 +1,4 @@
-//! A rolling upgrade from an older release, under the bank workload and schema changes.
+//! A rolling upgrade from the previous release, under the bank workload and schema changes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,17 +10,23 @@ use crate::error::{Context, Result, ensure};
 use crate::load::{Bank, CONFLICTS};
 use crate::system::{build_cache, job, wait};
 
-pub const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_version'";
+/// The commit of the only release that runs beside this one.
+pub const PREVIOUS_RELEASE: &str = "0173976";
 
-/// Upgrade three nodes of an older release one at a time, with clients at the others
+/// The cluster version at which an upgrade to this build ends.
+const NEWEST_VERSION: u32 = 8;
+
+const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_version'";
+
+/// Upgrade three nodes of the previous release one at a time, with clients at the others
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    /// The binary of the older release [default: build it from --commit, once]
+    /// The binary of the previous release [default: build it from --commit, once]
     #[arg(long, value_name = "FILE")]
     old: Option<PathBuf>,
-    /// The commit of the older release, in the repository of the current directory
-    #[arg(long, default_value = "904027d", conflicts_with = "old")]
+    /// The commit of the previous release, in the repository of the current directory
+    #[arg(long, default_value = PREVIOUS_RELEASE, conflicts_with = "old")]
     commit: String,
     /// Transfers per second
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
@@ -64,27 +70,31 @@ fn build(commit: &str) -> Result<PathBuf> {
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let mut cluster = bed.start(Shape { binary: arguments.old_binary()?, ..bed.shape(3) })?;
     let bank = Bank::create(&cluster, 1000, 4)?;
-    let old_version: u32 = cluster.session(1)?.value(VERSION)?;
     change_schemas(&cluster, "old")?;
 
     cluster.shape.binary = bed.shape(3).binary;
     let mut errors = 0;
-    // A node converts its stored formats at its first start after the cluster version has risen.
-    for pass in ["mixed", "new"] {
-        for node in cluster.nodes() {
-            let afterwards = || change_schemas(&cluster, &format!("{pass}{node}"));
-            errors +=
-                restart_under_load(bed, &cluster, &bank, node, arguments.rate, afterwards)?.errors_except(CONFLICTS);
-        }
-        let versions =
-            || cluster.shape.nodes().map(|node| cluster.session(node)?.value(VERSION)).collect::<Result<Vec<u32>>>();
-        wait::until("a new cluster version", 60, || Ok(versions()?.iter().all(|version| *version > old_version)))?;
-        bed.say(format_args!("the cluster version was {old_version}, and is now {:?}", versions()?));
+    for node in cluster.nodes() {
+        let afterwards = || change_schemas(&cluster, &format!("mixed{node}"));
+        errors += restart_under_load(bed, &cluster, &bank, node, arguments.rate, afterwards)?.errors_except(CONFLICTS);
     }
+    until_upgraded(&cluster)?;
+    change_schemas(&cluster, "new")?;
     cluster.session(1)?.execute("CHECK TABLE")?;
     bed.say(bank.audit(&cluster)?);
     bed.claim(cluster.replicas_agree()?, "the replicas agree");
     bed.none("errors at the other gateways, other than conflicts", errors);
+    Ok(())
+}
+
+/// The cluster version that each node reports.
+pub fn versions(cluster: &Cluster) -> Result<Vec<u32>> {
+    cluster.shape.nodes().map(|node| cluster.session(node)?.value(VERSION)).collect()
+}
+
+pub fn until_upgraded(cluster: &Cluster) -> Result<()> {
+    let is_upgraded = || Ok(versions(cluster)?.iter().all(|version| *version == NEWEST_VERSION));
+    wait::until("the newest cluster version", 60, is_upgraded)?;
     Ok(())
 }
 

@@ -3,20 +3,15 @@
 use std::time::Duration;
 
 use keyspace::Timestamp;
-use keyspace::cluster_version::V8;
 use rpc::cluster::{ClusterReply, ClusterResponse, Protection};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Protect, Retention, RetentionRequest};
 use rpc::{KvError, KvResult, codec};
 
 use super::{Leading, State};
+use crate::SystemRange;
 use crate::placement::Shared;
-use crate::protections::Protections;
-use crate::{SystemRange, version};
-
-/// The metadata key of the protections before cluster version 8. It is obsolete once [`HOLDS`] exists.
-const PROTECTIONS: &str = "protections";
-const HOLDS: &str = "holds";
+use crate::protections::{HOLDS, Protections};
 
 /// The metadata key of the timestamp up to which history has expired. No leader publishes a higher GC threshold.
 const EXPIRED: &str = "expired";
@@ -65,7 +60,8 @@ impl Leading {
 
     pub async fn protections(&self, shared: &Shared) -> ClusterResponse {
         let now = shared.oracle.timestamps(1).await?.first;
-        Ok(ClusterReply::Protections { protections: without_scopes(self.state.lock().protections.list(now)) })
+        let holds = self.state.lock().protections.list(now);
+        Ok(ClusterReply::Protections { protections: holds.into_iter().map(Protection::from).collect() })
     }
 
     /// Persists the list that `change` returns, and then adopts it.
@@ -76,15 +72,8 @@ impl Leading {
     ) -> ClusterResponse {
         let _one_at_a_time = self.changing.lock().await;
         let cluster_version = shared.cluster_version()?;
-        if cluster_version < version::PROTECTED_TIMESTAMPS {
-            return Err(KvError::NotSupported { what: "protected timestamps before all nodes are upgraded".into() });
-        }
         let list = change(&mut self.state.lock().protections)?;
-        let (key, record) = match cluster_version >= V8 {
-            true => (HOLDS, codec::encode_record(&list, cluster_version)),
-            false => (PROTECTIONS, codec::encode_record(&without_scopes(list.clone()), cluster_version)),
-        };
-        shared.range.put(self.term, key.into(), record).await?;
+        shared.range.put(self.term, HOLDS.into(), codec::encode_record(&list, cluster_version)).await?;
         self.state.lock().protections.replace(list);
         Ok(ClusterReply::Done)
     }
@@ -92,16 +81,12 @@ impl Leading {
 
 pub(super) fn load(range: &dyn SystemRange) -> KvResult<Protections> {
     let corrupt = |error: codec::DecodeError| KvError::Corrupt { what: format!("the protected timestamps: {error}") };
-    if let Some(holds) = range.metadata(HOLDS)? {
-        return Ok(Protections::new(codec::decode_record(holds).map_err(corrupt)?));
-    }
-    let older: Option<Vec<Protection>> =
-        range.metadata(PROTECTIONS)?.map(codec::decode_record).transpose().map_err(corrupt)?;
-    Ok(Protections::new(older.into_iter().flatten().map(Hold::from).collect()))
+    let holds = range.metadata(HOLDS)?.map(codec::decode_record).transpose().map_err(corrupt)?;
+    Ok(Protections::new(holds.unwrap_or_default()))
 }
 
 impl State {
-    /// How far history has expired. Before cluster version 8 nothing is stored, and it is `gc_ttl` before `now`.
+    /// How far history has expired. Until that is first stored, it is `gc_ttl` before `now`.
     pub(super) fn expired_at(&self, shared: &Shared, now: Timestamp) -> KvResult<Timestamp> {
         let by_ttl = Timestamp(now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)));
         Ok(match shared.range.number(EXPIRED)? {
@@ -115,10 +100,6 @@ impl State {
         let expired = self.expired_at(shared, now)?.max(self.protections.published());
         Ok(*self.fixed_expiry.insert(expired))
     }
-}
-
-fn without_scopes(holds: Vec<Hold>) -> Vec<Protection> {
-    holds.into_iter().map(Protection::from).collect()
 }
 
 /// The amount by which timestamps advance in `time`, assuming that they follow real time.

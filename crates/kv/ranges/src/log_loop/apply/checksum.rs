@@ -14,11 +14,10 @@ pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Id
     let snapshot = shared.engine.snapshot();
     let (span, comparison) = (identity.descriptor.span.clone(), request.id);
     // Garbage is removed through the log, so the replicas have the same at this entry.
-    let threshold = if request.has_all_versions { Timestamp::ZERO } else { identity.gc_threshold };
     let (shared, replica) = (shared.clone(), replica.clone());
     replica.checksum.set(comparison, Checksum::Running);
     shared.env.clone().spawn("checksum", async move {
-        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, threshold)).await;
+        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, Timestamp::ZERO)).await;
         match hash {
             Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
             // A random checksum makes this replica differ from the others.

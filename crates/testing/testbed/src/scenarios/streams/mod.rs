@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use self::circuit::{ACCOUNTS, Circuit};
 use super::bed::Bed;
-use super::upgrade::{VERSION, release_binary};
+use super::upgrade::{PREVIOUS_RELEASE, release_binary, until_upgraded};
 use crate::cluster::Cluster;
 use crate::error::Result;
 use crate::load::client;
@@ -39,17 +39,17 @@ pub struct ConsumersArguments {
     seconds: u64,
 }
 
-/// Upgrade three nodes one at a time, under the slots, the subscription and the feed that an older release has created
+/// Upgrade three nodes one at a time, under the slots, the subscription and the feed that the previous release has created
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct UpgradeArguments {
     #[command(flatten)]
     setup: Setup,
-    /// The binary of the older release [default: build it from --commit, once]
+    /// The binary of the previous release [default: build it from --commit, once]
     #[arg(long, env = "CAIRN_OLD", value_name = "FILE")]
     old: Option<PathBuf>,
-    /// The commit of the older release, in the repository of the current directory
-    #[arg(long, default_value = "aaf1604", conflicts_with = "old")]
+    /// The commit of the previous release, in the repository of the current directory
+    #[arg(long, default_value = PREVIOUS_RELEASE, conflicts_with = "old")]
     commit: String,
 }
 
@@ -142,7 +142,7 @@ pub fn upgrade(bed: &Bed, arguments: &UpgradeArguments) -> Result<()> {
               WHERE data LIKE 'table public.transfers: INSERT%'"
         )
     };
-    let (old_version, mut polled) = (circuit.cluster.session(1)?.value::<u32>(VERSION)?, Vec::<u64>::new());
+    let mut polled = Vec::<u64>::new();
     circuit.cluster.shape.binary = bed.shape(3).binary;
     for upgraded in circuit.cluster.nodes() {
         for node in circuit.cluster.nodes() {
@@ -155,7 +155,7 @@ pub fn upgrade(bed: &Bed, arguments: &UpgradeArguments) -> Result<()> {
         bed.say(format_args!("upgraded node {upgraded}"));
     }
     let session = circuit.cluster.session(1)?;
-    wait::until("a new cluster version", 60, || Ok(session.value::<u32>(VERSION)? > old_version))?;
+    until_upgraded(&circuit.cluster)?;
     wait::seconds(5.0)?;
     circuit.finish(bed)?;
     let transfers: Vec<u64> = session.column("SELECT id FROM transfers ORDER BY id")?;
