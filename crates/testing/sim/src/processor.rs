@@ -7,9 +7,6 @@ use std::time::Duration;
 
 use crate::Random;
 
-/// How long a step may keep a worker from other tasks.
-const HAND_OVER: Duration = Duration::from_millis(10);
-
 /// The default takes no time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Processor {
@@ -22,6 +19,9 @@ pub struct Processor {
 }
 
 impl Processor {
+    /// How long a step may keep a worker from other tasks.
+    pub const HAND_OVER: Duration = Duration::from_millis(10);
+
     pub fn set_step(&mut self, step: Duration) {
         self.step = step;
     }
@@ -41,24 +41,7 @@ impl Processor {
         };
         let now = now();
         let queued = self.free_at.saturating_sub(now);
-        self.free_at = now + queued + cost.min(HAND_OVER);
+        self.free_at = now + queued + cost.min(Processor::HAND_OVER);
         Some(queued + cost).filter(|delay| delay.as_millis() > 0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn steps_queue_and_a_long_one_gives_up_its_worker() {
-        let (mut processor, mut random) = (Processor::default(), Random::new(1));
-        let mut admit = |processor: &mut Processor| processor.admit(|| Duration::ZERO, &mut random);
-        processor.set_step(Duration::from_micros(500));
-        assert_eq!([admit(&mut processor), admit(&mut processor)], [None, Some(Duration::from_millis(1))]);
-        processor.set_long_steps(Some((1.0, Duration::from_secs(1_000))));
-        assert!(admit(&mut processor) > Some(Duration::from_secs(1)));
-        processor.set_long_steps(None);
-        assert_eq!(admit(&mut processor), Some(HAND_OVER + Duration::from_micros(1_500)));
     }
 }

@@ -3,6 +3,8 @@
 
 mod deadlocks;
 mod foundation;
+mod log_matching;
+mod processor;
 #[cfg(feature = "sabotage")]
 mod sabotage;
 mod seeds;
