@@ -46,7 +46,7 @@ impl TxnClient {
                     state.locks.ask(Span::point(key.clone()));
                     txn.core().may_lock(&mut state);
                     let read = read.filter(|_| shared.env.now().since(sent) < TRUSTED_DELAY_MAX);
-                    state.reread = read.map(|reply| Box::new(Reread { timestamp, key, mode, reply: *reply }));
+                    state.locker.reread = read.map(|reply| Box::new(Reread { timestamp, key, mode, reply: *reply }));
                     drop(state);
                     txn
                 }

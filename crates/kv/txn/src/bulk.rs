@@ -34,11 +34,17 @@ impl Transaction {
             return Err(TxnError::ReadOnly);
         }
         let state = &mut *core.state.lock();
-        assert!(snapshot.command <= state.command, "a write belongs to a command that has begun");
+        assert!(snapshot.command <= state.commands.current(), "a write belongs to a command that has begun");
         let runs = state.buffer.runs();
         for (key, write) in writes {
             state.note_write(key);
-            state.buffer.put_packed(key, write, state.command, snapshot.command, &state.boundaries)?;
+            state.buffer.put_packed(
+                key,
+                write,
+                state.commands.current(),
+                snapshot.command,
+                state.commands.boundaries(),
+            )?;
         }
         if state.buffer.runs() > runs {
             core.client.metrics.buffer_spills.inc();
@@ -55,7 +61,7 @@ impl Transaction {
         let (mut unknown, mut are_all_owned) = (Vec::new(), true);
         let at = {
             let state = core.state.lock();
-            let is_cautious = !state.boundaries.savepoints.is_empty() && !core.fast_paths.are_eager();
+            let is_cautious = !state.commands.boundaries().savepoints.is_empty() && !core.fast_paths.are_eager();
             let limit = if is_cautious { LOCKS_MAX_IN_SAVEPOINT } else { threshold - 1 };
             let is_large = state.inserts.locked.min(state.locks.len()) + keys.len() > limit;
             // In a sorted load, all keys are above the buffered ones.
@@ -67,11 +73,11 @@ impl Transaction {
                     return Ok(false);
                 }
                 are_all_owned &= is_owned;
-                if !is_owned && !state.locks.vacancies.contains(key, state.timestamp.at) {
+                if !is_owned && !state.locks.vacancies.contains(key, state.timestamps.read().at) {
                     unknown.push(*key);
                 }
             }
-            state.timestamp.at
+            state.timestamps.read().at
         };
         // Boxed, to keep the futures of ordinary writes small.
         let are_absent = unknown.is_empty() || Box::pin(core.are_absent(&unknown, at)).await?;

@@ -143,15 +143,15 @@ impl<'a> Commit<'a> {
         state.buffer.sort_backlog()?;
         core.check_invariants(&state);
         state.phase = Phase::Committing;
-        let version_key = state.catalog_change.clone().filter(|_| !prepares);
+        let version_key = state.schema.version_key.clone().filter(|_| !prepares);
         if let Some(version_key) = version_key.clone() {
             let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };
             state.put(version_key, write, None)?;
         }
         Ok(Commit {
             core,
-            timestamp: state.timestamp,
-            snapshot: state.timestamp.at.max(state.nested_timestamp),
+            timestamp: state.timestamps.read(),
+            snapshot: state.timestamps.newest_read(),
             is_behind: false,
             attempt: 0,
             refusals: 0,
@@ -181,7 +181,7 @@ impl<'a> Commit<'a> {
         self.within_deadline(self.timestamp)?;
         self.core.confirm_lease().await?;
         self.write_ahead().await?;
-        let positions = self.core.state.lock().positions;
+        let positions = self.core.state.lock().counters.positions;
         let needs_space = positions >= Timestamp::SPACING as usize;
         if needs_space {
             self.core.client.oracle.skip(positions + Timestamp::IDLE_SPACING as usize).await?;
@@ -261,15 +261,16 @@ impl<'a> Commit<'a> {
     /// True if the read timestamp cannot be the commit timestamp.
     fn must_move_first(&self) -> bool {
         let state = self.core.state.lock();
-        let is_below = state.commit_floor > self.timestamp.at && !env::sabotage("commit_below_what_was_seen");
-        let has_older_copy = state.copies.list().iter().any(|copy| copy.read_at < self.timestamp.at);
-        self.version_key.is_some() || is_below || has_older_copy || !state.pins.is_empty()
+        let is_below =
+            state.timestamps.commit_floor() > self.timestamp.at && !env::sabotage("commit_below_what_was_seen");
+        let has_older_copy = state.dependencies.copies.list().iter().any(|copy| copy.read_at < self.timestamp.at);
+        self.version_key.is_some() || is_below || has_older_copy || !state.dependencies.pins().is_empty()
     }
 
     /// Fails if `timestamp` is above the deadline of a forwarded transaction, after which its gateway may run the
     /// statement again.
     fn within_deadline(&self, timestamp: CatalogTimestamp) -> TxnResult<()> {
-        match timestamp.at <= self.core.state.lock().commit_deadline {
+        match timestamp.at <= self.core.state.lock().timestamps.commit_deadline() {
             true => Ok(()),
             false => Err(KvError::TxnAborted.into()),
         }
@@ -331,7 +332,7 @@ impl<'a> Commit<'a> {
     async fn catch_up(&mut self) -> TxnResult<()> {
         self.refresh(self.timestamp.at).await?;
         if self.core.modes.isolation() == Isolation::Serializable {
-            self.core.state.lock().timestamp = self.timestamp;
+            self.core.state.lock().timestamps.move_for_commit(self.timestamp);
         }
         self.is_behind = false;
         Ok(())
@@ -368,7 +369,7 @@ impl<'a> Commit<'a> {
                 // Blind writes: concurrent catalog changes conflict on their descriptors, not here (rule 33).
                 _ if is_version || changes_key.as_ref() == Some(&key) => Some(Timestamp::MAX),
                 Some(seen) => Some(seen),
-                None if is_repeatable_read && state.derived.iter().any(|span| span.contains(&key)) => {
+                None if is_repeatable_read && state.dependencies.is_derived(&key) => {
                     seen.or((!write.must_be_absent).then_some(Timestamp::MAX))
                 }
                 // First committer wins: a version newer than the snapshot is not overwritten, even under a lock.

@@ -26,7 +26,7 @@ impl Transaction {
         let state = &mut *core.state.lock();
         if core.modes.isolation() == Isolation::Serializable && !core.modes.is_read_only() {
             for span in spans {
-                state.copies.note_read(&span.start);
+                state.dependencies.copies.note_read(&span.start);
                 state.reads.add_span(span.clone());
             }
         }

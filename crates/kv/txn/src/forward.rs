@@ -125,7 +125,7 @@ impl TxnClient {
 
     pub fn begin_forwarded(&self, ticket: ProxyTicket, options: TxnOptions) -> Transaction {
         let txn = self.open(ticket.id, ticket.timestamp, None, options);
-        txn.core().state.lock().commit_deadline = ticket.deadline;
+        txn.core().state.lock().timestamps.set_commit_deadline(ticket.deadline);
         txn
     }
 }
@@ -135,7 +135,7 @@ impl Transaction {
     /// has writes but none of its anchor.
     pub fn outcome_at(&self, anchor: &Key) -> TxnResult<Option<Forwarded>> {
         let state = &mut *self.core().state.lock();
-        let below = state.next_command();
+        let below = state.commands.advance();
         Ok(match state.buffer.get(anchor, below)? {
             Some(value) => Some(Forwarded::Written(value)),
             None => state.buffer.is_empty().then_some(Forwarded::Unchanged),

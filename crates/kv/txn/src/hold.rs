@@ -62,10 +62,10 @@ impl Transaction {
     /// Makes later [validated](Keep::Validated) locks fail unless the lock table that has `key` now grants them. Call it before
     /// other transactions are enqueued: a new lock table would have forgotten them. `key` must never be locked strongly.
     pub async fn pin_lock_table(&self, key: &Key) -> TxnResult<()> {
-        if self.core().state.lock().pinned_lock_table.is_none() {
+        if self.core().state.lock().locker.pinned_table.is_none() {
             let held = self.core().hold(key, LockMode::AccessShare, LockWait::NoWait, Keep::ToTheEnd);
             let lock_table = Box::pin(held).await?.lock_table;
-            self.core().state.lock().pinned_lock_table = Some(lock_table);
+            self.core().state.lock().locker.pinned_table = Some(lock_table);
         }
         Ok(())
     }
@@ -79,7 +79,7 @@ impl Transaction {
     /// that its session has held from `since` on. It then commits only at a timestamp that the lease covers.
     pub fn depend_on_lease(&self, since: Timestamp) {
         let core = self.core();
-        core.state.lock().leased_since = (!core.historic).then(|| since.min(core.id.start()));
+        core.state.lock().locker.leased_since = (!core.historic).then(|| since.min(core.id.start()));
     }
 
     /// False if [`Transaction::confirm_lease`] would wait or fail.
@@ -94,7 +94,7 @@ impl Transaction {
 
     /// True after [`LockHandle::reveal_id`].
     pub fn is_id_revealed(&self) -> bool {
-        self.core().state.lock().is_id_revealed
+        self.core().state.lock().locker.is_id_revealed
     }
 
     pub fn lock_handle(&self) -> LockHandle {
@@ -118,7 +118,7 @@ impl LockHandle {
     /// Notes that the client has learned the transaction's id.
     pub fn reveal_id(&self) {
         if let Some(core) = self.0.upgrade() {
-            core.state.lock().is_id_revealed = true;
+            core.state.lock().locker.is_id_revealed = true;
         }
     }
 
@@ -139,7 +139,7 @@ impl LockHandle {
     pub fn oldest_read(&self) -> Option<Timestamp> {
         let core = self.0.upgrade()?;
         let state = core.state.lock();
-        (state.phase != Phase::Over).then(|| core.id.start().min(state.oldest_read()))
+        (state.phase != Phase::Over).then(|| core.id.start().min(state.timestamps.oldest_read()))
     }
 
     pub fn id(&self) -> Option<TxnId> {
@@ -152,7 +152,7 @@ impl LockHandle {
         loop {
             let Some(core) = self.0.upgrade().filter(|core| !core.historic) else { return Ok(()) };
             let phase = core.state.lock().phase;
-            let is_granted = || core.state.lock().unvalidated_locks.get(key).is_some_and(|held| held.includes(mode));
+            let is_granted = || core.state.lock().locker.holds_unvalidated(key, mode);
             let was_granted = is_granted();
             match phase {
                 Phase::Over => return Ok(()),
@@ -197,10 +197,10 @@ impl Core {
             }
             self.may_lock(&mut state);
             let wait = match wait {
-                LockWait::Block { timeout: None } => LockWait::Block { timeout: state.lock_timeout },
+                LockWait::Block { timeout: None } => LockWait::Block { timeout: state.locker.timeout },
                 wait => wait,
             };
-            (state.timestamp.at, wait)
+            (state.timestamps.read().at, wait)
         };
         let lock = self.within_time_limit(Some(LockSpec { mode, wait, absent_too: true }));
         let mut backoff = Backoff::new();
@@ -221,15 +221,13 @@ impl Core {
             }
             if keep == Keep::Validated {
                 let mut state = self.state.lock();
-                let since = state.command;
-                let has_lost_queue = state.pinned_lock_table.take_if(|pinned| *pinned != reply.lock_table).is_some();
+                let since = state.commands.current();
+                let has_lost_queue = state.locker.has_lost_pinned_table(reply.lock_table);
                 if !state.locks.grant(key, mode, at, since, reply.lock_table) || has_lost_queue {
                     return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
                 }
             } else {
-                let mut state = self.state.lock();
-                let granted = state.unvalidated_locks.entry(key.clone()).or_insert(mode);
-                *granted = granted.with(mode);
+                self.state.lock().locker.grant_unvalidated(key, mode);
             }
             return Ok(reply);
         }

@@ -45,7 +45,6 @@
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
-mod invariants;
 mod options;
 mod readers;
 mod registered_snapshot;

@@ -28,7 +28,7 @@ impl Core {
         at: Timestamp,
         lock: LockSpec,
     ) -> TxnResult<(Option<Bytes>, Option<Newer>)> {
-        let reread = self.state.lock().reread.take();
+        let reread = self.state.lock().locker.reread.take();
         let span = Span::point(key.clone());
         self.ask_for_locks_in(span.clone())?;
         let (reply, reread) = match reread.filter(|it| (&it.key, it.timestamp.at, it.mode) == (key, at, lock.mode)) {
@@ -40,12 +40,14 @@ impl Core {
         let value = results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
         let seen = newer.as_ref().map_or(at, |newer| newer.at.max(at));
         let state = &mut *self.state.lock();
-        state.waits += waits;
-        if (value.is_some() || lock.absent_too) && !state.locks.grant(key, lock.mode, seen, state.command, lock_table) {
+        state.counters.waits += waits;
+        if (value.is_some() || lock.absent_too)
+            && !state.locks.grant(key, lock.mode, seen, state.commands.current(), lock_table)
+        {
             return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
         }
         state.locks.answered(&span);
-        state.reread = reread;
+        state.locker.reread = reread;
         Ok((value, newer))
     }
 

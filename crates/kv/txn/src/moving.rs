@@ -16,9 +16,6 @@ use crate::read_set::SPANS_MAX;
 use crate::state::{Core, State};
 use crate::{CatalogTimestamp, Conflict, GuardedTxn, Isolation, TxnError, TxnResult};
 
-/// The most reads whose refresh may be skipped because their rows are locked.
-const UNREFRESHED_MAX: usize = 32;
-
 fn have_same_catalog(a: CatalogTimestamp, b: CatalogTimestamp) -> bool {
     a.catalog == b.catalog && !a.unsettled && !b.unsettled
 }
@@ -27,13 +24,13 @@ impl State {
     /// Returns true if every read is of a row that the transaction has kept locked since. The commit validates those locks, so
     /// the reads need no refresh unless a rollback releases them.
     fn rely_on_locks(&mut self) -> bool {
-        let (spans, from) = (self.reads.spans(), self.timestamp.at);
+        let (spans, from) = (self.reads.spans(), self.timestamps.read().at);
         let is_locked = |key| self.locks.table_of(key).is_some_and(|(_, seen)| seen <= from);
-        let may = self.unrefreshed.len() + spans.len() <= UNREFRESHED_MAX
+        let may = self.dependencies.may_skip_refresh(spans.len())
             && spans.iter().all(|span| span.as_point().is_some_and(is_locked));
         if may && !spans.is_empty() {
             probe!("refresh_replaced_by_locks");
-            self.unrefreshed.extend(spans.into_iter().map(|span| (span, from)));
+            self.dependencies.skip_refresh(spans, from);
         }
         may
     }
@@ -48,7 +45,7 @@ impl Core {
     pub async fn check_schema(&self, timestamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
         let (old, guard, changes_catalog) = {
             let state = self.state.lock();
-            (state.timestamp, state.guard.clone(), state.catalog_change.is_some())
+            (state.timestamps.read(), state.schema.guard.clone(), state.schema.is_changed())
         };
         assert!(timestamp.at > old.at, "the oracle's timestamps increase");
         if let (false, Some(guard)) = (have_same_catalog(old, timestamp), guard)
@@ -64,7 +61,7 @@ impl Core {
     pub async fn move_statement(&self) -> TxnResult<()> {
         let has_writes = !self.state.lock().buffer.is_empty();
         let timestamp = if has_writes { self.fresh_timestamp().await? } else { self.client.fresh().await? };
-        self.state.lock().move_to(timestamp);
+        self.state.lock().timestamps.move_to(timestamp);
         Ok(())
     }
 
@@ -72,8 +69,8 @@ impl Core {
     pub async fn move_for_restart(&self) -> TxnResult<()> {
         let (issued, has_writes) = {
             let state = self.state.lock();
-            let issued = state.reread.as_ref().map(|reread| reread.timestamp);
-            (issued.filter(|issued| issued.at > state.timestamp.at.max(state.commit_floor)), !state.buffer.is_empty())
+            let issued = state.locker.reread.as_ref().map(|reread| reread.timestamp);
+            (issued.filter(|issued| issued.at > state.timestamps.earliest_commit()), !state.buffer.is_empty())
         };
         let timestamp = match issued {
             Some(issued) => issued,
@@ -86,7 +83,7 @@ impl Core {
         if is_serializable && !self.state.lock().rely_on_locks() {
             self.refresh(timestamp.at).await?;
         }
-        self.state.lock().move_to(timestamp);
+        self.state.lock().timestamps.move_to(timestamp);
         Ok(())
     }
 
@@ -97,14 +94,14 @@ impl Core {
             self.refresh(timestamp.at).await?;
         }
         let mut state = self.state.lock();
-        if state.catalog_editors.strong_count() > 0 && !have_same_catalog(state.timestamp, timestamp) {
+        if state.schema.is_being_edited() && !have_same_catalog(state.timestamps.read(), timestamp) {
             return Err(TxnError::SchemaChanged {
                 what: "The catalog was changed by a concurrent transaction.".to_owned(),
             });
         }
         match self.modes.isolation() {
-            Isolation::ReadCommitted => state.move_keeping_catalogs(timestamp),
-            Isolation::RepeatableRead | Isolation::Serializable => state.move_to(timestamp),
+            Isolation::ReadCommitted => state.timestamps.move_keeping_catalogs(timestamp),
+            Isolation::RepeatableRead | Isolation::Serializable => state.timestamps.move_to(timestamp),
         }
         Ok(())
     }
@@ -113,12 +110,12 @@ impl Core {
     pub async fn refresh_locked_reads(&self) -> TxnResult<()> {
         let (reads, to) = {
             let state = self.state.lock();
-            (state.unrefreshed.clone(), state.timestamp.at)
+            (state.dependencies.unrefreshed().to_vec(), state.timestamps.read().at)
         };
         for (span, from) in reads {
             self.refresh_spans(vec![span], from, to).await?;
         }
-        self.state.lock().unrefreshed.clear();
+        self.state.lock().dependencies.note_refreshed();
         Ok(())
     }
 
@@ -148,12 +145,12 @@ impl Core {
     pub async fn refresh(&self, to: Timestamp) -> TxnResult<()> {
         let (reads, pins) = {
             let state = self.state.lock();
-            let from = state.timestamp.at;
+            let from = state.timestamps.read().at;
             match self.modes.isolation() {
                 Isolation::Serializable if state.reads.is_empty() => (None, Vec::new()),
                 // The read set includes the pinned spans.
                 Isolation::Serializable => (Some((state.reads.spans(), from)), Vec::new()),
-                Isolation::ReadCommitted | Isolation::RepeatableRead => (None, state.pins.clone()),
+                Isolation::ReadCommitted | Isolation::RepeatableRead => (None, state.dependencies.pins().to_vec()),
             }
         };
         if let Some((spans, from)) = reads {

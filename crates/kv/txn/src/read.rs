@@ -174,7 +174,7 @@ impl Core {
         let mut own = SmallVec::new();
         let mut ask = Positions::new();
         for (position, key) in keys.iter().enumerate() {
-            state.copies.note_read(key);
+            state.dependencies.copies.note_read(key);
             let written = state.buffer.get(key, below)?;
             if (written.is_none() || locks) && !state.owned.contains(key) {
                 ask.push(position);
@@ -284,7 +284,9 @@ impl Core {
                     let is_unguarded = |key: &&Key| state.locks.was_lost_before(key, reply.lock_table, newer.at);
                     found.unguarded = found.unguarded.or(locked.clone().find(is_unguarded).cloned());
                 }
-                if let Some(lost) = state.locks.grant_page(locked, lock.mode, seen, state.command, reply.lock_table) {
+                if let Some(lost) =
+                    state.locks.grant_page(locked, lock.mode, seen, state.commands.current(), reply.lock_table)
+                {
                     return Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None));
                 }
             }
@@ -334,7 +336,7 @@ impl Core {
             None => (self.send_read_now(route, backoff, request).await?, 1),
         };
         if let Sent::Reply(RangeReply::Read(reply)) = &sent {
-            self.state.lock().reads_sent.add_reply(reply, requests);
+            self.state.lock().counters.reads_sent.add_reply(reply, requests);
         }
         Ok(sent)
     }
@@ -360,7 +362,7 @@ impl Core {
     }
 
     pub(crate) fn count_read(&self, reply: &ReadReply) {
-        self.state.lock().reads_sent.add_reply(reply, 1);
+        self.state.lock().counters.reads_sent.add_reply(reply, 1);
     }
 
     pub(crate) fn reader(&self) -> Option<TxnId> {
@@ -387,7 +389,7 @@ impl Core {
             return Err(TxnError::ReadOnly);
         }
         if lock.wait == (LockWait::Block { timeout: None }) {
-            lock.wait = LockWait::Block { timeout: self.state.lock().lock_timeout };
+            lock.wait = LockWait::Block { timeout: self.state.lock().locker.timeout };
         }
         Ok(Some(lock))
     }
@@ -402,13 +404,13 @@ impl Core {
             Some(at) => at?,
             None => Box::pin(self.client.fresh()).await?.at,
         };
-        self.state.lock().raise_commit_floor(at);
+        self.state.lock().timestamps.raise_commit_floor(at);
         Ok(at)
     }
 
     pub(crate) fn note_waits(&self, waits: Waits) {
         if waits != Waits::default() {
-            self.state.lock().waits += waits;
+            self.state.lock().counters.waits += waits;
         }
     }
 

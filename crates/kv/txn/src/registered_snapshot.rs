@@ -14,7 +14,7 @@ pub struct RegisteredSnapshot {
 
 impl RegisteredSnapshot {
     pub(crate) fn new(core: Arc<Core>, snapshot: Snapshot) -> RegisteredSnapshot {
-        core.state.lock().boundaries.snapshots.push(snapshot.command);
+        core.state.lock().commands.register_snapshot(snapshot.command);
         RegisteredSnapshot { core, snapshot }
     }
 
@@ -25,8 +25,6 @@ impl RegisteredSnapshot {
 
 impl Drop for RegisteredSnapshot {
     fn drop(&mut self) {
-        let snapshots = &mut self.core.state.lock().boundaries.snapshots;
-        let position = snapshots.iter().rposition(|command| *command == self.snapshot.command);
-        snapshots.swap_remove(position.expect("the snapshot was registered when it was created"));
+        self.core.state.lock().commands.release_snapshot(self.snapshot.command);
     }
 }

@@ -80,7 +80,7 @@ pub(crate) async fn unknown(core: &Core, spans: Vec<Span>) -> TxnResult<()> {
     while !spans.is_empty() {
         let ((within, known), round) = {
             let mut state = core.state.lock();
-            (state.locks.next_known(&mut spans), state.next_command().0)
+            (state.locks.next_known(&mut spans), state.commands.advance().0)
         };
         others(&core.client, core.id, round, within, known).await?;
     }
@@ -94,7 +94,7 @@ pub(crate) async fn abandoned_waits(core: &Core) -> TxnResult<()> {
         if state.locks.awaited.is_empty() {
             return Ok(());
         }
-        (Vec::from_iter(state.locks.awaited.iter().cloned()), state.next_command().0)
+        (Vec::from_iter(state.locks.awaited.iter().cloned()), state.commands.advance().0)
     };
     let within = keys.iter().cloned().map(Span::point).collect();
     // Another session may be locking these keys on the transaction's behalf, so the granted locks are kept.

@@ -106,7 +106,7 @@ impl Scan {
     pub(crate) fn new(core: Arc<Core>, spec: ScanSpec) -> Scan {
         let (reads_candidates, has_deleted) = {
             let mut state = core.state.lock();
-            state.copies.note_read(&spec.span.start);
+            state.dependencies.copies.note_read(&spec.span.start);
             (
                 state.reads.is_untracked(&spec.span),
                 core.fast_paths.allow(FastPath::EmptiedSpan, state.buffer.emptied.deletions()),
@@ -353,7 +353,7 @@ impl Scan {
         let mut newer = None;
         let seen = self.core.note_newer(&mut newer, reply, at);
         let mut state = self.core.state.lock();
-        let since = state.command;
+        let since = state.commands.current();
         for result in &reply.results {
             let keys = result.rows.iter().map(|row| &row.key);
             if let Some(lost) = state.locks.grant_page(keys, lock.mode, seen, since, reply.lock_table) {

@@ -47,9 +47,7 @@ impl Transaction {
 
     /// A number that this transaction has not returned before, not even in work that was rolled back.
     pub fn next_serial(&self) -> u64 {
-        let mut state = self.core().state.lock();
-        state.serial += 1;
-        state.serial
+        self.core().state.lock().counters.next_serial()
     }
 
     #[inline]

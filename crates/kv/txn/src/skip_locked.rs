@@ -142,7 +142,7 @@ impl Core {
         self.count_read(&reply);
         let state = &mut *self.state.lock();
         for row in reply.results.iter().flat_map(|result| &result.rows) {
-            if !state.locks.grant(&row.key, mode, at, state.command, reply.lock_table) {
+            if !state.locks.grant(&row.key, mode, at, state.commands.current(), reply.lock_table) {
                 return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
             }
             if self.modes.isolation() == Isolation::Serializable {

@@ -18,7 +18,10 @@ impl Transaction {
     pub fn snapshot_reads(&self) -> SnapshotReads<'_> {
         let core = &**self.core();
         let state = &mut *core.state.lock();
-        if core.modes.isolation() != Isolation::Serializable || state.reads.is_provisional() || state.copies.is_full() {
+        if core.modes.isolation() != Isolation::Serializable
+            || state.reads.is_provisional()
+            || state.dependencies.copies.is_full()
+        {
             return SnapshotReads(None);
         }
         state.reads.begin_provisional();
@@ -29,14 +32,14 @@ impl Transaction {
     pub fn note_replaced_table(&self, storage: Span) {
         let state = &mut *self.core().state.lock();
         if !state.owned.contains_span(&storage) {
-            state.replaced_tables.push(storage);
+            state.dependencies.replaced_tables.push(storage);
         }
     }
 
     /// Makes the commit fail if what was copied from `table` has changed. The transaction is about to lock that table, and
     /// may then discard its rows.
     pub fn require_current_copies(&self, table: &Span) {
-        self.core().state.lock().copies.note_locked(table);
+        self.core().state.lock().dependencies.copies.note_locked(table);
     }
 }
 
@@ -59,7 +62,7 @@ impl SnapshotReads<'_> {
             state.reads.take_provisional().into_iter().partition(|span| span.overlaps(&system));
         catalog.into_iter().for_each(|span| state.reads.add_span(span));
         if let Some((target, was_read)) = copy {
-            state.copies.add(state.command, state.timestamp.at, rows, target, was_read);
+            state.dependencies.copies.add(state.commands.current(), state.timestamps.read().at, rows, target, was_read);
         }
     }
 }

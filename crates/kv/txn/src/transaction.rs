@@ -15,7 +15,7 @@ use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
 use crate::scan::{Scan, ScanSpec};
 use crate::snapshot::WrittenBy;
-use crate::state::{Core, Phase, SuspendedSnapshot};
+use crate::state::{Core, Phase};
 use crate::{
     CatalogTimestamp, CommandId, Conflict, Isolation, SchemaGuard, Snapshot, TxnError, TxnResult, commit, release,
 };
@@ -52,7 +52,7 @@ impl Transaction {
 
     /// The read timestamp of the top-level statement, with the catalog version at that timestamp.
     pub fn timestamp(&self) -> CatalogTimestamp {
-        self.core.state.lock().timestamp
+        self.core.state.lock().timestamps.read()
     }
 
     /// Exports the read timestamp for [`Transaction::adopt_snapshot`]. The transaction then commits above it, so that
@@ -66,8 +66,8 @@ impl Transaction {
     /// a fresh one.
     pub fn require_later_commit(&self) {
         let mut state = self.core.state.lock();
-        let later = Timestamp(state.timestamp.at.0.saturating_add(1));
-        state.raise_commit_floor(later);
+        let later = Timestamp(state.timestamps.read().at.0.saturating_add(1));
+        state.timestamps.raise_commit_floor(later);
     }
 
     /// True if the transaction may write, and has buffered writes or holds locks.
@@ -85,9 +85,7 @@ impl Transaction {
         }
         let mut state = self.core.state.lock();
         assert!(state.reads.is_empty() && state.buffer.is_empty(), "a snapshot is adopted before any read or write");
-        state.timestamp = snapshot;
-        state.has_adopted = true;
-        state.raise_commit_floor(start);
+        state.timestamps.adopt(snapshot, start);
         Ok(())
     }
 
@@ -111,7 +109,7 @@ impl Transaction {
     }
 
     pub fn set_schema_guard(&self, guard: Arc<dyn SchemaGuard>) {
-        self.core.state.lock().guard = Some(guard);
+        self.core.state.lock().schema.guard = Some(guard);
     }
 
     /// Changes the options of a transaction that has at most [held](Transaction::hold) locks so far.
@@ -123,7 +121,7 @@ impl Transaction {
     }
 
     pub fn set_lock_timeout(&self, timeout: Option<Duration>) {
-        self.core.state.lock().lock_timeout = timeout;
+        self.core.state.lock().locker.timeout = timeout;
     }
 
     /// Starts a top-level statement with a new command. Under READ COMMITTED every statement but the first also fetches a
@@ -132,9 +130,9 @@ impl Transaction {
         let moves = {
             let mut state = self.core.state.lock();
             state.set_restart_point();
-            state.statements_begun += 1;
+            let is_first = state.timestamps.begin_statement();
             self.core.check_invariants(&state);
-            self.core.modes.isolation() == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
+            self.core.modes.isolation() == Isolation::ReadCommitted && !is_first && !self.core.historic
         };
         if moves { self.core.move_statement().await } else { Ok(()) }
     }
@@ -162,15 +160,12 @@ impl Transaction {
         self.core.client.metrics.statement_restarts.inc();
         {
             let mut state = self.core.state.lock();
-            let (from, to) = (state.boundaries.statement, state.command);
-            state.restarts += 1;
+            let (from, to) = state.commands.restart();
+            state.counters.restarts += 1;
             state.buffer.undo(from, to);
             state.reads.restart_statement();
-            state.pins.retain(|(command, ..)| *command < from);
-            state.copies.restart(from);
+            state.dependencies.restart(from);
             state.locks.restart(from);
-            state.boundaries.savepoints.split_off(&from);
-            state.boundaries.statement = state.next_command();
             self.core.check_invariants(&state);
         }
         if self.core.keeps_snapshot() {
@@ -185,8 +180,7 @@ impl Transaction {
         assert!(self.core.modes.isolation() == Isolation::RepeatableRead, "other levels have no snapshot to suspend");
         let reads_now = {
             let mut state = self.core.state.lock();
-            assert!(state.reads_now.is_none(), "the snapshot is suspended only once at a time");
-            state.reads_now = Some(SuspendedSnapshot { timestamp: has_read.then_some(state.timestamp) });
+            state.timestamps.suspend(has_read);
             state.locks.reads_latest = true;
             ReadsNow { core: self.core.clone() }
         };
@@ -236,11 +230,11 @@ impl Transaction {
         };
         let snapshot = {
             let mut state = core.state.lock();
-            let command = state.next_command();
+            let command = state.commands.advance();
             if let Some(fresh) = fresh {
-                state.note_nested(fresh);
+                state.timestamps.note_nested(fresh);
             }
-            Snapshot { timestamp: fresh.unwrap_or(state.timestamp).at, command }
+            Snapshot { timestamp: fresh.unwrap_or(state.timestamps.read()).at, command }
         };
         Ok(self.register(snapshot))
     }
@@ -248,20 +242,15 @@ impl Transaction {
     /// A timestamp that has the same catalog version as `snapshot`. It is `None` if all snapshots of the running statement
     /// have the version of [`Transaction::timestamp`].
     pub fn catalog_timestamp_of(&self, snapshot: Snapshot) -> Option<CatalogTimestamp> {
-        let state = self.core.state.lock();
-        if state.nested_catalogs.is_empty() {
-            return None;
-        }
-        let nested = state.nested_catalogs.iter().rev().find(|nested| nested.at <= snapshot.timestamp).copied();
-        Some(nested.unwrap_or(state.timestamp))
+        self.core.state.lock().timestamps.catalog_of(snapshot.timestamp)
     }
 
     /// True if the snapshot's timestamp was fetched while the current top-level statement was running.
     pub fn is_fresh(&self, snapshot: Snapshot) -> bool {
         let core = &self.core;
         let state = core.state.lock();
-        let is_current = core.read_timestamp(&state, snapshot) >= state.timestamp.at;
-        is_current && state.fetched_for == state.statements_begun && !state.has_adopted && !core.historic
+        let is_current = core.read_timestamp(&state, snapshot) >= state.timestamps.read().at;
+        is_current && state.timestamps.is_fresh() && !core.historic
     }
 
     /// Reports a write to `key` that `snapshot` does not see, as PostgreSQL's `TM_SelfModified` does. It sends no request.
@@ -279,12 +268,12 @@ impl Transaction {
     /// Puts the commit timestamp a further `count` above those of all earlier commits, so that logical replication can
     /// number the changes in between. It costs nothing while the total is below [`Timestamp::SPACING`].
     pub fn reserve_positions(&self, count: usize) {
-        self.core.state.lock().positions += count;
+        self.core.state.lock().counters.positions += count;
     }
 
     /// Starts a new command, so that the next [`Transaction::snapshot`] sees all writes so far.
     pub fn next_command(&self) -> CommandId {
-        self.core.state.lock().next_command()
+        self.core.state.lock().commands.advance()
     }
 
     /// Reads the values of `keys`, with one request per range. `lock` also locks the keys that exist, or with
@@ -365,7 +354,7 @@ impl Transaction {
             if self.core.modes.isolation() == Isolation::Serializable {
                 state.reads.add_span(span.clone());
             }
-            state.pins.push((state.command, state.timestamp.at, span));
+            state.dependencies.pin(state.commands.current(), state.timestamps.read().at, span);
         }
     }
 
@@ -419,7 +408,7 @@ impl Transaction {
     /// Buffers all writes of the transaction at once. `rows` are in key order.
     pub(crate) fn put_all(&self, rows: Vec<(Key, Write)>) -> TxnResult<()> {
         let state = &mut *self.core.state.lock();
-        state.buffer.fill(rows, state.command)
+        state.buffer.fill(rows, state.commands.current())
     }
 
     /// The number of writes so far, including those that were replaced or rolled back.
@@ -440,15 +429,12 @@ impl Transaction {
 
     /// Creates a savepoint, between statements or inside one. It sends no request.
     pub fn savepoint(&self) -> Savepoint {
-        let mut state = self.core.state.lock();
-        let command = state.next_command();
-        state.boundaries.savepoints.insert(command);
-        Savepoint(command)
+        Savepoint(self.core.state.lock().commands.add_savepoint())
     }
 
     /// The number of savepoints that have not been released.
     pub fn savepoint_depth(&self) -> usize {
-        self.core.state.lock().boundaries.savepoints.len()
+        self.core.state.lock().commands.boundaries().savepoints.len()
     }
 
     /// The implicit savepoint before the first statement.
@@ -458,7 +444,7 @@ impl Transaction {
 
     /// Releases the savepoint and all later ones.
     pub fn release_savepoint(&self, savepoint: Savepoint) {
-        self.core.state.lock().boundaries.savepoints.split_off(&savepoint.0);
+        self.core.state.lock().commands.release_savepoint(savepoint.0);
     }
 
     /// Discards the writes and releases the locks since the savepoint, in time proportional to their count. The savepoint
@@ -472,20 +458,13 @@ impl Transaction {
         Box::pin(async move {
             self.core.refresh_locked_reads().await?;
             let (mut undone, inserts, unanswered) = {
-                let mut state = self.core.state.lock();
-                state.reread = None;
-                state.boundaries.savepoints.split_off(&savepoint.0);
-                state.boundaries.savepoints.insert(savepoint.0);
-                let to = state.command;
+                let state = &mut *self.core.state.lock();
+                let to = state.commands.roll_back_to(savepoint.0);
                 state.buffer.undo(savepoint.0, to);
-                state.pins.retain(|(command, ..)| *command < savepoint.0);
-                state.next_command();
+                state.dependencies.unpin(savepoint.0);
                 let mut undone = state.locks.undo(savepoint.0);
                 state.keep_implicit_locks(&mut undone);
-                state.unvalidated_locks.retain(|key, _| !undone.changes(key));
-                let state = &mut *state;
-                state.locks.undo_awaited(&mut undone, &state.unvalidated_locks);
-                state.charge_locks();
+                state.locker.roll_back(&mut state.locks, &mut undone);
                 (undone, state.take_undone_inserts(), state.locks.take_unanswered())
             };
             release::unknown(&self.core, unanswered).await?;
@@ -506,12 +485,12 @@ impl Transaction {
     /// The time that statements have waited, and the count of their restarts.
     pub fn waits(&self) -> (Waits, u64) {
         let state = self.core.state.lock();
-        (state.waits, state.restarts)
+        (state.counters.waits, state.counters.restarts)
     }
 
     /// The cost of all reads so far.
     pub fn reads_sent(&self) -> ReadCounts {
-        self.core.state.lock().reads_sent
+        self.core.state.lock().counters.reads_sent
     }
 
     /// Under SERIALIZABLE, fails with `Serialization` if the read set has changed by now. Call it before reporting a
@@ -535,7 +514,7 @@ impl Transaction {
     pub fn release_lock<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, TxnResult<()>> {
         Box::pin(async move {
             self.core.state.lock().locks.forget(key);
-            self.core.state.lock().unvalidated_locks.remove(key);
+            self.core.state.lock().locker.forget_unvalidated(key);
             release::keys(&self.core.client, self.core.id, vec![key.clone()]).await
         })
     }
@@ -544,14 +523,14 @@ impl Transaction {
     pub fn has_checked_above_snapshot(&self) -> bool {
         self.core.modes.isolation() != Isolation::ReadCommitted && {
             let state = self.core.state.lock();
-            state.commit_floor > state.timestamp.at
+            state.timestamps.commit_floor() > state.timestamps.read().at
         }
     }
 
     /// True if a constraint check has locked `key`, which may have a version above the read timestamp. It sends no request.
     pub fn is_locked_above_snapshot(&self, key: &Key) -> bool {
         let state = self.core.state.lock();
-        state.locks.table_of(key).is_some_and(|(_, seen)| seen > state.timestamp.at)
+        state.locks.table_of(key).is_some_and(|(_, seen)| seen > state.timestamps.read().at)
             && state.locks.seen_latest(key).is_none()
     }
 
@@ -572,8 +551,7 @@ impl Transaction {
                     return Ok(());
                 }
                 keys.iter().for_each(|key| state.locks.forget(key));
-                state.reread = None;
-                state.charge_locks();
+                state.locker.note_release(&state.locks);
             }
             release::keys(&self.core.client, self.core.id, keys).await
         })
@@ -582,21 +560,18 @@ impl Transaction {
     /// Marks the transaction as a catalog change. Its commit notifies the oracle first (rule 31) and sets `version_key` to
     /// the commit timestamp, as 8 bytes in big-endian order.
     pub fn mark_catalog_change(&self, version_key: Key) {
-        self.core.state.lock().catalog_change = Some(version_key);
+        self.core.state.lock().schema.version_key = Some(version_key);
     }
 
     /// Until the guard is dropped, nested statements do not move the transaction to another catalog version. The running
     /// schema change would miss what has changed in between.
     #[must_use]
     pub fn edit_catalog(&self) -> impl Send + use<> {
-        let editors = &mut self.core.state.lock().catalog_editors;
-        let guard = editors.upgrade().unwrap_or_default();
-        *editors = Arc::downgrade(&guard);
-        guard
+        self.core.state.lock().schema.edit()
     }
 
     pub fn changes_catalog(&self) -> bool {
-        self.core.state.lock().catalog_change.is_some()
+        self.core.state.lock().schema.is_changed()
     }
 
     /// Commits, and returns the commit timestamp. For a transaction without writes that is the last statement's timestamp.
@@ -625,9 +600,7 @@ impl Drop for ReadsNow {
     fn drop(&mut self) {
         let mut state = self.core.state.lock();
         state.locks.reads_latest = false;
-        if let Some(SuspendedSnapshot { timestamp: Some(timestamp) }) = state.reads_now.take() {
-            state.timestamp = timestamp;
-        }
+        state.timestamps.resume();
     }
 }
 

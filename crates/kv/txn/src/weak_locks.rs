@@ -47,8 +47,7 @@ impl Transaction {
             let state = &mut *core.state.lock();
             keys.retain(|key| matches!(state.buffer.writes(key), Ok(false)));
             keys.iter().for_each(|key| state.locks.forget(key));
-            state.reread = None;
-            state.charge_locks();
+            state.locker.note_release(&state.locks);
         }
         release::keys(&core.client, core.id, keys).await
     }
@@ -56,10 +55,7 @@ impl Transaction {
     /// Declares that the writes to `span` follow from rows elsewhere, which the transaction has locked. Those rows decide its
     /// conflicts, so REPEATABLE READ may overwrite a version in `span` that is newer than its snapshot.
     pub fn mark_derived(&self, span: &Span) {
-        let derived = &mut self.core().state.lock().derived;
-        if !derived.contains(span) {
-            derived.push(span.clone());
-        }
+        self.core().state.lock().dependencies.mark_derived(span);
     }
 
     /// Fails with `Serialization` if another transaction has changed one of `keys`, which ascend, since `snapshot`.

@@ -10,13 +10,13 @@ impl Commit<'_> {
     /// Fails unless all reads that the commit relies on are still valid at `to`.
     pub(super) async fn refresh(&self, to: Timestamp) -> TxnResult<()> {
         self.core.refresh(to).await?;
-        let has_copies = !self.core.state.lock().copies.list().is_empty();
+        let has_copies = !self.core.state.lock().dependencies.copies.list().is_empty();
         if has_copies { Box::pin(self.refresh_copies(to)).await } else { Ok(()) }
     }
 
     async fn refresh_copies(&self, to: Timestamp) -> TxnResult<()> {
         let (core, written) = (self.core, self.written_tables()?);
-        let copies = core.state.lock().copies.list().to_vec();
+        let copies = core.state.lock().dependencies.copies.list().to_vec();
         for copy in copies {
             let (relied_on, rest) = copy.divide_sources(&written);
             if !relied_on.is_empty() {
@@ -35,7 +35,7 @@ impl Commit<'_> {
     /// The user tables that were replaced, or have writes outside the owned spans.
     fn written_tables(&self) -> TxnResult<Vec<Span>> {
         let state = self.core.state.lock();
-        let (mut tables, mut from) = (state.replaced_tables.clone(), system_span().end);
+        let (mut tables, mut from) = (state.dependencies.replaced_tables.clone(), system_span().end);
         while let Some(key) = self.first_write_from(&state.buffer, from)? {
             let Some((table, index)) = encoding::take_uint(&mut &key[..]).zip(index_prefix(&key)) else {
                 return Ok(vec![Span::all()]);

@@ -65,8 +65,8 @@ impl Commit<'_> {
             PreparedTxn {
                 txn: core.id.0,
                 extents: extents.iter().map(KeySpan::of).collect(),
-                changes_catalog: state.catalog_change.is_some(),
-                positions: state.positions as u64,
+                changes_catalog: state.schema.is_changed(),
+                positions: state.counters.positions as u64,
                 ..row
             }
         };
@@ -111,8 +111,8 @@ impl Commit<'_> {
             return Vec::new();
         }
         let mut spans = state.reads.spans();
-        spans.extend(state.pins.iter().map(|(.., span)| span.clone()));
-        spans.extend(state.copies.list().iter().flat_map(|copy| copy.sources().cloned()));
+        spans.extend(state.dependencies.pins().iter().map(|(.., span)| span.clone()));
+        spans.extend(state.dependencies.copies.list().iter().flat_map(|copy| copy.sources().cloned()));
         // Merged spans of a large read set may cover the rows that the decision writes, which must not be locked.
         let (version, own) = (table_span(CATALOG_VERSION_TABLE), table_span(TABLE));
         let lockable = [Span::new(version.end, own.start), Span::new(own.end, Key::MAX)];

@@ -63,6 +63,6 @@ impl Scan {
 async fn is_unchanged(core: &Core, span: Span, from: Timestamp, to: Timestamp) -> bool {
     let request = |spans: &[Span]| RangeBody::Refresh(RefreshRequest { txn: core.id, spans: spans.to_vec(), from, to });
     let responses = core.client.router.scatter(vec![span], request).await;
-    core.state.lock().reads_sent.requests += responses.len() as u64;
+    core.state.lock().counters.reads_sent.requests += responses.len() as u64;
     responses.iter().all(|(_, response)| response.is_ok())
 }
