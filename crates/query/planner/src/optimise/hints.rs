@@ -2,7 +2,7 @@
 
 use types::EvalContext;
 
-/// What steers the choice among equivalent plans. A plan is correct whatever these are.
+/// The inputs that guide the choice among equivalent plans. They never affect whether a plan is correct.
 #[derive(Clone, Copy)]
 pub struct Hints<'a> {
     /// Has the parameters and the time for which estimates are made.

@@ -24,10 +24,10 @@ pub fn named_value(expr: &Expr) -> Option<(usize, &Expr)> {
     matches!(**body, Expr::Param { index, .. } if index == *slot).then_some((*slot, value))
 }
 
-/// Removes the casts of values to their own domains from a stored expression. Earlier releases stored them, and a query has
+/// Removes the casts of values to their own domains from a stored expression. A stored key may have them, and a query has
 /// none. `declared` gives the declared type of a value, if it is known.
 pub fn remove_own_domain_casts(expr: &mut Expr, declared: &impl Fn(&Expr) -> Option<SqlType>) {
-    // The cast of a routine's argument tells the routine its type.
+    // A routine's argument keeps its cast, from which a polymorphic routine takes the argument's type.
     fn visit(expr: &mut Expr, is_argument: bool, declared: &impl Fn(&Expr) -> Option<SqlType>) {
         let is_routine = matches!(expr, Expr::Routine { .. });
         expr.for_each_child_mut(&mut |part| super::deeper(|| visit(part, is_routine, declared)));

@@ -20,7 +20,7 @@ pub enum KeyRanges {
     /// Of the primary index: the rows that any of these scans finds. Each returns the primary key's columns. The filter
     /// must hold all conditions, since the executor may read more rows.
     Union(Vec<Scan>),
-    /// The same for the rows that all of these scans find.
+    /// Like `Union`, but returns only the rows that all of these scans find.
     Intersection(Vec<Scan>),
     /// Of the primary index: the rows that a search of inverted indexes finds. The filter must hold all conditions.
     Inverted(Box<InvertedSearch>),

@@ -251,7 +251,7 @@ pub struct Append {
     pub order: Vec<SortKey>,
 }
 
-/// What is needed to skip the partitions that cannot have a wanted row.
+/// The information for partition pruning at run time.
 #[derive(Clone, Debug)]
 pub struct Partitioning {
     pub table: Table,

@@ -53,7 +53,7 @@ impl Plan {
         self.calls_set_config() && self.nodes().any(repeats)
     }
 
-    /// Whether an expression can tell how many rows a write of the same statement has got through.
+    /// Whether the value of an expression may depend on how many rows the same statement has written so far.
     pub fn observes_writes(&self) -> bool {
         self.calls_volatile_routine() || self.any_expr(reads_last_value)
     }

@@ -94,7 +94,7 @@ impl InvertedSize {
         }
     }
 
-    /// Only the parts that are read to their ends reduce the candidates.
+    /// Estimates an intersection. Only the posting lists that are short enough to be read completely reduce the candidates.
     fn intersection(parts: Vec<InvertedSize>, table_rows: f64) -> InvertedSize {
         let length = |part: &InvertedSize| part.entries / part.seeks.max(1.0);
         let limit = (parts.iter().map(length).fold(table_rows, f64::min) * OVERSHOOT).max(FIRST_PAGE);

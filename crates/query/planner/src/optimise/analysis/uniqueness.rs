@@ -56,7 +56,7 @@ pub fn matches_one_group(key: &Expr, value: &Expr) -> bool {
         && (sort_alike(ty.collation, collation) || collation == Collation::DEFAULT && is_row_free(value))
 }
 
-/// What is known of two rows, and of the rows from which the nodes below have made them.
+/// The columns that are known to be equal, or not NULL, in two output rows and in the input rows that produced them.
 struct RowPair {
     equal: ColumnSet,
     not_null: ColumnSet,

@@ -21,7 +21,7 @@ struct Substitution<'s> {
     ctes: BTreeMap<usize, Vec<Option<Expr>>>,
 }
 
-/// What is known of the output of a plan.
+/// The facts about a plan's output that follow from the parameters alone.
 #[derive(Default)]
 struct Known {
     /// The columns that have the same fixed value in all rows.

@@ -33,7 +33,7 @@ pub(super) struct PartitionedScan {
 pub(super) struct Decision {
     /// Ascending positions in the table's scheme. `None` means all.
     pub positions: Option<Vec<usize>>,
-    /// They may differ for another execution.
+    /// True if the positions depend on parameters, and so may differ in another execution.
     pub is_dependent: bool,
 }
 

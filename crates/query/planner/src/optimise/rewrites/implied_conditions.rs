@@ -186,7 +186,7 @@ fn restrict_by_alternatives(join: &mut Join, outer_row: &[usize], cx: &mut PassC
     Ok(())
 }
 
-/// What an OR says about the columns `own`; `None` if one alternative says nothing.
+/// The condition on the columns `own` that an OR implies. `None` if one alternative does not restrict them.
 fn restriction(alternatives: &[Expr], own: &ColumnSet, outer_row: &[usize]) -> Option<Expr> {
     let is_usable =
         |term: &&Expr| !is_row_free(term) && !refers_to(term, |id| !own.contains(id)) && is_safe(term, outer_row);

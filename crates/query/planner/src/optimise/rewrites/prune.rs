@@ -17,7 +17,7 @@ pub fn prune(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     prune_node(plan, Consumer::Positional, cx)
 }
 
-/// What reads the output of a plan.
+/// How the consumer of a plan refers to its output columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Consumer {
     /// The order of the columns matters.

@@ -29,10 +29,10 @@ use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
 /// What a node does with the columns of one input.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
-    /// Only its expressions read them.
+    /// The node's expressions read the columns, and the node does not return them.
     Consumed,
     Returned,
-    /// It returns them, or NULLs in their place.
+    /// The node returns the columns, or NULLs in their place.
     Nullable,
 }
 

@@ -72,10 +72,10 @@ pub struct Access {
     pub consumed: Vec<usize>,
     pub entries: f64,
     pub cost: Cost,
-    /// What reading a small table whole is charged beyond `cost`.
+    /// The penalty, in addition to `cost`, for a full scan of a small table.
     pub surcharge: f64,
     pub is_covering: bool,
-    /// It may turn out to fetch every row by its key, a risk that only its order justifies.
+    /// True if the path may have to fetch every row by its key. It is then chosen only for its order.
     pub is_only_for_order: bool,
     /// The ranges are whole keys of a unique index.
     pub is_points: bool,

@@ -249,7 +249,8 @@ impl GraphBuilder {
     }
 }
 
-/// The values of a member are assumed to occur in all members that have more, so the first in a set stands for all.
+/// Sorts the members of an equivalence class by their distinct values, and estimates their selectivities. It assumes containment:
+/// each value of a member also occurs in the members with more distinct values.
 fn estimate_members(members: &mut [Member], equalities: Equalities<'_>) {
     members.sort_by(|a, b| equalities.distinct(&a.expr).total_cmp(&equalities.distinct(&b.expr)));
     for position in 1..members.len() {

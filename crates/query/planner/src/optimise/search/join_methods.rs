@@ -47,7 +47,7 @@ const WIDE_RANGE_FRACTION: f64 = 1.0 / 9.0;
 /// long list is a sign of a large one.
 const LIST_ROWS_MAX: f64 = 100.0;
 
-/// A set of relations with its paths for the goal of the graph. A dependent relation has none by itself.
+/// A set of relations with its paths for the goal of the graph. A lateral relation has no path until it is joined.
 pub struct Joined<'m> {
     pub set: RelationSet,
     pub rows: f64,
@@ -62,7 +62,7 @@ pub struct JoinMethods<'j, 'm> {
     inputs: Vec<Input>,
 }
 
-/// What is known of one relation under the goal.
+/// One relation of the join graph, as the current goal restricts it.
 struct Input {
     group: GroupId,
     /// The conditions of the goal that it tests.

@@ -24,7 +24,7 @@ pub struct Group {
     /// The estimate without the conditions of any goal.
     pub rows: f64,
     pub columns: ColumnSet,
-    /// It may run any number of times, and for a part of its rows.
+    /// True if the group may be executed any number of times, or for only a part of its rows, without changing the result.
     pub is_repeatable: bool,
 }
 

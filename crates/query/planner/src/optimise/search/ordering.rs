@@ -140,7 +140,7 @@ impl<'m> Search<'m> {
         Path { rows, filtered_cost, ..Path::above(input, Step::Node { group: id, ordered }, cost) }
     }
 
-    /// What the aggregates with DISTINCT of a group cost for each input row.
+    /// The cost for each input row of the group's aggregates with DISTINCT.
     pub fn distinct_arguments(&self, id: GroupId) -> f64 {
         let Node::Aggregate { aggregates, .. } = &self.memo.nodes[id].node else { return 0.0 };
         aggregates.iter().filter(|call| call.distinct).count() as f64 * DISTINCT_ARGUMENT

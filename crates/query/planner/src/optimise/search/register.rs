@@ -69,7 +69,8 @@ struct Registrar<'r, 'c> {
     memo: Memo,
     cx: &'r mut PassContext<'c>,
     has_joins: bool,
-    /// An expression can tell whether a data-modifying CTE is read ahead, as it would be by a join.
+    /// True if the statement has an expression, such as `currval`, whose value depends on how many rows a data-modifying CTE has
+    /// written so far. A subquery over a CTE must then not become a join, because a join reads its input ahead.
     streams_ctes: bool,
     counts: ValueCounts,
     cte_rows: BTreeMap<usize, f64>,

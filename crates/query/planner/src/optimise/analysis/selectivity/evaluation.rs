@@ -21,7 +21,7 @@ const CHEAP_OPERATORS: &str =
 const CHEAP_FUNCTIONS: &str = "abs array_length btrim cardinality ceil char_length date date_part date_trunc extract floor \
     isempty left length lower lower_inf ltrim mod position right rtrim split_part starts_with strpos substr substring upper upper_inf";
 
-/// Fewer examples say nothing, unless they are all the values, or stand for no more than this fraction of the rows.
+/// An estimate needs this many sample values, unless they are all the values, or represent at most [`NEGLIGIBLE`] of the rows.
 const EXAMPLES_MIN: f64 = 10.0;
 const NEGLIGIBLE: f64 = 0.05;
 
