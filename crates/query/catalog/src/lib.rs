@@ -7,13 +7,13 @@
 //! * [`Catalog`]: lookups by name and OID, the dependency graph, and the reads that a plan depends on.
 //! * [`Principal`]: what a role may do. A [`Requirement`] is a privilege that a statement needs.
 //! * [`Deparser`]: stored expressions, queries and object names as SQL text.
+//! * [`upgrade`]: the descriptors of older releases.
 //!
 //! `docs/internals/catalog.md` describes the design.
 
 mod body_text;
 pub mod builtin;
 pub mod cluster_version;
-mod convert;
 mod deparse;
 mod descriptor;
 mod format;
@@ -27,13 +27,11 @@ mod system_column;
 mod table_use;
 pub mod testing;
 pub mod tsv;
-mod version_7;
+pub mod upgrade;
 
 pub use body_text::BodyText;
 pub use builtin::virtual_relations;
-pub use convert::Converter;
 pub use deparse::{Deparser, action_keywords};
-pub use descriptor::min_version::SHARDED_SINCE;
 pub use descriptor::*;
 pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;

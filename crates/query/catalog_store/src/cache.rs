@@ -6,11 +6,12 @@
 //!
 //! A held snapshot may contain temporary objects and uncommitted changes. They are carried over to the version that holds.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use catalog::{Catalog, Converter, Descriptor};
+use catalog::upgrade::{self, Converter};
+use catalog::{Catalog, Descriptor, DescriptorId};
 use env::BoxFuture;
 use env::sync::RwLock;
 use keyspace::Timestamp;
@@ -30,10 +31,12 @@ pub struct CatalogCache {
     /// Held while a version is loaded, so that only one session loads it.
     loading: Mutex<()>,
     rows_read: AtomicUsize,
+    /// The descriptors that were converted when they were loaded.
+    converted: RwLock<BTreeSet<DescriptorId>>,
 }
 
 impl CatalogCache {
-    /// A cache for callers that evaluate no expressions and views: it leaves the text of earlier releases unbound.
+    /// A cache for callers that evaluate no expressions and views: it does not convert the descriptors of older releases.
     pub fn new(client: TxnClient) -> Arc<CatalogCache> {
         CatalogCache::create(client, None)
     }
@@ -43,8 +46,8 @@ impl CatalogCache {
     }
 
     fn create(client: TxnClient, converter: Option<&'static dyn Converter>) -> Arc<CatalogCache> {
-        let (snapshots, loading, rows_read) = Default::default();
-        Arc::new(CatalogCache { client, converter, snapshots, loading, rows_read })
+        let (snapshots, loading, rows_read, converted) = Default::default();
+        Arc::new(CatalogCache { client, converter, snapshots, loading, rows_read, converted })
     }
 
     /// The catalog at `timestamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
@@ -111,6 +114,10 @@ impl CatalogCache {
         self.rows_read.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn converted(&self) -> Vec<DescriptorId> {
+        self.converted.read().iter().copied().collect()
+    }
+
     fn cached(&self, version: Timestamp) -> Option<Arc<Catalog>> {
         self.snapshots.read().iter().rev().find(|snapshot| snapshot.base() == version).cloned()
     }
@@ -159,13 +166,9 @@ impl CatalogCache {
         difference.written.iter().for_each(|(committed, descriptor)| catalog.put(*committed, descriptor.clone()));
         let Some(converter) = self.converter else { return };
         catalog.set_row_tracer(converter);
-        for (committed, descriptor) in difference.written {
-            if let Descriptor::Relation(table) = descriptor
-                && let Some(converted) = catalog.bind_stored_text(converter, &table)
-            {
-                catalog.put(committed, converted.into());
-            }
-        }
+        let converted =
+            upgrade::convert(catalog, converter, difference.written.iter().map(|(_, descriptor)| descriptor));
+        self.converted.write().extend(converted);
     }
 }
 

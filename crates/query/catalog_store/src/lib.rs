@@ -7,6 +7,7 @@
 //! * [`rows`] has the keys, and [`bootstrap()`] writes the first rows of a cluster.
 //! * [`CatalogCache`]: a node's snapshots, loaded incrementally from what [`record_changes`] has listed.
 //! * [`TransactionCatalog`]: what the statements of a session see, and which version each part of that comes from.
+//! * [`store_conversions`] rewrites the descriptors of older releases.
 //! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
 //! * [`schema_diff`]: which changes of a descriptor affect which uses.
 //! * [`sequence`] and [`temporary`]: the values of sequences, and the storage of temporary relations.
@@ -23,9 +24,11 @@ pub mod schema_diff;
 pub mod sequence;
 pub mod temporary;
 mod transaction;
+mod upgrade;
 
 pub use bootstrap::bootstrap;
 pub use cache::CatalogCache;
 pub use change_log::record_changes;
 pub use guard::{Recorded, TableModes, UsedTables};
 pub use transaction::{CatalogMark, SchemaAnnouncements, TransactionCatalog};
+pub use upgrade::store_conversions;

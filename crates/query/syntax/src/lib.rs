@@ -8,7 +8,6 @@
 //! **Depth.** A tree deeper than [`DEPTH_MAX`] is rejected with 54001, so code that walks, clones or drops a tree
 //! may recurse. Chains of AND and OR are flat lists and have no such limit.
 
-mod additions;
 pub mod ast;
 mod error;
 mod fingerprint;
@@ -24,7 +23,6 @@ mod tests;
 
 use std::ops::Range;
 
-pub use self::additions::uses_additions;
 use self::ast::{At, Expr, Statement, TypeName};
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
 pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
@@ -83,4 +81,9 @@ pub fn parse_type(source: &str) -> SyntaxResult<TypeName> {
 pub fn standard_body_statements(body: &str) -> SyntaxResult<Vec<String>> {
     let tokens = lexer::tokens(body)?;
     Parser::new(body, &tokens).standard_body()
+}
+
+/// The position and the text of each token.
+pub fn tokens(source: &str) -> SyntaxResult<Vec<(At, &str)>> {
+    Ok(lexer::tokens(source)?.iter().map(|token| (token.start, token.text(source))).collect())
 }

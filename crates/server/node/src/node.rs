@@ -234,6 +234,13 @@ impl Node {
         let leased = self.0.env.timeout(self.0.env.knobs().node_heartbeat, self.0.txn.lease().confirm(life.first));
         leased.await.ok_or("no heartbeat has been acknowledged")?.map_err(|error| error.to_string())?;
         self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())?;
+        match catalog_store::store_conversions(self.0.sql.catalogs()).await {
+            Ok(0) => {}
+            Ok(descriptors) => tracing::info!(descriptors, "converted the catalog of an older release"),
+            Err(error) => {
+                tracing::info!(%error, "the converted catalog is stored by another node or at the next start")
+            }
+        }
         self.0.txn.accept_forwarded(life.first);
         Ok(())
     }

@@ -4,6 +4,7 @@
 
 mod branches;
 mod catalog_cache;
+mod catalog_upgrade;
 mod clearing;
 mod cluster;
 mod column_cache;

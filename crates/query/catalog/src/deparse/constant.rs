@@ -47,8 +47,7 @@ struct Names<'a> {
 
 impl Environment for Names<'_> {
     fn name_of_oid(&self, kind: SqlType, oid: u32) -> Option<String> {
-        let is_numbered = self.deparser.for_storage && kind == SqlType::REGCLASS;
-        self.deparser.registered_name(kind, Oid(oid)).filter(|_| !is_numbered)
+        self.deparser.registered_name(kind, Oid(oid))
     }
 
     fn definitions(&self) -> &dyn Definitions {

@@ -29,8 +29,6 @@ pub struct Deparser<'a> {
     /// Only the necessary parentheses are printed.
     pub pretty: bool,
     settings: &'a Settings,
-    /// `regclass` constants are printed as numbers, so that a rename does not change the text.
-    for_storage: bool,
     /// The routine whose body is printed.
     body_of: Option<Oid>,
 }
@@ -38,7 +36,7 @@ pub struct Deparser<'a> {
 impl<'a> Deparser<'a> {
     pub fn new(catalog: &'a Catalog, path: &'a SearchPath) -> Deparser<'a> {
         static DEFAULT: LazyLock<Settings> = LazyLock::new(Settings::default);
-        Deparser { catalog, path, pretty: false, settings: &DEFAULT, for_storage: false, body_of: None }
+        Deparser { catalog, path, pretty: false, settings: &DEFAULT, body_of: None }
     }
 
     pub fn pretty(self, pretty: bool) -> Deparser<'a> {
@@ -48,10 +46,6 @@ impl<'a> Deparser<'a> {
     /// Prints constants under a session's time zone and date style.
     pub fn with_settings(self, settings: &'a Settings) -> Deparser<'a> {
         Deparser { settings, ..self }
-    }
-
-    pub(crate) fn for_storage(self) -> Deparser<'a> {
-        Deparser { for_storage: true, ..self }
     }
 
     /// An expression over the columns of a table (`pg_get_expr`).

@@ -50,8 +50,6 @@ impl<'a> Deparser<'a> {
     /// `None` for a function of an extension that is not created.
     fn function_schema(self, function: &Function) -> Option<Oid> {
         match function {
-            // Earlier releases have these functions in `pg_catalog`.
-            Function::BuiltIn(_) if self.for_storage => None,
             Function::BuiltIn(entry) => self.catalog.builtin_schema(self.path.database, entry.extension),
             Function::User(function) => Some(function.schema),
         }

@@ -32,7 +32,7 @@ pub struct ColumnDescriptor {
     pub identity: Option<Identity>,
     pub hidden: bool,
     pub dropped: bool,
-    /// The cluster version under which the column was dropped, if that was 8 or later.
+    /// The cluster version under which the column was dropped, if it was recorded. Only the [conversion](crate::upgrade) reads it.
     pub drop_version: Option<u32>,
     /// The earlier types of a stored generated column, the oldest first. A row may hold a value that was converted from them.
     pub former_types: Vec<SqlType>,

@@ -17,9 +17,9 @@ const NEW_ROW: u32 = 0x2000_0000;
 /// A default, check, generation expression, index key or predicate, trigger condition or partition bound.
 #[derive(Clone, Debug)]
 pub struct StoredExpr {
-    /// Its `Expr::Column` indexes are column ids. `None` if an earlier release wrote it and it is not converted yet.
+    /// Its `Expr::Column` indexes are column ids. `None` if it is not [converted](crate::upgrade), or could not be.
     tree: Option<Arc<Expr>>,
-    /// The SQL text that earlier releases read and write.
+    /// The SQL text of an expression without a tree.
     text: Option<Arc<str>>,
 }
 
@@ -74,7 +74,7 @@ impl StoredExpr {
         StoredExpr::new(expr)
     }
 
-    /// An expression of an earlier release, to be converted when the catalog is loaded.
+    /// An expression that has yet to be [converted](crate::upgrade).
     pub fn from_text(text: &str) -> StoredExpr {
         StoredExpr { tree: None, text: Some(text.into()) }
     }
@@ -197,13 +197,9 @@ impl StoredExpr {
         self.tree.as_deref()
     }
 
-    /// The text of an expression that an earlier release wrote.
+    /// The text of an expression that is not bound.
     pub fn text(&self) -> Option<&str> {
         self.text.as_deref()
-    }
-
-    pub(crate) fn set_text(&mut self, text: &str) {
-        self.text = Some(text.into());
     }
 }
 

@@ -4,8 +4,6 @@
 //! if it had been given an alias with a column list. Renaming or adding a column therefore cannot change what any column
 //! reference means (decision 28).
 
-use std::collections::BTreeSet;
-
 use syntax::ast::At;
 use types::Oid;
 
@@ -20,17 +18,26 @@ pub struct StoredQuery {
     /// The user objects that the query uses: relations, the columns that it reads, routines, types and operators, and
     /// the primary key constraints that permit ungrouped columns. Sorted.
     pub depends_on: Vec<ObjectId>,
-    /// `None` if an earlier release has written the descriptor. Such a query is resolved as that release did.
-    pub choices: Option<Choices>,
-    /// False for a view of an earlier release that is not converted. Its text names each relation with its schema.
-    pub is_bound: bool,
-    /// The text for nodes of earlier releases. [`Catalog::encode`](crate::Catalog::encode) sets it.
-    pub(crate) legacy_text: Option<String>,
+    pub choices: Choices,
+    pub provenance: Provenance,
+}
+
+/// Which release has bound a stored query. Only the [conversion](crate::upgrade) depends on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Provenance {
+    /// This release, or an older one with the same result.
+    Current,
+    /// An older release, under which the query may have had another meaning.
+    Changed,
+    /// The query is not converted yet, and has only its text and the relations and columns that it depends on.
+    Version2,
+    /// The query is not converted yet, and has no choices.
+    Version7,
 }
 
 const JOIN_QUALIFIER_BYTES: usize = 64;
 
-/// What the binder chose beyond one [`Referent`] for each token. Nodes of earlier releases skip it.
+/// What the binder chose beyond one [`Referent`] for each token.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Choices {
     /// The operators of users and extensions, sorted by position. A token such as BETWEEN or USING may have several.
@@ -99,9 +106,9 @@ impl StoredQuery {
     /// The position of a [`Referent::Column`] whose qualifier is the name that this table had.
     pub const POLICY_TABLE_NAME_POSITION: At = At::MAX / 2;
 
-    /// Whether the row at `at` begins with ROW. In GROUP BY, earlier releases ignore that keyword.
+    /// Whether the row at `at` begins with ROW.
     pub fn has_row_keyword(&self, at: At) -> bool {
-        self.choices.is_some() && self.text.get(at as usize..).is_some_and(|text| text.starts_with(['r', 'R']))
+        self.text.get(at as usize..).is_some_and(|text| text.starts_with(['r', 'R']))
     }
 
     pub fn new(text: String, mut references: Vec<Reference>, mut depends_on: Vec<ObjectId>) -> StoredQuery {
@@ -109,7 +116,7 @@ impl StoredQuery {
         references.dedup_by_key(|reference| reference.at);
         depends_on.sort_unstable();
         depends_on.dedup();
-        StoredQuery { text, references, depends_on, choices: None, is_bound: true, legacy_text: None }
+        StoredQuery { text, references, depends_on, choices: Choices::default(), provenance: Provenance::Current }
     }
 
     /// The position, which no token has, under which the implicit cast of the operand at `at` is a [`Referent::Type`].
@@ -147,7 +154,7 @@ impl StoredQuery {
         StoredQuery::second_position(at)
     }
 
-    /// The relation of the whole row at `at`, if a schema qualifies it and its release has recorded it.
+    /// The relation of the whole row at `at`, if one was recorded for its schema.
     pub fn whole_row_relation(&self, at: At) -> Option<Oid> {
         let Referent::Column(row) = self.referent(StoredQuery::whole_row_position(at))? else { return None };
         row.relation
@@ -162,61 +169,27 @@ impl StoredQuery {
         qualifier.len() == JOIN_QUALIFIER_BYTES
     }
 
-    /// True if a star covers columns of one name, and the release that bound the query did not record how to tell them apart.
-    pub(crate) fn may_lack_namesakes(&self) -> bool {
-        let has_namesakes = |reference: &Reference| {
-            let Referent::Star(columns) = &reference.target else { return false };
-            let mut names = BTreeSet::new();
-            !columns.iter().all(|column| names.insert(&column.name))
-        };
-        self.choices.is_none() && self.references.iter().any(has_namesakes)
-    }
-
-    /// A copy with the bindings of `recorded` that tell namesakes apart. They affect only how the query is printed.
-    pub(crate) fn with_namesakes_of(&self, recorded: StoredQuery) -> StoredQuery {
-        let names_join = |column: &ColumnUse| column.qualifier.as_deref().is_some_and(StoredQuery::is_join_qualifier);
-        let mut references = recorded.references;
-        references.retain(|reference| {
-            matches!(&reference.target, Referent::Star(columns)
-                if self.referent(reference.at).is_none() || columns.iter().any(names_join))
-        });
-        // Of two references at one position, the first is kept.
-        references.extend(self.references.iter().cloned());
-        StoredQuery::new(self.text.clone(), references, self.depends_on.clone())
-    }
-
     /// The table, if the text is the condition of a policy.
     pub fn policy_table(&self) -> Option<Oid> {
         let Referent::Relation(table) = self.referent(StoredQuery::POLICY_TABLE_POSITION)? else { return None };
         Some(table.oid)
     }
 
-    /// False if the query is known to convert no row to a composite type that passes `test`.
+    /// Whether the query converts a row to a composite type that passes `test`.
     pub fn may_convert_to(&self, test: impl Fn(&RelationReference) -> bool) -> bool {
-        self.is_bound && self.choices.as_ref().is_none_or(|choices| choices.row_types.iter().any(test))
+        self.choices.row_types.iter().any(test)
     }
 
     /// The constraint that is named at a position.
     pub fn constraint(&self, at: At) -> Option<Oid> {
-        self.choices.as_ref()?.constraints.iter().find(|named| named.0 == at).map(|named| named.1)
+        self.choices.constraints.iter().find(|named| named.0 == at).map(|named| named.1)
     }
 
     /// The attributes that the `width` fields of a row fill, when the query converts it to the composite type of `table`. They
     /// are those that the type had when the query was bound.
     pub fn row_attributes(&self, table: &TableDescriptor, width: usize) -> Option<Vec<ColumnId>> {
-        let attributes: Vec<ColumnId> = match &self.choices {
-            Some(choices) => {
-                let bound = choices.row_types.iter().find(|bound| bound.oid == table.oid)?;
-                bound.columns.iter().map(|(id, _)| *id).collect()
-            }
-            // Earlier releases fill the attributes by position. The query keeps the ones that it had before version 8.
-            None => {
-                let columns =
-                    table.columns.iter().filter(|it| !it.hidden && (!it.dropped || it.drop_version.is_some()));
-                columns.map(|column| column.id).take(width).collect()
-            }
-        };
-        (attributes.len() == width).then_some(attributes)
+        let bound = self.choices.row_types.iter().find(|bound| bound.oid == table.oid)?;
+        Some(bound.columns.get(..width)?.iter().map(|(id, _)| *id).collect())
     }
 
     /// What the token at a position was bound to.

@@ -6,7 +6,7 @@
 //!
 //! Tags and codes are append-only. Bytes that cannot be decoded are an error, never a partial descriptor.
 
-mod legacy;
+mod definitions;
 mod record;
 mod skip_ids;
 #[cfg(test)]
@@ -26,8 +26,7 @@ use crate::descriptor::*;
 const FORMAT: u8 = 1;
 
 impl Descriptor {
-    /// The bytes of the descriptor as it is. [`Catalog::encode`](crate::Catalog::encode) also refreshes the text fields
-    /// that earlier releases read.
+    /// The value of the descriptor's row.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![FORMAT, self.kind() as u8];
         match self {
@@ -159,7 +158,7 @@ codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
 record!(SequenceDescriptor {
     1 storage, 2 ty, 3 start, 4 increment, 5 min, 6 max, 7 cache, 8 cycle, 9 owned_by,
 });
-// The missing tags of these two are in `legacy`.
+// The missing tags of these two are in `definitions`.
 fields!(ColumnDescriptor {
     1 id, 2 attnum, 3 name, 4 ty, 5 not_null, 9 missing, 10 identity, 11 hidden, 12 dropped, 13 collation, 14 default,
     15 generated, 16 domain, 17 statistics_target, 18 dimensions, 19 hints, 20 was_timestamp, 21 drop_version,
@@ -280,7 +279,7 @@ fn placeholder(record: &[u8]) -> Option<TableDescriptor> {
 
 // ---- stored expressions and queries ----
 
-/// An expression that exists only as text is empty here, and `legacy` supplies the text.
+/// An expression that exists only as text is empty here, and `definitions` supplies the text.
 impl Value for StoredExpr {
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend(self.tree().map(Expr::encode).unwrap_or_default());

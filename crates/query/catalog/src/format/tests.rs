@@ -1,4 +1,4 @@
-//! Tests of the encoding, and of its compatibility with the text fields of earlier releases.
+//! Tests of the encoding, and of the decoding of older forms.
 
 use keyspace::{IndexId, TableId};
 use proptest::prelude::*;
@@ -7,6 +7,7 @@ use types::{Datum, SqlType, UserTypeKind, user_type};
 use super::record::{Field, take_field};
 use super::*;
 use crate::testing;
+use crate::upgrade::is_outdated;
 
 const PUBLIC: Oid = Oid(2200);
 
@@ -114,7 +115,7 @@ proptest! {
     }
 }
 
-/// A record as an earlier release writes it back: without the fields after `last_tag`.
+/// A record without the fields after `last_tag`, which an older release did not have.
 fn without_new_fields(mut record: &[u8], last_tag: u64) -> Vec<u8> {
     let mut out = Vec::new();
     while let Some((tag, body)) = take_field(&mut record) {
@@ -125,50 +126,49 @@ fn without_new_fields(mut record: &[u8], last_tag: u64) -> Vec<u8> {
     out
 }
 
-fn fields_of(record: &[u8], tag: u64) -> Vec<bytes::Bytes> {
-    read_field(record, tag).unwrap()
+fn encoded(value: &impl Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    value.encode(&mut bytes);
+    bytes
 }
 
 #[test]
-fn earlier_releases_find_text_with_current_names() {
-    let view = TableDescriptor::empty(Oid(16_410), Oid(5), PUBLIC, "v", RelationKind::View { query: query() });
-    let catalog = testing::catalog(Oid(5), &[(PUBLIC, "public")], vec![table()]);
+fn the_text_of_version_2_is_read_and_kept_until_it_is_bound() {
+    let mut table = table();
+    assert!(!is_outdated(&table.clone().into()));
+    let mut column = without_new_fields(&encoded(&table.columns[0]), 13);
+    "1 + 1".to_owned().put(6, &mut column);
+    table.columns[0] = ColumnDescriptor::decode(&column).unwrap();
+    assert_eq!(table.columns[0].default, Some(StoredExpr::from_text("1 + 1")));
+    let mut check = without_new_fields(&encoded(&table.checks[0]), 5);
+    "b > 0".to_owned().put(3, &mut check);
+    table.checks[0] = CheckDescriptor::decode(&check).unwrap();
+    assert_eq!(table.checks[0].condition, StoredExpr::from_text("b > 0"));
+    let descriptor = Descriptor::from(table);
+    assert!(is_outdated(&descriptor));
+    assert_eq!(Descriptor::decode(&descriptor.encode()), Some(descriptor));
 
-    let record = &catalog.encode(&table().into())[2..];
-    let column = without_new_fields(&fields_of(record, 7)[0], 13);
-    assert_eq!(read_field(&column, 7), Some(vec![Oid(16_401)]));
-    assert_eq!(
-        ColumnDescriptor::decode(&column).unwrap().default,
-        Some(StoredExpr::from_text("nextval('16401'::regclass)"))
-    );
-    let check = CheckDescriptor::decode(&without_new_fields(&fields_of(record, 11)[0], 5)).unwrap();
-    assert_eq!(check.condition, StoredExpr::from_text("(b IS NOT NULL)"));
-
-    let kind = &fields_of(&catalog.encode(&view.into())[2..], 6)[0];
-    let old = StoredQuery::decode(&without_new_fields(&kind[1..], 2)).unwrap();
-    assert_eq!((old.text.as_str(), old.is_bound), (" SELECT 1\n   FROM public.t", false));
-    assert_eq!(old.depends_on, query().depends_on);
+    let mut view = Vec::new();
+    "SELECT a FROM public.t".to_owned().put(1, &mut view);
+    vec![(Oid(16_400), None), (Oid(16_400), Some(ColumnId(1)))].put(2, &mut view);
+    let view = StoredQuery::decode(&view).unwrap();
+    assert_eq!((view.text.as_str(), view.provenance), ("SELECT a FROM public.t", Provenance::Version2));
+    assert_eq!(view.depends_on, query().depends_on);
 }
 
 #[test]
-fn a_query_that_an_earlier_release_rewrites_loses_only_its_choices() {
-    for operators in [Vec::new(), vec![(7, Oid(16_450))]] {
-        let choices = Some(Choices { operators, ..Choices::default() });
-        let (new, mut bytes) = (StoredQuery { choices, ..StoredQuery::clone(&query()) }, Vec::new());
-        new.encode(&mut bytes);
-        assert_eq!(StoredQuery::decode(&bytes), Some(new));
-        assert_eq!(StoredQuery::decode(&without_new_fields(&bytes, 6)).map(Arc::new), Some(query()));
+fn a_query_without_choices_is_of_version_7() {
+    for provenance in [Provenance::Current, Provenance::Changed] {
+        let new = StoredQuery { provenance, ..StoredQuery::clone(&query()) };
+        let old = StoredQuery::decode(&without_new_fields(&encoded(&new), 6));
+        assert_eq!(old, Some(StoredQuery { provenance: Provenance::Version7, ..new.clone() }));
+        assert_eq!(StoredQuery::decode(&encoded(&new)), Some(new));
     }
 }
 
 #[test]
-fn only_new_features_need_version_4() {
-    let mut plain = table();
-    (plain.columns[1].generated, plain.triggers) = (None, Vec::new());
-    plain.indexes.truncate(1);
-    assert_eq!(Descriptor::from(plain).required_version(), None);
-    let versions: Vec<_> = samples().iter().map(Descriptor::required_version).collect();
-    assert_eq!(versions, [Some(4), None, Some(4), Some(4), Some(4), Some(4), Some(4), Some(4), Some(4)]);
+fn a_check_has_the_field_that_the_previous_release_requires() {
+    assert_eq!(read_field(&encoded(&table().checks[0]), 3), Some(String::new()));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 use types::Oid;
 
 use super::Catalog;
@@ -25,9 +25,7 @@ impl Catalog {
         self.row_tracer = Some(tracer);
     }
 
-    /// The rows that a view, a policy or a statement of `routine` converts.
-    ///
-    /// Fails if the query no longer binds, unless it is of an earlier release, which did not record whether it converts any.
+    /// The rows that a view, a policy or a statement of `routine` converts. Fails if the query no longer binds.
     pub fn row_conversions(
         &self,
         database: Oid,
@@ -36,14 +34,6 @@ impl Catalog {
     ) -> SqlResult<RowConversions> {
         let Some(tracer) = self.row_tracer else { return Ok(RowConversions::default()) };
         let routine = routine.and_then(|oid| self.routine(oid)).map(|routine| &**routine);
-        match tracer.row_conversions(self, database, &Arc::new(query.clone()), routine) {
-            Err(error) if query.choices.is_none() && !is_interruption(&error) => Ok(RowConversions::default()),
-            outcome => outcome.map_err(|error| error.at(None)),
-        }
+        tracer.row_conversions(self, database, &Arc::new(query.clone()), routine).map_err(|error| error.at(None))
     }
-}
-
-/// Whether the running statement was cancelled or has run out of memory, which says nothing about the stored query.
-fn is_interruption(error: &SqlError) -> bool {
-    ["53", "57"].iter().any(|class| error.state().starts_with(class))
 }

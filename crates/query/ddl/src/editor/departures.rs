@@ -39,7 +39,7 @@ pub async fn note_departures(changes: Changes<'_>, renamed: &[&Table]) -> SqlRes
     let mut departure = Departure { tables: tables.iter().map(|table| table.oid.0).collect(), ..Departure::default() };
     for (kind, oid) in before.changed_since(&Catalog::default()) {
         if needed.contains(&(kind, oid)) {
-            departure.descriptors.extend(before.get(kind, oid).map(|(_, descriptor)| before.encode(&descriptor)));
+            departure.descriptors.extend(before.get(kind, oid).map(|(_, descriptor)| descriptor.encode()));
         } else if kind == DescriptorKind::Publication {
             departure.dropped_publications.push(oid.0);
         }

@@ -212,7 +212,7 @@ impl<'a> Editor<'a> {
             .map(|it| it.map(|it| references::of(&self.catalog, self.database(), it)).unwrap_or_default());
         needed.difference(&known).for_each(|referenced| self.rely_on(*referenced));
         self.staged.write_names(old.as_ref(), Some(&descriptor));
-        self.write_descriptor(&descriptor, Some(self.catalog.encode(&descriptor).into()));
+        self.write_descriptor(&descriptor, Some(descriptor.encode().into()));
     }
 
     /// Adds the objects of a new database as they are. They refer to each other, and otherwise only to roles.
@@ -235,7 +235,7 @@ impl<'a> Editor<'a> {
             if descriptor.kind() == DescriptorKind::Collation {
                 self.lock(descriptor.id());
             }
-            self.write_descriptor(descriptor, Some(self.catalog.encode(descriptor).into()));
+            self.write_descriptor(descriptor, Some(descriptor.encode().into()));
         }
         for oid in mentioned.split_off(&Oid(catalog::FIRST_USER_OID)) {
             self.rely_on((DescriptorKind::Role, oid));
@@ -253,8 +253,8 @@ impl<'a> Editor<'a> {
         table
     }
 
-    /// Saves the views on a relation again. Nodes of earlier releases read a view as text with current names in it, and
-    /// a view that they wrote must be stored in bound form before those names change.
+    /// Saves the views on a relation again. If the [conversion](catalog::upgrade) of a view has not been stored yet, its
+    /// row has only a text with the current names, and must be replaced before those change.
     pub fn resave_views_on(&mut self, relation: Oid) {
         for view in self.catalog.views_on(relation).into_iter().cloned().collect::<Vec<_>>() {
             self.save(Descriptor::Relation(view));

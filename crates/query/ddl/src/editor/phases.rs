@@ -153,7 +153,7 @@ async fn end_phase(changes: Changes<'_>, phase: Phase<'_>) -> SqlResult<()> {
         let found = parse_descriptor_key(key).and_then(|(kind, oid)| before.get(kind, oid));
         descriptors.push(DescriptorVersions {
             key: key.to_vec(),
-            before: found.map(|(_, descriptor)| before.encode(&descriptor)),
+            before: found.map(|(_, descriptor)| descriptor.encode()),
             after: after.map(<[u8]>::to_vec),
         });
         Ok(())

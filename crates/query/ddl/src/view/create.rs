@@ -36,7 +36,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<(
     let mut view = match editor.catalog.name_in(destination.schema, name).filter(|_| create.or_replace) {
         Some(named) => {
             match editor.catalog.table(named.oid()).filter(|old| matches!(old.kind, RelationKind::View { .. })) {
-                Some(old) => TableDescriptor { kind, ..with_current_column_types(editor, old, &bound.plan) },
+                Some(old) => TableDescriptor { kind, ..TableDescriptor::clone(old) },
                 None => return Err(kinds::is_not(name, ObjectKind::View)),
             }
         }
@@ -71,28 +71,6 @@ pub fn check_read_only(query: &Bound, kinds: &str) -> SqlResult<()> {
 
 pub fn uses_temporary(editor: &Editor<'_>, query: &StoredQuery) -> bool {
     query.depends_on.iter().any(|object| editor.is_temporary(*object))
-}
-
-/// In earlier releases, `x::numeric` kept the modifier and the domain of `x`, `ARRAY[x]` lost the domain, and `ARRAY(SELECT x)` the
-/// modifier. A view of such a release may change in these ways when it is replaced, so that the statement that created it can
-/// run again.
-fn with_current_column_types(editor: &Editor<'_>, old: &TableDescriptor, query: &Plan) -> TableDescriptor {
-    let mut view = old.clone();
-    if old.query().is_some_and(|stored| stored.choices.is_none()) {
-        for (position, column) in view.columns.iter_mut().enumerate().take(query.result_fields().len()) {
-            let new = ColumnType::of_output(editor, query, position).declared;
-            let may_gain_modifier = column.ty.typmod < 0 && column.ty.element().is_some();
-            if new.oid == column.ty.oid && (may_gain_modifier || [-1, column.ty.typmod].contains(&new.typmod)) {
-                (column.ty.typmod, column.domain) = (new.typmod, None);
-            } else if column.domain.is_none()
-                && editor.lookup().definitions().erase_domain(new).oid == column.ty.oid
-                && new.oid != column.ty.oid
-            {
-                column.domain = Some(new.oid);
-            }
-        }
-    }
-    view
 }
 
 /// A replaced view keeps its columns, and can get more at the end.

@@ -124,8 +124,7 @@ impl Binder<'_> {
             }
         }
         let overload = found.as_ref().ok().map(|found| &found.function);
-        // A constructor has no named parameters. Earlier releases ignored the names and the clauses of an aggregate, and
-        // their views must keep working.
+        // A constructor has no named parameters. A stored query was checked when it was defined.
         let may_construct = match overload {
             Some(function) => matches!(function, Function::User(_)) && call.arg_names.is_empty(),
             None => call.arg_names.is_empty() || self.is_stored(),
@@ -261,13 +260,13 @@ impl Binder<'_> {
             {
                 return Err(self.array_of_array_domain(domain, at));
             }
-            // In earlier releases, COLLATE gave a literal the type `text`.
-            let earlier = args.iter().zip(&types).map(|(arg, ty)| match arg {
+            // Released programs rely on a literal with COLLATE counting as `text` if no overload fits otherwise.
+            let as_text = args.iter().zip(&types).map(|(arg, ty)| match arg {
                 Expr::Collate { .. } if *ty == SqlType::UNKNOWN.oid => SqlType::TEXT.oid,
                 _ => *ty,
             });
-            let earlier: Vec<Oid> = earlier.collect();
-            if earlier == types { Err(error) } else { choose(&earlier).or(Err(error)) }
+            let as_text: Vec<Oid> = as_text.collect();
+            if as_text == types { Err(error) } else { choose(&as_text).or(Err(error)) }
         })
     }
 
@@ -421,7 +420,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<FunctionMatch> {
         let sees_domains = has_user_function(overloads);
-        let type_of = |arg: &Expr| if sees_domains { self.declared_type_if_current(arg).oid } else { arg.ty().oid };
+        let type_of = |arg: &Expr| if sees_domains { self.declared_type(arg).oid } else { arg.ty().oid };
         let types: Vec<Oid> = args.iter().map(type_of).collect();
         self.choose_overload(name.into(), overloads, CallShape { types: &types, ..CallShape::default() }, at)
     }

@@ -1,8 +1,8 @@
 //! The operators, casts and constraints of a stored query.
 //!
 //! A stored query is resolved again whenever it is used. It sees PostgreSQL's own operators and casts, and of all others only
-//! those that it chose when it was created, so later DDL cannot change its meaning. Earlier releases did not record these
-//! [`Choices`](catalog::Choices), and their queries see whatever they may have used there.
+//! those that it chose when it was created, so later DDL cannot change its meaning. These are its
+//! [`Choices`](catalog::Choices).
 
 use catalog::{CastDescriptor, Catalog, CatalogDefinitions, ObjectId, Referent, StoredQuery};
 use functions::{ExprDefinitions, Operator};
@@ -14,14 +14,9 @@ use types::{FunctionId, Oid, SqlType};
 use super::Binder;
 
 impl Binder<'_> {
-    /// Whether the text being bound is a query that an earlier release has stored.
-    pub(super) fn is_of_earlier_release(&self) -> bool {
-        self.expansion.stored.as_ref().is_some_and(|query| query.choices.is_none())
-    }
-
     /// Whether the text being bound is a stored query. It must stay valid even if it would be refused as a new one.
     pub(super) fn is_stored(&self) -> bool {
-        self.expansion.stored.is_some() || self.environment.is_unbound_view
+        self.expansion.stored.is_some()
     }
 
     pub(super) fn record_operator(&mut self, operator: &Operator, at: At) {
@@ -54,7 +49,7 @@ impl Binder<'_> {
 
     /// The operators that the token at `at` can mean. Of two with the same operand types, the first one wins.
     pub(super) fn operators_of_stored(&self, query: &StoredQuery, symbol: &str, at: At) -> Vec<Operator> {
-        let Some(choices) = &query.choices else { return self.operators_of_earlier_release(query, symbol, at) };
+        let choices = &query.choices;
         let onwards = &choices.operators[choices.operators.partition_point(|chosen| chosen.0 < at)..];
         let chosen: Vec<Oid> = onwards.iter().take_while(|chosen| chosen.0 == at).map(|chosen| chosen.1).collect();
         // NOT IN examines both `=` and `<>`, and uses only one of them.
@@ -62,26 +57,6 @@ impl Binder<'_> {
         let is_visible = |entry: &OperatorEntry| entry.extension.is_none_or(|name| extensions.contains(&name));
         let mut found = named_operators(self.catalog(), symbol, &chosen, is_visible);
         found.sort_by_key(|operator| !chosen.contains(&operator.oid));
-        found
-    }
-
-    /// Such a query uses the operators on an extension's types even where it does not depend on them: in `IN (…)`, and
-    /// outside the search path that it was created with.
-    fn operators_of_earlier_release(&self, query: &StoredQuery, symbol: &str, at: At) -> Vec<Operator> {
-        let (catalog, database) = (self.catalog(), self.environment.path.database);
-        let used = query.depends_on.iter().filter_map(|object| match object {
-            ObjectId::Operator(oid) => Some(*oid),
-            _ => None,
-        });
-        let used: Vec<Oid> = used.collect();
-        let mut found = named_operators(catalog, symbol, &used, |entry| {
-            let mut operands = entry.left.into_iter().chain([entry.right]);
-            entry.extension.is_none()
-                || used.contains(&entry.oid)
-                || operands.any(|ty| ObjectId::of_type(ty).is_some())
-                    && catalog.builtin_schema(database, entry.extension).is_some()
-        });
-        found.sort_by_key(|operator| query.referent(at) != Some(&Referent::Operator(operator.oid)));
         found
     }
 }
@@ -111,14 +86,11 @@ pub(super) fn cast_of_stored(
     from: Oid,
     to: Oid,
 ) -> Option<CastEntry> {
-    let mut copies = query.choices.iter().flat_map(|choices| &choices.casts);
-    if let Some(copy) = copies.find(|cast| (cast.from, cast.to) == (from, to)) {
+    if let Some(copy) = query.choices.casts.iter().find(|cast| (cast.from, cast.to) == (from, to)) {
         return Some(copy.entry());
     }
     let current = definitions.cast(from, to)?;
-    let function = current.function.and_then(|function| ObjectId::of_function(Oid(function.0)));
-    let may_be_used = query.choices.is_none() && function.is_none_or(|function| query.depends_on.contains(&function));
-    if current.oid.0 < catalog::FIRST_USER_OID || may_be_used {
+    if current.oid.0 < catalog::FIRST_USER_OID {
         return Some(current);
     }
     types::casts::find(from, to).copied()

@@ -67,7 +67,7 @@ impl Binder<'_> {
 
     /// Binds a written cast. Like an argument, a value that has the domain `to` already is not checked again.
     pub(super) fn explicit(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
-        if self.belongs_to(&expr, to) && !self.is_of_earlier_release() {
+        if self.belongs_to(&expr, to) {
             return Ok(expr);
         }
         self.coerce(expr, to, CastContext::Explicit, at)
@@ -110,12 +110,9 @@ impl Binder<'_> {
         if from.oid == to.oid {
             return Ok(Ok(with_modifier(expr, to, context)));
         }
-        let mut coercion = Resolver::new(&self.casts()).coercion(from.oid, to.oid, context);
+        let coercion = Resolver::new(&self.casts()).coercion(from.oid, to.oid, context);
         if coercion.is_some() {
             self.record_cast(from, to);
-        } else if self.is_of_earlier_release() {
-            // Earlier releases converted the elements of an array without the function of their cast.
-            coercion = Resolver::new(&types::BuiltIn).coercion(from.oid, to.oid, context);
         }
         Ok(match coercion {
             // The elements keep their composite type, which output needs.
@@ -161,7 +158,7 @@ impl Binder<'_> {
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         // As in PostgreSQL, the cast goes below COLLATE.
-        let keeps_own = matches!(expr, Expr::Collate { .. }) && !self.is_of_earlier_release();
+        let keeps_own = matches!(expr, Expr::Collate { .. });
         let collation = self.domain_collation(domain.oid).filter(|_| !keeps_own);
         let collated = |value: Expr| match collation.filter(|_| context == CastContext::Explicit) {
             Some(collation) => under_collation(value, collation),
@@ -222,8 +219,7 @@ impl Binder<'_> {
         let from = row.ty();
         self.trace_conversion(&row, to);
         // PostgreSQL converts the whole row of a subquery column by column, so a missing row becomes a row of NULLs.
-        let by_columns = is_record(from) && to.is_composite() && !self.is_of_earlier_release();
-        let row = if by_columns { self.without_witness(row) } else { row };
+        let row = if is_record(from) && to.is_composite() { self.without_witness(row) } else { row };
         let wanted: Vec<SqlType> = match (self.definitions().user_type(to.oid), to.record_columns()) {
             (Some(composite), _) => composite.attributes().iter().map(|attribute| attribute.ty).collect(),
             (None, Some(columns)) => columns.iter().map(|(_, ty)| *ty).collect(),
@@ -359,7 +355,6 @@ impl Binder<'_> {
     }
 
     /// The type of a construct that passes on values of type `ty`. `keeps_modifier` is PostgreSQL's rule for the construct.
-    /// Earlier releases had the opposite rule.
     pub(super) fn passed_on(&self, ty: SqlType, keeps_modifier: bool) -> SqlType {
         if ty.typmod < 0 || holds_records(ty) {
             return ty;

@@ -15,10 +15,9 @@ use super::{Binder, literal};
 use crate::plan::expression::is_row_free;
 
 impl Binder<'_> {
-    /// Binds `arg COLLATE name`. An untyped literal or parameter stays untyped, but earlier releases made it text.
+    /// Binds `arg COLLATE name`. An untyped literal or parameter stays untyped.
     pub(super) fn collate(&mut self, arg: &ast::Expr, name: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
         let bound = self.expr(arg)?;
-        let bound = if self.is_of_earlier_release() { self.settle(bound, arg.at)? } else { bound };
         let ty = if literal::is_untyped(bound.ty()) { bound.ty() } else { self.collatable(bound.ty(), at)? };
         self.findings.has_explicit_collation = true;
         Ok(Expr::Collate { ty: ty.with_collation(self.collation(name, at)?), arg: Box::new(bound) })

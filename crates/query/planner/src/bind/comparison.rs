@@ -432,7 +432,7 @@ impl Binder<'_> {
         }
         let declared = self.declared_type(left);
         // Beside an array of a domain, `=` reads a literal under the domain's modifier.
-        if self.has_domain_elements(self.declared_type_if_current(left))
+        if self.has_domain_elements(self.declared_type(left))
             && left.ty().typmod >= 0
             && items.iter().any(|(item, _)| is_untyped(item.ty()))
         {
@@ -465,7 +465,7 @@ impl Binder<'_> {
         let is_short = items.len() <= lift::IN_LIST_MAX;
         for (item, written) in items {
             let at = written.at;
-            // A literal such as 'pg_class' must be read as the common type, not as the type of the operator. So must a parameter.
+            // A parameter, or a literal such as 'pg_class', must be read as the common type and not as the operator's type.
             let is_verbatim = common.is_string() && !matches!(item, Expr::Param { ty: SqlType::UNKNOWN, .. });
             let item = if is_verbatim { item } else { self.implicit(item, common, at)? };
             let mut item = self.implicit(item, SqlType::from(found.right), at)?;

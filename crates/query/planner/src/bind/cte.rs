@@ -230,7 +230,7 @@ impl Binder<'_> {
     pub(super) fn bound_ctes(&self) -> impl Iterator<Item = (usize, &Plan)> {
         self.scopes.ctes.iter().filter_map(|cte| match &cte.state {
             CteState::Bound { plan, .. } => Some((cte.id, &**plan)),
-            CteState::RecursiveTerm { base, .. } if !self.is_of_earlier_release() => Some((cte.id, &**base)),
+            CteState::RecursiveTerm { base, .. } => Some((cte.id, &**base)),
             _ => None,
         })
     }
@@ -346,13 +346,13 @@ impl Binder<'_> {
                 return self.sorted_and_limited(plan, union.query);
             }
         };
-        // PostgreSQL refuses this too, but earlier releases accept it. Its unchecked values must not pass for those of the domain.
+        // PostgreSQL refuses a recursive term without the domain. Here the column loses the domain, because its values are unchecked.
         if leaves_domain {
             self.findings.has_differing_domains = true;
             return self.recursion_from(base, position, cte, union);
         }
-        // PostgreSQL refuses terms that differ in a modifier. If an earlier release may have accepted them, the recursive term is
-        // bound again for columns without modifiers.
+        // PostgreSQL refuses terms that differ in a modifier. Released programs rely on some of these, so the recursive term is
+        // then bound again for columns without modifiers.
         let differs = |(field, given): (&Field, &Field)| loses_modifier(field.ty, given.ty);
         if (self.findings.has_changed_modifier.get() || self.is_stored())
             && fields[..fields.len() - added].iter().zip(step.result_fields()).any(differs)

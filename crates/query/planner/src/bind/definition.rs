@@ -1,26 +1,18 @@
 //! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
 
-use std::sync::Arc;
-
-use catalog::{
-    Catalog, ColumnDescriptor, RoutineDescriptor, RowConversions, SearchPath, StoredExpr, StoredQuery, SystemColumn,
-    Table, TableDescriptor,
-};
+use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, SystemColumn, TableDescriptor};
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
-use types::{Datum, Definitions, Oid, SqlType, Volatility};
+use types::{Datum, Definitions, SqlType, Volatility};
 
 use super::domain::has_domain;
 use super::from::system_field;
-use super::inline::Arguments;
 use super::polymorphic::remove_unchecked_domain;
-use super::row_trace::row_conversions;
 use super::scope::{Clause, Column, Relation, Scope};
 use super::stage::{new_field, substitute};
-use super::view::parse_one;
-use super::{Binder, Environment, bind_view};
+use super::{Binder, Environment};
 
 /// What an expression defines, and which columns it can refer to.
 ///
@@ -155,71 +147,6 @@ pub fn column_default(catalog: &Catalog, path: &SearchPath, column: &ColumnDescr
     Binder::new(Environment::new(catalog, path, "")).run(|binder| binder.default_of(column))
 }
 
-/// Binds the SQL text in descriptors.
-#[derive(Debug)]
-pub struct TextConverter;
-
-impl catalog::Converter for TextConverter {
-    fn expression(
-        &self,
-        catalog: &Catalog,
-        path: &SearchPath,
-        table: &Table,
-        text: &str,
-        ty: SqlType,
-    ) -> SqlResult<Expr> {
-        let environment = Environment::new(catalog, path, text);
-        let written = syntax::parse_expression(text)?;
-        // All sessions share the result, so the cancellation of one statement must not decide it.
-        let expr = interrupt::uninterrupted(|| bind_definition(&written, Definition::Transform(table), environment))?;
-        let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
-        binder.coerce(expr, ty, CastContext::Assignment, 0)
-    }
-
-    fn query(&self, catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<StoredQuery> {
-        let environment = Environment { is_unbound_view: true, ..Environment::new(catalog, path, text) };
-        let (_, mut query) = bind_view(environment)?;
-        // It remains a query of an earlier release, which has determined the types of the view's columns.
-        query.choices = None;
-        Ok(query)
-    }
-
-    fn record_again(&self, catalog: &Catalog, path: &SearchPath, query: &Arc<StoredQuery>) -> SqlResult<StoredQuery> {
-        let environment = Environment::new(catalog, path, &query.text).with_bindings(query);
-        Ok(interrupt::uninterrupted(|| bind_view(environment))?.1)
-    }
-}
-
-impl catalog::RowTracer for TextConverter {
-    fn row_conversions(
-        &self,
-        catalog: &Catalog,
-        database: Oid,
-        query: &Arc<StoredQuery>,
-        routine: Option<&RoutineDescriptor>,
-    ) -> SqlResult<RowConversions> {
-        // Earlier releases found the functions of an extension under any search path.
-        let mut path = SearchPath::empty(database);
-        path.schemas.extend(catalog.extensions(database).into_iter().map(|extension| extension.schema));
-        let definitions = catalog.definitions(&path);
-        let null = |ty: SqlType| Expr::Const { value: Datum::Null, ty: definitions.erase_domain(ty) };
-        let inputs = routine.into_iter().flat_map(|routine| routine.inputs());
-        let values: Vec<Expr> = inputs.map(|parameter| null(parameter.ty.into())).collect();
-        let arguments = routine.map(|routine| Arguments { routine, values: &values, first_slot: 0 });
-        let mut environment = Environment::new(catalog, &path, &query.text).with_bindings(query);
-        if let Some(arguments) = &arguments {
-            environment = environment.with_variables(arguments);
-        }
-        row_conversions(environment, |binder| match query.policy_table().and_then(|oid| catalog.table(oid)) {
-            Some(table) => {
-                let (rows, written) = (binder.rows_of(table, 0)?, syntax::parse_expression(&query.text)?);
-                binder.policy_condition(table, &rows, &written, &mut Vec::new()).map(drop)
-            }
-            None => binder.statement(&parse_one(&query.text)?).map(drop),
-        })
-    }
-}
-
 impl Binder<'_> {
     /// These are the first ids that the binder allocates, so they equal the positions of the columns.
     fn definition_scope(&self, kind: Definition<'_>) -> Scope {
@@ -269,7 +196,7 @@ impl Binder<'_> {
     /// Prepares an expression from the catalog for use in this statement.
     pub(super) fn refresh(&mut self, stored: &mut Expr) {
         stored.refresh(&self.definitions());
-        if !self.defers_json_casts && !self.is_of_earlier_release() {
+        if !self.defers_json_casts {
             self.definitions().apply_json_casts(stored);
         }
         if !self.is_definition {

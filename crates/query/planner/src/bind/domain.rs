@@ -75,11 +75,6 @@ impl Binder<'_> {
         self.declaration(expr).filter(|it| has_domain(*it)).unwrap_or_else(|| expr.ty())
     }
 
-    /// Like [`Binder::declared_type`], where earlier releases ignored domains. The queries that they stored keep their meaning.
-    pub(super) fn declared_type_if_current(&self, expr: &Expr) -> SqlType {
-        if self.is_of_earlier_release() { expr.ty() } else { self.declared_type(expr) }
-    }
-
     pub(super) fn declaration(&self, expr: &Expr) -> Option<SqlType> {
         of_expr(self.catalog(), expr, &mut |input| self.input_declaration(input))
     }
@@ -139,10 +134,9 @@ impl Binder<'_> {
         }
     }
 
-    /// The domain that arrays with these declarations share. Each is then one element of an array that collects them, except
-    /// in a query that an earlier release has stored.
+    /// The domain that arrays with these declarations share. Each is then one element of an array that collects them.
     pub(super) fn element_domain(&self, declarations: impl IntoIterator<Item = Option<SqlType>>) -> Option<SqlType> {
-        shared(declarations).filter(|it| it.is_domain() && !self.is_of_earlier_release())
+        shared(declarations).filter(|it| it.is_domain())
     }
 
     /// An array of a domain over an array has no type at run time, so it is refused. If it is built only to be converted
@@ -167,9 +161,7 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let outside = self.scopes.stand_ins.len();
-        if !self.is_of_earlier_release() {
-            self.scopes.stand_ins.extend(stand_ins);
-        }
+        self.scopes.stand_ins.extend(stand_ins);
         let result = bind(self);
         self.scopes.stand_ins.truncate(outside);
         result
@@ -214,8 +206,7 @@ impl Binder<'_> {
         column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
     }
 
-    /// The declaration of a variable, or of the outer query's column that fills a slot. Earlier releases ignored the latter when
-    /// they chose overloads.
+    /// The declaration of a variable, or of the outer query's column that fills a slot.
     fn slot_declaration(&self, slot: usize) -> Option<SqlType> {
         let of_level = |level: &Level| match level.bindings.iter().find(|(known, _)| *known == slot)? {
             (_, Expr::Column { index, .. }) if Placeholder::of(*index).is_none() => {
@@ -223,7 +214,7 @@ impl Binder<'_> {
             }
             _ => None,
         };
-        let of_column = || self.scopes.levels.iter().find_map(of_level).filter(|_| !self.is_of_earlier_release());
+        let of_column = || self.scopes.levels.iter().find_map(of_level);
         self.findings.variables_read.get(&slot).copied().or_else(of_column)
     }
 }

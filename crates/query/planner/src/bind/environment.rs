@@ -28,8 +28,6 @@ pub struct Environment<'a> {
     pub(super) inlines_functions: bool,
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
-    /// The source is a view that an earlier release has stored without bindings.
-    pub(super) is_unbound_view: bool,
     pub(super) session: Option<EvalContext<'a>>,
     pub(super) postponed_checks: Option<&'a dyn Fn(PostponedChecks)>,
     /// The arguments of [`Environment::fix_literals_in`].
@@ -66,7 +64,6 @@ impl<'a> Environment<'a> {
             inlines_functions: true,
             cancellation: &|| Ok(()),
             bindings: None,
-            is_unbound_view: false,
             session: None,
             postponed_checks: None,
             literal_context: None,
@@ -96,7 +93,7 @@ impl<'a> Environment<'a> {
     /// Resolves names by the bindings of a stored query, not by the search path. The statement must have been parsed from
     /// `query.text`.
     pub fn with_bindings(self, query: &'a Arc<StoredQuery>) -> Environment<'a> {
-        Environment { bindings: Some(query).filter(|query| query.is_bound), ..self }
+        Environment { bindings: Some(query), ..self }
     }
 
     /// Reads every string literal at once, under the settings of a session. This is for definitions: it fixes the meaning

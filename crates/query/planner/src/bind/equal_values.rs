@@ -1,8 +1,7 @@
 //! Expressions that PostgreSQL tells apart in GROUP BY, DISTINCT and ORDER BY, although their values are equal.
 //!
-//! Earlier releases bound a value and its cast to the base type to the same expression, and took a column of USING from the left
-//! side even if only that had a domain. They therefore accept `SELECT x … GROUP BY x::int`, and such queries must keep working.
-//! An exact match always comes first.
+//! Released programs rely on queries such as `SELECT x … GROUP BY x::int`. If no expression matches exactly, a value therefore
+//! matches its cast to the base type, and the right column of an inner join's USING matches the left one.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +19,7 @@ pub(super) struct EqualValues {
 impl EqualValues {
     pub fn add_joined(&mut self, left: &Expr, right: &Expr) {
         let (a, b) = (left.ty().collation, right.ty().collation);
-        if let (Expr::Column { index: left, .. }, Expr::Column { index: right, .. }) =
-            (self.as_in_earlier_release(left), right)
+        if let (Expr::Column { index: left, .. }, Expr::Column { index: right, .. }) = (self.normalised(left), right)
             && (a == b || a.is_deterministic() && b.is_deterministic())
         {
             self.left_columns.insert(*right, left);
@@ -29,10 +27,10 @@ impl EqualValues {
     }
 
     pub fn matches(&self, a: &Expr, b: &Expr) -> bool {
-        !is_volatile(a) && self.as_in_earlier_release(a).same_as(&self.as_in_earlier_release(b))
+        !is_volatile(a) && self.normalised(a).same_as(&self.normalised(b))
     }
 
-    pub fn as_in_earlier_release(&self, expr: &Expr) -> Expr {
+    pub fn normalised(&self, expr: &Expr) -> Expr {
         let mut expr = expr.clone();
         expr.walk_mut(&mut remove_neutral_cast);
         // A larger expression may tell equal values apart, as a cast to text does with 1.0 and 1.00.

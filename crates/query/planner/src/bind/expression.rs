@@ -133,7 +133,6 @@ impl Binder<'_> {
             return Ok(bound);
         }
         if self.is_narrower(&bound, to) {
-            // Earlier releases kept the modifier.
             *self.findings.has_changed_modifier.get_mut() |= from.typmod >= 0 && to.typmod < 0;
             return Ok(cast(bound, CastMethod::Relabel, to, CastContext::Explicit));
         }
@@ -144,9 +143,7 @@ impl Binder<'_> {
     fn is_narrower(&self, value: &Expr, to: SqlType) -> bool {
         let from = value.ty();
         let loses_modifier = from.typmod >= 0 && to.typmod < 0 && !from.element().unwrap_or(from).is_row();
-        from.oid == to.oid
-            && !self.is_of_earlier_release()
-            && (loses_modifier || self.declared_type(value).oid != from.oid)
+        from.oid == to.oid && (loses_modifier || self.declared_type(value).oid != from.oid)
     }
 
     /// `B'101'` or `X'1F'`. `digits` starts with the letter.
@@ -305,7 +302,6 @@ impl Binder<'_> {
     fn is_subarray(&self, entry: &Expr, element: Option<SqlType>) -> bool {
         let becomes = |element: SqlType| {
             self.declared_type(entry).is_domain()
-                && !self.is_of_earlier_release()
                 && self.erase_domain(element).element().is_none()
                 && Resolver::new(&self.definitions()).can_coerce(entry.ty().oid, element.oid, CastContext::Explicit)
         };

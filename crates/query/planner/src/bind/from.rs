@@ -211,7 +211,7 @@ impl Binder<'_> {
 
     fn sample(&mut self, written: &ast::TableSample) -> SqlResult<TableSample> {
         let QualifiedName { schema, name: method_name } = self.qualified_name(&written.method, written.at)?;
-        // Earlier releases ignored the qualifier, and their views must keep working.
+        // A stored query was checked when it was defined.
         let is_built_in = matches!(schema, None | PG_CATALOG) || self.expansion.stored.is_some();
         let method = match method_name {
             "bernoulli" if is_built_in => SampleMethod::Bernoulli,

@@ -46,9 +46,8 @@ impl Binder<'_> {
         }
         let is_scalar = matches!(&functions[..], [function] if function.is_scalar) && !written.ordinality;
         let (mut row_type, mut shown) = (None, usize::MAX);
-        // In earlier releases the whole row was a `record`.
         if let [TableFunction { composite: Some(row), columns, .. }] = &mut functions[..]
-            && !(written.ordinality || self.is_of_earlier_release() || self.environment.is_unbound_view)
+            && !written.ordinality
         {
             // The attributes that are newer than a stored query appear only in the whole row.
             (row_type, shown) = (Some(row.ty()), columns.len());
@@ -80,7 +79,7 @@ impl Binder<'_> {
 
     /// Fails unless a column definition list at the end of the item describes all of its columns, and is the only one.
     fn check_trailing_definitions(&self, written: &ast::FunctionsRef) -> SqlResult<()> {
-        // Earlier releases applied the list to the first function, and their views must keep working.
+        // A stored query was checked when it was defined.
         let Some(list) = written.trailing_definitions.filter(|_| !self.is_stored()) else { return Ok(()) };
         let error = |message: &'static str| self.error_at(list.at, sqlstate::SYNTAX_ERROR, message);
         if written.calls.len() > 1 {
@@ -151,7 +150,7 @@ impl Binder<'_> {
         if name.text != "unnest" || call.args.len() < 2 || call.variadic || !call.arg_names.is_empty() {
             return false;
         }
-        // Earlier releases ignored the qualifier and these clauses, and their views must keep working.
+        // A stored query has recorded the function or the type, if the name means one.
         if self.expansion.stored.is_some() {
             return !matches!(self.referent(at), Some(Referent::Routine(_) | Referent::Type(_)));
         }

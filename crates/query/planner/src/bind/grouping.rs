@@ -175,7 +175,7 @@ impl Binder<'_> {
         grouping: &mut Grouping,
     ) -> SqlResult<Vec<usize>> {
         // `ROW(…)` is one key: it is NULL as a whole in the sets that leave it out, and its constants are not positions.
-        // Where that makes no difference, its fields are keys, as they were in earlier releases.
+        // Where that makes no difference, its fields are keys.
         if let ExprKind::Row(fields) = &written.kind
             && !(self.has_row_keyword(written) && (grouping.sets.is_some() || has_constant_field(written)))
             && !fields.iter().any(super::row::is_star)
@@ -329,8 +329,7 @@ impl Binder<'_> {
     /// Whether the column is functionally dependent on the keys, because they include its table's primary key.
     fn depends_on_keys(&mut self, column: usize, keys: &[&Expr]) -> bool {
         let catalog = self.catalog();
-        let earlier_keys: Vec<Expr> =
-            keys.iter().map(|key| self.findings.equal_values.as_in_earlier_release(key)).collect();
+        let normalised_keys: Vec<Expr> = keys.iter().map(|key| self.findings.equal_values.normalised(key)).collect();
         let scope = &self.level().scope;
         let Some(relation) =
             scope.relations.iter().find(|relation| relation.columns.iter().any(|other| other.id == column))
@@ -351,7 +350,7 @@ impl Binder<'_> {
                 .find(|other| other.origin.map(|(_, attnum)| attnum) == attnum)
                 .map(|other| other.id);
             let is_column = |key: &Expr| matches!(key, Expr::Column { index, .. } if Some(*index) == id);
-            keys.iter().any(|key| is_column(key)) || earlier_keys.iter().any(is_column)
+            keys.iter().any(|key| is_column(key)) || normalised_keys.iter().any(is_column)
         });
         if is_grouped {
             self.depend_on(primary.constraint.map(|constraint| ObjectId::Constraint { table: table.oid, constraint }));

@@ -30,8 +30,7 @@ impl Binder<'_> {
 
     /// Whether the type, or a type within it, has such a cast.
     pub(super) fn needs_json_cast(&self, ty: SqlType) -> bool {
-        // A view of an earlier release keeps its results.
-        !self.is_of_earlier_release() && self.definitions().needs_json_cast(ty)
+        self.definitions().needs_json_cast(ty)
     }
 
     fn with_json_cast(&mut self, value: Expr, at: ast::At) -> SqlResult<Expr> {

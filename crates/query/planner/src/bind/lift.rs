@@ -29,7 +29,7 @@ const DEPTH_MAX: usize = 8;
 pub struct Lifted {
     pub slot: usize,
     pub literals: Vec<LiftedLiteral>,
-    /// Its parameters are the `literals`.
+    /// Computes the value of the slot, with the `literals` as its parameters.
     computation: Expr,
 }
 

@@ -198,7 +198,7 @@ impl Binder<'_> {
         Some(self.catalog().resolve_text_search(self.environment.path, kind, schema.as_deref(), &name)?.oid)
     }
 
-    /// The relation that a `regclass` literal names. Earlier releases stored sequences in defaults by their OID.
+    /// The relation that a `regclass` literal names. It may be an OID.
     fn relation_named(&self, text: &str) -> Option<Oid> {
         if let Ok(oid) = text.parse() {
             return Some(Oid(oid));
@@ -282,7 +282,7 @@ impl Binder<'_> {
             let named = Datum::Oid(self.relation_named(text)?.0);
             return read().filter(|value| value.is_identical(&named));
         }
-        (self.is_plannable(ty) && !reads_clock(text)).then(read)?.filter(|value| !value.is_addition())
+        (self.is_plannable(ty) && !reads_clock(text)).then(read)?
     }
 
     /// Whether the input function of a type reads at most the settings and the types on which a plan depends. That of `timetz` also

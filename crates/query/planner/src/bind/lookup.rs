@@ -163,7 +163,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// Lookups find nothing in a schema without USAGE. This tells that case apart.
+    /// Fails if the role lacks USAGE on the schema. A lookup in such a schema only reports that it found nothing.
     fn check_usage(&self, schema: Option<&str>, at: ast::At) -> SqlResult<()> {
         let schema = schema.filter(|_| self.expansion.stored.is_none());
         self.catalog().check_schema_usage(self.environment.path, schema).map_err(self.placed(at))
@@ -252,7 +252,7 @@ impl<'a> Binder<'a> {
                 return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
             }
             ty = ty.with_typmod(types::typmod_in(ty.oid, &modifiers).map_err(self.placed(at))?);
-            // A stored query of an earlier release may have more dimensions.
+            // A stored query was checked when it was defined.
             if ty.oid == SqlType::VECTOR.oid && ty.typmod > VECTOR_DIMENSIONS_MAX && self.expansion.stored.is_none() {
                 let message = format!("dimensions for type vector cannot exceed {VECTOR_DIMENSIONS_MAX}");
                 return Err(self.error_at(at, sqlstate::INVALID_PARAMETER_VALUE, message));
@@ -308,7 +308,7 @@ impl<'a> Binder<'a> {
         if !found.is_empty() || !matches!(name.schema, None | PG_CATALOG) {
             return found;
         }
-        // Earlier releases have these functions in every database, and programs and stored defaults rely on that.
+        // These functions exist without their extensions too, because released programs rely on that.
         let entries = functions::by_name(name.name).iter();
         entries
             .filter(|entry| matches!(entry.extension, Some("pgcrypto" | "uuid-ossp")))

@@ -16,7 +16,7 @@ type OperandTypes = (Option<SqlType>, SqlType);
 
 impl Binder<'_> {
     pub(super) fn prefix(&mut self, name: QualifiedName<'_>, arg: Expr, at: ast::At) -> SqlResult<Expr> {
-        let found = self.declared_operator(name, (None, arg.ty()), (None, self.declared_type_if_current(&arg)), at)?;
+        let found = self.declared_operator(name, (None, arg.ty()), (None, self.declared_type(&arg)), at)?;
         let arg = self.argument(arg, found.right.into(), at)?;
         self.apply_operator(found, vec![arg], at)
     }
@@ -86,8 +86,8 @@ impl Binder<'_> {
         (element, declaration): (SqlType, Option<SqlType>),
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
-        let declaration = declaration.filter(|it| has_domain(*it) && !self.is_of_earlier_release());
-        let declared = (Some(self.declared_type_if_current(left)), declaration.unwrap_or(element));
+        let declaration = declaration.filter(|it| has_domain(*it));
+        let declared = (Some(self.declared_type(left)), declaration.unwrap_or(element));
         self.declared_operator(name, (Some(left.ty()), element), declared, at)
     }
 

@@ -34,7 +34,7 @@ impl Binder<'_> {
         overloads: &[Function],
         at: ast::At,
     ) -> SqlResult<Expr> {
-        // Earlier releases ignored these clauses, and their views must keep working.
+        // A stored query was checked when it was defined.
         if call.distinct && !self.is_stored() {
             return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "cannot use DISTINCT with WITHIN GROUP"));
         }

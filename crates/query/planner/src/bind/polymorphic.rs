@@ -2,8 +2,7 @@
 //!
 //! PostgreSQL converts an untyped literal or parameter to the domain of the other operands, so `array_append(a, '1')` has the
 //! type of `a`. The binder resolves built-in functions by base types, and adds that conversion here. It leaves out the check where
-//! the value cannot violate the domain in the result, because earlier releases accept calls such as `array_remove(a, '')` for any
-//! domain.
+//! the value cannot violate the domain in the result, so that calls such as `array_remove(a, '')` work for any domain.
 
 use catalog::{Referent, StoredQuery};
 use functions::Expr;
@@ -33,7 +32,7 @@ impl Binder<'_> {
         else {
             return Ok(());
         };
-        if !args.iter().any(|arg| is_untyped(arg.ty())) || !self.gives_literals_domains() {
+        if !args.iter().any(|arg| is_untyped(arg.ty())) {
             return Ok(());
         }
         let actual: Vec<Oid> = args.iter().map(|arg| self.declared_type(arg).oid).collect();
@@ -69,11 +68,7 @@ impl Binder<'_> {
         &self,
         declarations: impl IntoIterator<Item = Option<SqlType>>,
     ) -> Option<SqlType> {
-        shared(declarations).filter(|it| it.element().is_some_and(SqlType::is_domain) && self.gives_literals_domains())
-    }
-
-    fn gives_literals_domains(&self) -> bool {
-        !self.is_of_earlier_release() && !self.environment.is_unbound_view
+        shared(declarations).filter(|it| it.element().is_some_and(SqlType::is_domain))
     }
 
     /// Converts the untyped argument at `position`, which has the type `domain` in PostgreSQL.
@@ -135,7 +130,7 @@ impl Binder<'_> {
         else {
             return;
         };
-        let (declared, ty) = (self.declared_type_if_current(row), row.ty());
+        let (declared, ty) = (self.declared_type(row), row.ty());
         if declared.is_domain() && !row.argument_type().is_domain() {
             *row = self.known_as(std::mem::replace(row, literal::null()), declared);
         } else if matches!(row, Expr::Param { .. }) {

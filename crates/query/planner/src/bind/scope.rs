@@ -118,7 +118,7 @@ impl Scope {
         self
     }
 
-    /// The same names for other columns.
+    /// The scope with each column id replaced by `number`.
     pub fn renumbered(mut self, number: &mut dyn FnMut(usize) -> usize) -> Scope {
         for column in self.relations.iter_mut().flat_map(|relation| &mut relation.columns).chain(&mut self.visible) {
             match &mut column.computed {

@@ -14,7 +14,7 @@ use super::privileges::Needs;
 use super::scope::Level;
 use super::{CurrentOf, CursorKey, Lifted};
 
-/// What names can refer to at the current position.
+/// The queries, CTEs and other objects that are in scope at the current position.
 #[derive(Default)]
 pub(super) struct Scopes {
     /// The enclosing queries, outermost first. The last one is being bound.
@@ -36,7 +36,7 @@ pub(super) struct Scopes {
 pub(super) struct Expansion {
     /// The views being expanded, to detect recursion.
     pub views: Vec<Oid>,
-    /// The row-security policies being expanded, likewise.
+    /// The row-security policies being expanded, to detect recursion.
     pub policies: Vec<Oid>,
     /// The owner of the view being expanded, for whom privileges and policies are checked. `None` is the current role.
     pub role: Option<Oid>,
@@ -55,7 +55,7 @@ pub(super) struct Literals {
     pub constant_copies: BTreeMap<ast::At, isize>,
 }
 
-/// What the statement has been found to use so far.
+/// The privileges, tables and features that the statement uses, as far as it is bound.
 #[derive(Default)]
 pub(super) struct Findings {
     pub needs: Needs,
@@ -69,11 +69,11 @@ pub(super) struct Findings {
     pub calls_volatile_routine: bool,
     pub has_dependent_literals: bool,
     pub has_explicit_collation: bool,
-    /// An expression has another type modifier than it had in earlier releases.
+    /// A cast or a construct such as CASE has dropped or passed on a type modifier. The terms of a recursive query may then differ in it.
     pub has_changed_modifier: Cell<bool>,
     /// The terms of a recursive query have differed in a modifier. The columns of recursive queries then have none.
     pub has_differing_terms: bool,
-    /// The same for a domain.
+    /// The terms of a recursive query have differed in a domain. The columns of recursive queries then have their base types.
     pub has_differing_domains: bool,
     pub names_ctid: bool,
     pub equal_values: EqualValues,

@@ -28,8 +28,7 @@ impl Binder<'_> {
     pub(super) fn with_text_cast(&mut self, call: Expr, at: ast::At) -> SqlResult<Expr> {
         let Expr::Call { function, mut args, ty } = call else { return Ok(call) };
         let casting = CASTING_FUNCTIONS.iter().find(|(polymorphic, ..)| *polymorphic == function);
-        // A view of an earlier release keeps its results.
-        let Some(&(_, of_text, position)) = casting.filter(|_| !self.is_of_earlier_release()) else {
+        let Some(&(_, of_text, position)) = casting else {
             return Ok(Expr::Call { function, args, ty });
         };
         let from = args[position].ty();

@@ -92,9 +92,7 @@ impl<'a> Binder<'a> {
         }
         choices.operators.sort_unstable();
         choices.operators.dedup();
-        let mut query = StoredQuery::new(self.environment.source.to_owned(), references, depends_on);
-        query.choices = Some(choices);
-        Ok(query)
+        Ok(StoredQuery { choices, ..StoredQuery::new(self.environment.source.to_owned(), references, depends_on) })
     }
 
     /// The rows of a view. `is_locked`: a locking clause applies to it.
@@ -147,7 +145,7 @@ impl<'a> Binder<'a> {
         let inner = Environment { inlines_functions: self.environment.inlines_functions, ..inner };
         let outside = (
             std::mem::replace(&mut self.environment, inner),
-            std::mem::replace(&mut self.expansion.stored, stored.is_bound.then(|| stored.clone())),
+            self.expansion.stored.replace(stored.clone()),
             std::mem::replace(&mut self.expansion.role, role),
             self.recorder.take(),
             std::mem::take(&mut self.scopes.levels),
@@ -233,7 +231,10 @@ impl<'a> Binder<'a> {
         if let Some(recorder) = &mut self.recorder
             && recorder.choices.row_types.iter().all(|known| known.oid != table.oid)
         {
-            recorder.choices.row_types.push(reference_to(table));
+            let mut known = self.expansion.stored.iter().flat_map(|stored| &stored.choices.row_types);
+            let mut bound = known.find(|known| known.oid == table.oid).cloned().unwrap_or_else(|| reference_to(table));
+            bound.columns.truncate(width);
+            recorder.choices.row_types.push(bound);
         }
         let Some(stored) = &self.expansion.stored else { return sources };
         match stored.row_attributes(table, width) {

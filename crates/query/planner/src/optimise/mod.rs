@@ -21,8 +21,6 @@ mod partitions;
 mod rewrites;
 mod search;
 mod sensitivity;
-#[cfg(test)]
-mod tests;
 
 use functions::Expr;
 use sqlstate::SqlResult;
@@ -69,24 +67,21 @@ pub fn optimise(plan: Plan, planning: &mut Planning<'_>) -> SqlResult<Plan> {
 /// Like [`optimise`], for a session's settings and parameters.
 pub fn optimise_for(plan: Plan, planning: &mut Planning<'_>, hints: Hints<'_>) -> SqlResult<(Plan, Sensitivity)> {
     let cancellation = planning.cancellation;
-    interrupt::scope(cancellation, || optimise_traced(plan, planning, hints, |_, _, _| Ok(())))
+    interrupt::scope(cancellation, || run_passes(REWRITES, plan, planning, hints, None))
 }
 
-/// Like [`optimise_for`]. `trace` gets the name of each pass and the logical plan after it.
-fn optimise_traced(
-    plan: Plan,
-    planning: &mut Planning<'_>,
-    hints: Hints<'_>,
-    trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
-) -> SqlResult<(Plan, Sensitivity)> {
-    run_passes(REWRITES, plan, planning, hints, trace)
+/// Receives the name of each pass, and the lowered plan after it.
+pub type Trace<'a> = &'a mut dyn FnMut(&'static str, &Plan);
+
+/// Like [`optimise`], and reports the result of each pass.
+pub fn optimise_traced(plan: Plan, planning: &mut Planning<'_>, trace: Trace<'_>) -> SqlResult<Plan> {
+    run_passes(REWRITES, plan, planning, Hints::default(), Some(trace)).map(|(plan, _)| plan)
 }
 
 /// Optimises a plan whose scans have been rewritten before. The first rewrite, for virtual columns, must run only once.
 fn optimise_again(plan: Plan, planning: &mut Planning<'_>, hints: Hints<'_>) -> SqlResult<Plan> {
     let cancellation = planning.cancellation;
-    let (plan, _) =
-        interrupt::scope(cancellation, || run_passes(&REWRITES[1..], plan, planning, hints, |_, _, _| Ok(())))?;
+    let (plan, _) = interrupt::scope(cancellation, || run_passes(&REWRITES[1..], plan, planning, hints, None))?;
     Ok(plan)
 }
 
@@ -95,7 +90,7 @@ fn run_passes(
     mut plan: Plan,
     planning: &mut Planning<'_>,
     hints: Hints<'_>,
-    mut trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
+    mut trace: Option<Trace<'_>>,
 ) -> SqlResult<(Plan, Sensitivity)> {
     let fields = plan.result_fields().to_vec();
     let cx = &mut PassContext::new(&plan, planning.slots, hints, planning.partitions, planning.cancellation);
@@ -107,7 +102,11 @@ fn run_passes(
         if cfg!(debug_assertions) {
             logical::validate(&plan, name, cx)?;
         }
-        trace(name, &plan, cx)?;
+        if let Some(trace) = &mut trace {
+            let mut lowered = plan.clone();
+            logical::lower(&mut lowered, cx)?;
+            trace(name, &lowered);
+        }
     }
     logical::lower(&mut plan, cx)?;
     debug_assert_eq!(plan.width(), fields.len(), "the optimiser keeps the columns of the result");

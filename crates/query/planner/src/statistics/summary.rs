@@ -107,26 +107,3 @@ fn correlation(sorted: &[Sampled<'_>]) -> Option<f64> {
     let count = sorted.len() as f64;
     (count > 1.0).then(|| 1.0 - 6.0 * squares / (count * (count * count - 1.0)))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn of(values: impl Iterator<Item = i32>, rows: f64) -> ColumnStatistics {
-        summarise(ColumnId(1), SqlType::INT4, &values.map(Datum::Int4).collect::<Vec<_>>(), rows, 10)
-    }
-
-    #[test]
-    fn a_sample_without_repeats_is_taken_for_a_unique_column() {
-        let statistics = of((0..1000).rev(), 1e6);
-        assert_eq!((statistics.distinct, statistics.correlation), (1e6, Some(-1.0)));
-        assert_eq!((statistics.common.len(), statistics.histogram.len()), (0, 11));
-    }
-
-    #[test]
-    fn only_values_that_stand_out_are_common() {
-        let statistics = of((0..2000).map(|number| if number < 1000 { -1 } else { number % 200 }), 1e6);
-        assert_eq!(statistics.distinct, 201.0);
-        assert_eq!(format!("{:?}", statistics.common), "[(Int4(-1), 0.5)]");
-    }
-}

@@ -44,7 +44,7 @@ pub struct Parser<'a> {
     /// The height of the tallest tree built since the current production began.
     height: u32,
     /// The number of names that have been made up for subqueries without an alias.
-    pub(crate) unnamed_subqueries: u32,
+    unnamed_subqueries: u32,
     /// [`ParsedStatement::parameter`] of the current statement.
     pub(crate) parameter: Option<(u32, At)>,
 }

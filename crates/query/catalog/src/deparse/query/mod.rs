@@ -104,7 +104,7 @@ impl Deparser<'_> {
 }
 
 fn parse(stored: &StoredQuery) -> Option<Statement> {
-    syntax::parse(&stored.text).ok().filter(|_| stored.is_bound)?.pop().map(|parsed| parsed.statement)
+    syntax::parse(&stored.text).ok()?.pop().map(|parsed| parsed.statement)
 }
 
 impl<'a> QueryWriter<'a> {

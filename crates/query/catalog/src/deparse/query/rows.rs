@@ -36,7 +36,7 @@ impl Deparser<'_> {
                 .with_hint("Correct or drop that definition.")
         };
         let conversions = self.catalog.row_conversions(self.path.database, stored, self.body_of).map_err(explained)?;
-        let mut recorded = stored.choices.iter().flat_map(|choices| &choices.row_types);
+        let mut recorded = stored.choices.row_types.iter();
         if recorded.any(|then| conversions.unprintable.contains(&then.oid) && has_changed(then)) {
             return Err(explained(SqlError::not_supported("printing the conversion of a computed record")));
         }

@@ -202,8 +202,6 @@ fn stored_form(table: &TableDescriptor) -> Vec<u8> {
     }
     for check in &mut form.checks {
         (check.oid, check.name) = (Oid(0), String::new());
-        // Only some expressions carry the text that earlier releases read.
-        check.condition = check.condition.with_columns(|id| id);
     }
     Descriptor::from(form).encode()
 }

@@ -21,7 +21,8 @@ pub(super) struct Assignments<'t>(Vec<Assigned<'t>>);
 struct Assigned<'t> {
     column: TargetColumn<'t>,
     value: Expr,
-    /// Only elements or fields were assigned, so further ones may be. A domain is checked after the last of them.
+    /// True if only elements or fields were assigned, so that further assignments to the column are allowed. Its domain is
+    /// checked after the last one.
     is_partial: bool,
     at: ast::At,
 }

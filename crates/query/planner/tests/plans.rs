@@ -7,17 +7,16 @@
 use std::error::Error;
 use std::fmt::Write;
 
-use keyspace::{IndexId, TableId};
-use types::{Oid, SqlType};
-
-use super::{Hints, Partitions, Planning, logical, optimise_traced, unoptimised};
-use crate::bind::{self, Definition, Environment};
-use crate::plan::{ExplainStyle, Plan, explain};
 use catalog::{Catalog, IndexColumn, IndexDescriptor, IndexMethod, RelationKind, StoredExpr, TableDescriptor, testing};
+use keyspace::{IndexId, TableId};
+use planner::bind::{self, Definition, Environment};
+use planner::optimise::{Partitions, Planning, optimise_traced, unoptimised};
+use planner::plan::{ExplainStyle, Plan, explain};
 use sqlstate::SqlResult;
 use syntax::ast::{
     self, ColumnConstraintKind, Ddl, Direction, IndexExpr, Statement, TableConstraintKind, TableElement,
 };
+use types::{Oid, SqlType};
 
 const DATABASE: Oid = Oid(16_384);
 const PUBLIC: Oid = Oid(2200);
@@ -75,15 +74,12 @@ impl Script {
             writeln!(out, "bound:\n{before}")?;
         }
         let fields = bound.plan.result_fields().to_vec();
-        let (plan, _) = optimise_traced(bound.plan, &mut planning, Hints::default(), |pass, plan, cx| {
-            let mut plan = plan.clone();
-            logical::lower(&mut plan, cx)?;
-            let after = text(&plan);
+        let plan = optimise_traced(bound.plan, &mut planning, &mut |pass, plan| {
+            let after = text(plan);
             if trace && after != before {
                 out.push_str(&format!("{pass}:\n{after}\n"));
             }
             before = after;
-            Ok(())
         })?;
         assert_eq!(plan.fields, fields, "the columns of the result are as before");
         if !trace {
@@ -214,7 +210,7 @@ fn shards(options: &[ast::Setting]) -> Option<u32> {
 
 #[test]
 fn scripts() {
-    let folder = "src/optimise/testscripts";
+    let folder = "tests/testscripts";
     let mut scripts: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     scripts.sort();
     assert!(scripts.len() > 5, "where are the scripts?");
